@@ -13,7 +13,7 @@ export const entryPoints = [
   'readers/query/sql/sql-child',
   'readers/query/sql/sql-memory',
   'readers/handler/handler-worker',
-  'readers/query/log-reader',
+  'features/queries/log-reader',
   'store/sqlite/checkpoint-thread',
   'store/sqlite/lock-keeper-process',
   'store/sqlite/shared/shared-file-thread',

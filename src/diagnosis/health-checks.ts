@@ -7,15 +7,15 @@ import {
   fullCopyCheck,
   oldEventsCheck,
   sameArchiveCheck,
-} from '../features/archive/health-checks.ts'
-import { backupsCheck } from '../features/backup/health-checks.ts'
-import { claimedOnceCheck } from '../features/claims/health-checks.ts'
-import { consumersCheck } from '../features/consumers/health-checks.ts'
-import { processCommandsCheck } from '../features/dead-letters/health-checks.ts'
-import { causesCheck } from '../features/ordering/health-checks.ts'
-import { queriesCheck } from '../features/queries/health-checks.ts'
-import { endsAllowedCheck, endsCheck } from '../features/retention/health-checks.ts'
-import { sharedStoreCheck } from '../features/shared-store/health-checks.ts'
+} from '../features/archive/index.ts'
+import { backupsCheck } from '../features/backup/index.ts'
+import { claimedOnceCheck } from '../features/claims/index.ts'
+import { consumersCheck } from '../features/consumers/index.ts'
+import { processCommandsCheck } from '../features/dead-letters/index.ts'
+import { causesCheck } from '../features/ordering/index.ts'
+import { queriesCheck } from '../features/queries/index.ts'
+import { endsAllowedCheck, endsCheck } from '../features/retention/index.ts'
+import { sharedStoreCheck } from '../features/shared-store/index.ts'
 import { aggregatesCheck, filesCheck, filtersCheck, historyCheck } from './health/application-code.ts'
 import { diskSpaceCheck, diskSpeedCheck, ownStoreCheck } from './health/disks.ts'
 import {

@@ -6,7 +6,7 @@ import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import { levelOf } from '../core/level.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
-import { oldEventsOf } from '../features/archive/health/full-copy.ts'
+import { oldEventsOf } from '../features/archive/index.ts'
 import { majorityOf } from '../raft/quorum.ts'
 import type { StatusSources } from './status-sources.ts'
 

@@ -21,16 +21,18 @@ import { thisRelease } from '../core/level.ts'
 import { checkName } from '../core/names.ts'
 import { startStallDetector } from '../core/stall-detector.ts'
 import { watchReadiness } from '../diagnosis/readiness.ts'
-import { openKeyLocation } from '../features/archive/keys/node-key-copy.ts'
-import type { ObjectStore } from '../features/archive/locations/object-store.ts'
-import { checkKeepLocal, checkNothingOffloaded, openArchive } from '../features/archive/node-archive.ts'
-import { oldEventsOfNode } from '../features/archive/offload/offload-bounds.ts'
 import {
+  checkKeepLocal,
+  checkNothingOffloaded,
   connectOffloadedHistory,
+  type ObjectStore,
   type OffloadedHistory,
-} from '../features/archive/offload/offloaded-history.ts'
+  oldEventsOfNode,
+  openArchive,
+  openKeyLocation,
+} from '../features/archive/index.ts'
 import { attachStore } from '../features/glyn-store/index.ts'
-import { startQueries } from '../features/queries/start-queries.ts'
+import { startQueries } from '../features/queries/index.ts'
 import { checkStoreMode, type SharedStart, startShared } from '../features/shared-store/index.ts'
 import { createRpc } from '../mesh/create-rpc.ts'
 import type { Mesh } from '../mesh/mesh.ts'

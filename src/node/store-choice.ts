@@ -1,7 +1,11 @@
 // Resolves where a node stores events: on its disk, in memory or in a shared store.
 import { GlynError } from '../core/errors.ts'
-import { type GlynStore, isGlynStore } from '../features/glyn-store/glyn-store.ts'
-import type { InnerStore, LocalStoreChoice } from '../features/glyn-store/inner-store.ts'
+import {
+  type GlynStore,
+  type InnerStore,
+  isGlynStore,
+  type LocalStoreChoice,
+} from '../features/glyn-store/index.ts'
 import { type CompleteNodeOptions, nodeDefaults } from '../options/node-defaults.ts'
 import type { NodeOptions } from '../options/node-options.ts'
 import type { SharedStore } from '../store/shared-store.ts'

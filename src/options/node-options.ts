@@ -2,8 +2,7 @@
 // Every field needs a row in `option-table.ts`.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { Log } from '../core/log.ts'
-import type { GlynStore } from '../features/glyn-store/glyn-store.ts'
-import type { InnerStore } from '../features/glyn-store/inner-store.ts'
+import type { GlynStore, InnerStore } from '../features/glyn-store/index.ts'
 import type { AnyHandler, AnyHandlerFunction } from '../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../readers/process/define-process.ts'
 import type { AnyQuery, AnyQueryFunction } from '../readers/query/define-query.ts'

@@ -3,7 +3,6 @@ import { createReadStream, existsSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { Command } from 'commander'
-import { gatherAggregates } from '../../aggregates/loaded-aggregates.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { GlynError } from '../../core/errors.ts'
 import { levelOf } from '../../core/level.ts'
@@ -11,6 +10,7 @@ import type { ImportCommand } from '../../features/export/import-batch.ts'
 import {
   checkExport,
   type ExportContents,
+  gatherAggregates,
   type ImportOptions,
   type ImportSummary,
   type ImportTarget,

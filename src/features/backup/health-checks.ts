@@ -7,8 +7,7 @@ import {
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
-import type { ClusterState } from '../../cluster/cluster-state.ts'
-import { members } from '../../cluster/cluster-state.ts'
+import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import { formatDuration } from '../../core/format.ts'
 
 export interface BackupHealthSources extends Pick<ClusterSources, 'nowMs' | 'state' | 'running'> {

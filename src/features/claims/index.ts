@@ -2,3 +2,4 @@
 export { claimsSubject, createClaimRegisters, secretAggregate } from './claim-registers.ts'
 export { type ClaimReservations, createClaimReservations } from './claim-reservations.ts'
 export type { DuplicateClaims } from './duplicate-claims.ts'
+export { type ClaimsHealthSources, claimedOnceCheck } from './health-checks.ts'

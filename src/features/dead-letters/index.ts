@@ -16,6 +16,7 @@ import { createProcessesApi, type ProcessesNeeds } from './refused-commands-api.
 import { createRefusedCounts, type RefusedCounts, type RefusedCountsNeeds } from './refused-counts.ts'
 import { retryAfterReload } from './retry-after-reload.ts'
 
+export { type DeadLetterHealthSources, processCommandsCheck } from './health-checks.ts'
 export { createParkedEventsApi } from './parked-events-api.ts'
 export { createParkedRequests, type ParkedRequests } from './parked-requests.ts'
 export { findUnencryptedReasons } from './unencrypted-reasons.ts'

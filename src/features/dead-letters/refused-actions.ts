@@ -16,7 +16,11 @@ import { type RefusedCommand, refusedKey } from '../../readers/dead-letters/refu
 import { outputAgainId, refusedId } from '../../readers/process/derived-id.ts'
 import { instanceType, type Reacted } from '../../readers/process/process-aggregate.ts'
 import { targetFaults } from '../../readers/process/process-sends.ts'
-import { dropInputCommand, type ParkedInput, tellAgain } from '../../readers/process/process-waiting.ts'
+import {
+  dropInputCommand,
+  type ParkedInput,
+  redeliveryCommands,
+} from '../../readers/process/process-waiting.ts'
 import type { Reactions } from '../../readers/reactions/reactions.ts'
 import { readEvent } from '../../readers/read-event.ts'
 import type { EventUpcaster } from '../../readers/upcast-events.ts'
@@ -87,7 +91,7 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
     const commandId = outputAgainId(entry, name, attempt)
     const envelopes =
       sent === undefined
-        ? await redeliveryCommands({ process: name, instance, step: step.sequence }, parked, options)
+        ? await collectRedeliveries({ process: name, instance, step: step.sequence }, parked, options)
         : [{ ...sent, commandId, metadata: step.metadata, keepsOutcome: true }]
     const time = new Date(clock.wallTime()).toISOString()
     let outcome: Outcome | undefined
@@ -111,7 +115,7 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
   }
 
   /** Returns the commands that redeliver a parked event. A removed or forgotten event is skipped. */
-  async function redeliveryCommands(
+  async function collectRedeliveries(
     waiting: ParkedInput,
     parked: EventLocator | undefined,
     options: Deadline,
@@ -123,7 +127,7 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
     const { renamed } = upcaster
     const isWanted = (row: StoredEvent): boolean =>
       row.type !== forgottenEventType && passesSinceRenamed(filter, row, renamed)
-    return tellAgain(waiting, found.filter(isWanted))
+    return redeliveryCommands(waiting, found.filter(isWanted))
   }
 
   /** Dropping a parked event releases the events that wait behind it. */

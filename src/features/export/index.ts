@@ -1,4 +1,6 @@
 // Exports of events as verifiable text files, and imports of such files.
+
+export { gatherAggregates } from '../../aggregates/loaded-aggregates.ts'
 export { type EventSource, runningSource } from './event-source.ts'
 export { type ExportSummary, exportToFile, exportToStream } from './run-export.ts'
 export {

@@ -18,6 +18,9 @@ import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { attachNode, type GlynStore } from './glyn-store.ts'
 import { replicatedStoreOfNode, sharedStoreOfNode } from './store-of-node.ts'
 
+export { type GlynStore, isGlynStore } from './glyn-store.ts'
+export type { InnerStore, LocalStoreChoice } from './inner-store.ts'
+
 export interface GlynStoreNeeds {
   readonly settings: Pick<ClusterSettings, 'clusterId' | 'partitions'>
   readonly clock: Clock

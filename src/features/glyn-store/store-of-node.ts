@@ -18,7 +18,7 @@ import type { Append, AppendResult, SharedStore } from '../../store/shared-store
 import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { withDeadline } from '../../time/waiting.ts'
-import { readHeads } from '../backup/write-backup.ts'
+import { readHeads } from '../backup/index.ts'
 import { prepareAppend } from '../commands/index.ts'
 import type { StoreOfNode } from './glyn-store.ts'
 

@@ -59,7 +59,7 @@ export function eventSource(needs: EventSourceNeeds, databasePath: string | null
         ? null
         : {
             path: databasePath,
-            readerModule: entryPointUrl('readers/query/log-reader').href,
+            readerModule: entryPointUrl('features/queries/log-reader').href,
             readableThrough: feed.readableThrough,
           },
   }

@@ -1,4 +1,5 @@
 // The queries (projections) of a node, and the API that asks them.
 export { eventSource } from './event-source.ts'
+export { type QueryHealthSources, queriesCheck } from './health-checks.ts'
 export { createQueriesApi } from './queries-api.ts'
 export { type NodeQueries, startQueries } from './start-queries.ts'

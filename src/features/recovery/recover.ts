@@ -13,7 +13,7 @@ import { hashEntry } from '../../store/hash-entry.ts'
 import { encodeRecord } from '../../store/record-codec.ts'
 import type { LocalStore, PartitionWrite } from '../../store/store.ts'
 import { verifyLog } from '../../store/verify-log.ts'
-import { chainEntries, restoredPayload } from '../backup/appended-entries.ts'
+import { chainEntries, restoredPayload } from '../backup/index.ts'
 import type { GroupPlan, RecoveryPlan, Survivor } from './recovery-plan.ts'
 
 /** The number of bytes of the controller's log that are read at a time. */

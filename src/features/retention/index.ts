@@ -3,6 +3,7 @@
 export type { BlockedRemoval } from './blocked-removals.ts'
 export { checkExport, type ExportCheck, findDeletionAfter, refusingOverlap } from './deletion-overlap.ts'
 export {
+  checkRetentionBlockingQueries,
   endsAllowedCheck,
   endsCheck,
   findRetentionBlockingQueries,

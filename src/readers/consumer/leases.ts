@@ -1,7 +1,6 @@
 // The lease of one consumer in one partition. There is at most one at a time. Leases live in memory, so after a leader
 // change all unacknowledged events are redelivered.
-import type { Clock } from '../../core/clock.ts'
-import { runningTime } from '../../core/clock.ts'
+import { type Clock, runningTime } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import type { ConsumerBatch } from './consumer-reader.ts'

@@ -47,7 +47,10 @@ export interface ParkedInput {
  * Returns the commands that redeliver a parked event, in order. `rows` is the event after upcasting. If that splits it,
  * the parts are delivered one by one and the event stays parked until the last.
  */
-export const tellAgain = (parked: ParkedInput, rows: readonly StoredEvent[]): readonly CommandEnvelope[] =>
+export const redeliveryCommands = (
+  parked: ParkedInput,
+  rows: readonly StoredEvent[],
+): readonly CommandEnvelope[] =>
   rows.length === 0
     ? [dropInputCommand(parked)]
     : rows.map((row, at) => {
@@ -192,7 +195,7 @@ async function deliver(
     const found = await environment.readEvent(next, options)
     // If its data was erased meanwhile, the event has another type.
     const wanted = found.filter(row => passesSinceRenamed(process.filter ?? {}, row, environment.renamed))
-    for (const command of tellAgain(parked, wanted)) await environment.send(command, options)
+    for (const command of redeliveryCommands(parked, wanted)) await environment.send(command, options)
     return
   }
   const [step] = await readStep(context, row, next.type === 'timer' ? next.setBy : next.sentBy)

@@ -2,8 +2,12 @@
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import type { LastError } from '../../plugin/error-text.ts'
-import type { FailingAction } from '../dead-letters/parked-events.ts'
-import { type FailingEvent, keyOf, type StoredParkedEvent } from '../dead-letters/parked-events.ts'
+import {
+  type FailingAction,
+  type FailingEvent,
+  keyOf,
+  type StoredParkedEvent,
+} from '../dead-letters/parked-events.ts'
 
 /** Rows that are performed sequentially. */
 export interface Lane {

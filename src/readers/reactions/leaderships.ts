@@ -3,8 +3,7 @@
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Truncation } from '../../store/shared-log.ts'
-import type { HeadHistory } from '../../time/head-history.ts'
-import { createHeadHistory } from '../../time/head-history.ts'
+import { createHeadHistory, type HeadHistory } from '../../time/head-history.ts'
 import { within } from '../../time/waiting.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 

@@ -41,7 +41,7 @@ t.test(
 
     const localLog: LocalLog = {
       path,
-      readerModule: new URL('../../../src/readers/query/log-reader.ts', import.meta.url).href,
+      readerModule: new URL('../../../src/features/queries/log-reader.ts', import.meta.url).href,
       readableThrough: partition => (partition === 1 ? committed : 0),
     }
     const reads: number[] = []
@@ -78,7 +78,7 @@ t.test('a log that was deleted since it could be read here is read through the h
   const chain = createChain()
   const localLog: LocalLog = {
     path,
-    readerModule: new URL('../../../src/readers/query/log-reader.ts', import.meta.url).href,
+    readerModule: new URL('../../../src/features/queries/log-reader.ts', import.meta.url).href,
     readableThrough: () => 5,
   }
   const source = createMemorySource(localLog)
@@ -104,7 +104,7 @@ t.test('a log that was deleted since it could be read here is read through the h
 t.test('a log that cannot be opened is said', async t => {
   const localLog: LocalLog = {
     path: join(t.testdir(), 'missing.db'),
-    readerModule: new URL('../../../src/readers/query/log-reader.ts', import.meta.url).href,
+    readerModule: new URL('../../../src/features/queries/log-reader.ts', import.meta.url).href,
     readableThrough: () => 1,
   }
   const { status } = await withHost(t, {

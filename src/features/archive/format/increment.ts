@@ -11,7 +11,7 @@ import { GlynError } from '../../../core/errors.ts'
 import { decodeEntries, encodeEntries } from '../../../pubsub/topic-message.ts'
 import { type Entry, genesisHash } from '../../../raft/entry.ts'
 import { hashEntry } from '../../../store/hash-entry.ts'
-import { backupMagic, encodeFrame, frameBytesMax, readFrames } from '../../backup/backup-frames.ts'
+import { backupMagic, encodeFrame, frameBytesMax, readFrames } from '../../backup/index.ts'
 import type { Span } from './archive-names.ts'
 
 /**

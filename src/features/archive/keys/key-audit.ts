@@ -10,7 +10,7 @@ import { openRow } from '../../../store/event-cipher.ts'
 import type { KeyStore, KnownKeys } from '../../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../../store/memory/memory-key-store.ts'
 import { decodeRecord } from '../../../store/record-codec.ts'
-import type { BackupPart } from '../../backup/backup-contents.ts'
+import type { BackupPart } from '../../backup/index.ts'
 import type { ObjectStore } from '../locations/object-store.ts'
 import { type LoadedKeyCopy, listKeyCopies, loadKeyCopy } from './read-key-copy.ts'
 

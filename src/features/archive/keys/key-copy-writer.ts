@@ -11,7 +11,7 @@ import type { Log } from '../../../core/log.ts'
 import { bucketOf, combineFingerprints } from '../../../store/key-fingerprints.ts'
 import { type KnownKeys, keyBuckets, type SubjectKey } from '../../../store/key-store.ts'
 import { nextTurn } from '../../../time/waiting.ts'
-import { pageMax } from '../../erasure/key-exchange.ts'
+import { pageMax } from '../../erasure/index.ts'
 import { isDeletionForbidden, type ObjectStore } from '../locations/object-store.ts'
 import {
   encodeKeyObject,

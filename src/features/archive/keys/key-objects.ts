@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto'
 import { hasCode } from '../../../core/errors.ts'
 import { type KnownKeys, keyBuckets } from '../../../store/key-store.ts'
-import { formatKnownKeys, parseKnownKeys } from '../../erasure/known-keys-codec.ts'
+import { formatKnownKeys, parseKnownKeys } from '../../erasure/index.ts'
 import type { ListedObject, ObjectStore } from '../locations/object-store.ts'
 
 export const recentGroup = keyBuckets

@@ -5,7 +5,7 @@
 
 import { bucketOf, createKeyFingerprints } from '../../../store/key-fingerprints.ts'
 import { type KeyStore, type KnownKeys, type SubjectKey, subjectsToForget } from '../../../store/key-store.ts'
-import { pageMax, pagesOf } from '../../erasure/key-exchange.ts'
+import { pageMax, pagesOf } from '../../erasure/index.ts'
 
 export type LocalKeys = Pick<
   KeyStore,

@@ -2,7 +2,7 @@
 // checksum, so damage usually costs only a part of one increment. Nothing is returned that fails its checksum.
 import { constants, crc32, inflateRawSync } from 'node:zlib'
 import { unknownHash } from '../../../raft/entry.ts'
-import { frameKinds } from '../../backup/backup-frames.ts'
+import { frameKinds } from '../../backup/index.ts'
 import type { Span } from '../format/archive-names.ts'
 import {
   archiveMagic,

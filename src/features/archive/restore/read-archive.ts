@@ -3,8 +3,7 @@
 import type { AggregateKey } from '../../../core/command.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
 import { formatToken } from '../../../core/token.ts'
-import { type BackupHeader, backupVersion } from '../../backup/backup-contents.ts'
-import { encodeBackup } from '../../backup/encode-backup.ts'
+import { type BackupHeader, backupVersion, encodeBackup } from '../../backup/index.ts'
 import { objectsWith } from '../format/archive-names.ts'
 import {
   type ArchiveReader,

@@ -2,7 +2,7 @@
 import { GlynError } from '../../../core/errors.ts'
 import { type Entry, genesisHash, isKnownHash, unknownHash } from '../../../raft/entry.ts'
 import { hashEntry } from '../../../store/hash-entry.ts'
-import type { Gap, HistoryPart } from '../../backup/backup-contents.ts'
+import type { Gap, HistoryPart } from '../../backup/index.ts'
 import type { ArchiveReader } from '../format/archive-series.ts'
 import { type End, type Ends, framesOf, type IncrementRef } from '../format/increment.ts'
 import type { SalvagedIncrement } from './intact-increments.ts'

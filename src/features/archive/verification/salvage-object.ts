@@ -1,5 +1,5 @@
 // Recovers what is intact in a damaged object, so that a repair keeps its restore points.
-import { readFrames } from '../../backup/backup-frames.ts'
+import { readFrames } from '../../backup/index.ts'
 import type { Span } from '../format/archive-names.ts'
 import { ignoreDamage } from '../format/archive-series.ts'
 import { decodeObject, encodeObject, type Increment } from '../format/increment.ts'

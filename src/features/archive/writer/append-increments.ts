@@ -1,7 +1,7 @@
 // Copies the entries up to the next restore point into the archive, as one or more increments.
 import { GlynError, hasCode } from '../../../core/errors.ts'
 import { packageVersion } from '../../../platform/version.ts'
-import { findDeletionAfter } from '../../retention/deletion-overlap.ts'
+import { findDeletionAfter } from '../../retention/index.ts'
 import { type ArchiveObject, objectName, seriesPrefix, sortObjects } from '../format/archive-names.ts'
 import {
   type Ends,

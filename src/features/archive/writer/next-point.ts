@@ -3,7 +3,7 @@ import { GlynError, isGlynError } from '../../../core/errors.ts'
 import { formatIds } from '../../../core/format.ts'
 import type { Positions } from '../../../core/position.ts'
 import type { LogCopy } from '../../../readers/log-copy.ts'
-import type { RestorePoints } from '../../backup/restore-points.ts'
+import type { RestorePoints } from '../../backup/index.ts'
 
 export interface NextPoint {
   /** Partitions without a leader are left out. */

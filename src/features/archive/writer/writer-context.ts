@@ -4,7 +4,7 @@ import type { Clock } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'
 import type { Positions } from '../../../core/position.ts'
 import type { LogCopy } from '../../../readers/log-copy.ts'
-import type { RestorePoints } from '../../backup/restore-points.ts'
+import type { RestorePoints } from '../../backup/index.ts'
 import type { Ends } from '../format/increment.ts'
 import type { ObjectStore } from '../locations/object-store.ts'
 

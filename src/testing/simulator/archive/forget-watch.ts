@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../core/clock.ts'
 import { isGlynError } from '../../../core/errors.ts'
-import { decodeKeyObject } from '../../../features/archive/keys/key-objects.ts'
+import { decodeKeyObject } from '../../../features/archive/index.ts'
 import { referenceOf } from '../../../store/event-cipher.ts'
 import { pause } from '../../../time/waiting.ts'
 import type { CommitOracle } from '../commit-oracle.ts'

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError } from '../../../core/errors.ts'
-import { deletionForbidden, type ObjectStore } from '../../../features/archive/locations/object-store.ts'
+import { deletionForbidden, type ObjectStore } from '../../../features/archive/index.ts'
 import { pause } from '../../../time/waiting.ts'
 
 export interface BucketCall {

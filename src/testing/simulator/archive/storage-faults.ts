@@ -1,5 +1,5 @@
 // Breaks the archive and the key location, as the seed decides, and heals them.
-import { sortObjects } from '../../../features/archive/format/archive-names.ts'
+import { sortObjects } from '../../../features/archive/index.ts'
 import type { Dice } from '../seeded-random.ts'
 import type { Trace } from '../trace.ts'
 import type { VirtualTime } from '../virtual-time.ts'

@@ -1,11 +1,11 @@
 // Gives a query's worker thread read-only access to the events on this node's disk.
 import { dirname } from 'node:path'
 import { isForReaders } from '../../core/system-types.ts'
+import type { LogFileReader } from '../../readers/query/query.ts'
 import { openRow } from '../../store/event-cipher.ts'
 import { hasKeyFiles } from '../../store/sqlite/key-files.ts'
 import { openSqliteKeyReader, type SqliteKeyReader } from '../../store/sqlite/sqlite-key-reader.ts'
 import { openSqliteLogReader } from '../../store/sqlite/sqlite-log-reader.ts'
-import type { LogFileReader } from './query.ts'
 
 export function openLogReader(path: string): LogFileReader {
   const reader = openSqliteLogReader(path)
