@@ -1,0 +1,117 @@
+// The known fields of aggregates, queries, handlers and process managers. Filters, `ends`, `carry` and the splits in
+// `upcast` are not listed, because loading a definition refuses their unknown fields.
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type { AnyAggregate, EventRename } from '../core/aggregate.ts'
+import {
+  type FieldNames,
+  findUnknownFields,
+  findUnknownMethods,
+  type UnknownField,
+} from '../core/unknown-fields.ts'
+import type { AnyHandler } from './handler/define-handler.ts'
+import type { AnyProcess } from './process/define-process.ts'
+import type { AnswerWithSchema, QueryDefinition } from './query/query.ts'
+
+export type DefinitionKind = 'aggregate' | 'query' | 'handler' | 'process'
+
+const aggregate: FieldNames<AnyAggregate> = {
+  type: true,
+  emptyState: true,
+  handle: true,
+  apply: true,
+  snapshotEvery: true,
+  grouped: true,
+  commands: true,
+  upcast: true,
+  events: true,
+  eventSchemas: true,
+  '~types': true,
+  subject: true,
+  forgotten: true,
+  claims: true,
+  claimsOnce: true,
+  ends: true,
+  carry: true,
+}
+const rename: FieldNames<EventRename> = { to: true, steps: true }
+
+const query: FieldNames<QueryDefinition> = {
+  name: true,
+  formerly: true,
+  version: true,
+  rebuildOn: true,
+  filter: true,
+  order: true,
+  needsEnded: true,
+  init: true,
+  handle: true,
+  onMessage: true,
+  answer: true,
+  onError: true,
+  attempts: true,
+  afterParked: true,
+}
+const answer: FieldNames<AnswerWithSchema<StandardSchemaV1>> = { parameters: true, answer: true }
+
+const handler: FieldNames<AnyHandler> = {
+  name: true,
+  formerly: true,
+  version: true,
+  filter: true,
+  handle: true,
+  onError: true,
+  attempts: true,
+  startFrom: true,
+  backfill: true,
+  timeoutMs: true,
+}
+
+const processManager: FieldNames<AnyProcess> = {
+  name: true,
+  formerly: true,
+  filter: true,
+  correlate: true,
+  emptyState: true,
+  react: true,
+  restartOn: true,
+  keepFor: true,
+  rejected: true,
+  onError: true,
+  attempts: true,
+  startFrom: true,
+  backfill: true,
+}
+
+const fieldsOfKind = { aggregate, query, handler, process: processManager }
+
+/** Returns the unknown fields of a definition and of its parts. The function form of a query or handler has none. */
+export function findDefinitionFields(kind: DefinitionKind, definition: unknown): readonly UnknownField[] {
+  if (typeof definition !== 'object' || definition === null) return []
+  const names = fieldsOfKind[kind]
+  const own = [...findUnknownFields(definition, names), ...findUnknownMethods(definition, names)]
+  return [...own.filter(({ name }) => !usesItself(definition, name)), ...findInParts(kind, definition)]
+}
+
+function findInParts(kind: DefinitionKind, definition: object): readonly UnknownField[] {
+  if (kind === 'aggregate')
+    return Object.entries((definition as AnyAggregate).upcast ?? {}).flatMap(([type, entry]) =>
+      typeof entry === 'object' && entry !== null && 'to' in entry
+        ? findUnknownFields(entry, rename, `upcast.${type}`)
+        : [],
+    )
+  if (kind === 'query')
+    return Object.entries((definition as QueryDefinition).answer ?? {}).flatMap(([question, entry]) =>
+      findUnknownFields(entry, answer, `answer.${question}`),
+    )
+  return []
+}
+
+/** A helper that the definition's functions reach as `this.name` has an effect, so it is not a mistake. */
+function usesItself(definition: object, name: string): boolean {
+  for (const field in definition) {
+    const value = (definition as Record<string, unknown>)[field]
+    if (typeof value !== 'function') continue
+    for (const [, used] of String(value).matchAll(/\bthis\??\.([\w$]+)/g)) if (used === name) return true
+  }
+  return false
+}
