@@ -14,8 +14,6 @@ import { type ClaimReserverNeeds, createClaimReserver } from './claim-reserver.t
 import { type DuplicateClaims, type DuplicateClaimsNeeds, trackDuplicateClaims } from './duplicate-claims.ts'
 import { isPassUnfinished, markerCommand, markerOf, type Pair, type PassResult } from './pass-marker.ts'
 
-export type { DuplicateClaims }
-
 /** How long a command waits per attempt. */
 const waitMs = 4000
 /** The minimum pause after a failure. The pause is also at least as long as the failed attempt. */

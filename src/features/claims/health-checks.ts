@@ -1,7 +1,7 @@
 // Checks that no unique value belongs to two aggregates.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
-import type { DuplicateClaims } from './claim-reservations.ts'
+import type { DuplicateClaims } from './duplicate-claims.ts'
 
 export interface ClaimsHealthSources {
   /** Unique values that two aggregates have claimed, by type. */

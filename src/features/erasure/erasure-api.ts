@@ -1,5 +1,6 @@
 // Implements `forget`, `forgetStatus` and the search for lost keys.
 
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { checkPositive } from '../../api/check-arguments.ts'
 import type { KeysReport, LostKeys, SubjectReport } from '../../api/erasure-reports.ts'
 import type { NodeApi } from '../../api/node-api.ts'
@@ -9,8 +10,10 @@ import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { MemberContacts } from '../../cluster/member-contacts.ts'
 import type { Clock } from '../../core/clock.ts'
+import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { ReaderView } from '../../readers/reader-view.ts'
+import type { RaftEngine } from '../../replication/raft-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import type { Erasure } from './erasure.ts'
@@ -27,8 +30,10 @@ export interface ErasureApiNeeds {
   readonly state: () => ClusterState
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   readonly erasure: Erasure
-  readonly parts: Parameters<typeof findEndedAggregates>[0]
-  readonly store: LocalStore
+  readonly engine: Pick<RaftEngine, 'status'>
+  readonly host: Pick<AggregateHost, 'load'>
+  readonly partitionOf: (aggregate: AggregateKey) => number
+  readonly store: Pick<LocalStore, 'eventKinds'>
   readonly readers: ReaderView
   /** Finds failure reasons about these aggregates that an earlier release stored unencrypted. */
   readonly findPlainReasons: Parameters<typeof listLocalRemainingCopies>[0]['plainReasons']
@@ -48,7 +53,7 @@ export function createErasureApi(
     here: reference =>
       listLocalRemainingCopies({
         aggregates: erasure.aggregatesOf(reference),
-        ended: keys => findEndedAggregates(needs.parts, needs.store, keys),
+        ended: keys => findEndedAggregates(needs, needs.store, keys),
         readers: needs.readers,
         plainReasons: needs.findPlainReasons,
       }),

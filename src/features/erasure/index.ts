@@ -2,5 +2,5 @@
 export { assembleErasure } from './assemble-erasure.ts'
 export type { Erasure } from './erasure.ts'
 export { createErasureApi } from './erasure-api.ts'
-export { pageMax, pagesOf } from './key-exchange.ts'
+export { pageMax, pagesOf } from './key-pages.ts'
 export { formatKnownKeys, parseKnownKeys } from './known-keys-codec.ts'

@@ -8,8 +8,6 @@ import { createKeyComparer, type KeyComparer } from './key-comparer.ts'
 import { createKeyPusher, type KeyPusher } from './key-pusher.ts'
 import type { MemberMethodNeeds } from './member-methods.ts'
 
-export { pageMax, pagesOf } from './key-pages.ts'
-
 /** How long a restarted node waits for unreachable members to report the erasures that it missed. */
 const firstCompareMsMax = 30_000
 

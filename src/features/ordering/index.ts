@@ -1,5 +1,4 @@
 // The global order of events: one sequence across all partitions that is the same on every node and in every rebuild.
-export type { Unordered } from './cut-waits.ts'
 export { createEventOrder, type EventOrder } from './event-order.ts'
 export { causesCheck, type OrderingHealthSources } from './health-checks.ts'
 export {
