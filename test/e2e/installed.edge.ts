@@ -346,7 +346,7 @@ t.test('the packed tarball works in an empty directory', async t => {
     t.ok(existsSync(join(home, 'saved.glyn')))
     await eventually(async () => log.includes('seen: AccountOpened'), 'the handler runs')
     await eventually(async () => log.includes('on purpose'), 'the failure of the query is in the log')
-    t.match(log, /\(src\/query\/[a-z/-]+\.ts:\d+:\d+\)/, 'stack traces name the source')
+    t.match(log, /\(src\/readers\/query\/[a-z/-]+\.ts:\d+:\d+\)/, 'stack traces name the source')
     node.kill('SIGTERM')
     t.equal(await ended, 0)
   })

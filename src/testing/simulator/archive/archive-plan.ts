@@ -16,11 +16,13 @@ export const storageFaultKinds = [
   'damaged-keys',
 ] as const
 
+/** A fault that the simulator can inject into the archive or the key location. */
 export type StorageFaultKind = (typeof storageFaultKinds)[number]
 
 const endings = ['none', 'one-replica', 'keeper-leaves'] as const
 const keyHangs = ['none', 'short', 'past-deadline'] as const
 
+/** How a simulation uses its archive, and which faults the archive meets. */
 export interface ArchivePlan {
   /** All of the first nodes but one run with `--keep-local`. */
   readonly keepLocal: boolean
