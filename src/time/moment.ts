@@ -54,8 +54,7 @@ const zones: Readonly<Record<string, number>> = {
  */
 function readMoment(input: string): number | string {
   const text = input.trim()
-  // The pattern has adjacent optional spaces, so it would backtrack in cubic time on a long run of them.
-  const parts = momentPattern.exec(withNumbers(text).replace(/\s+/g, ' '))?.groups
+  const parts = partsOf(text)
   if (parts === undefined) return /^\+?\d{5,}-/.test(text) ? tooLate : ''
   // In `GMT+0100 (CET)` the name is redundant, but `(CET)` alone would be silently ignored.
   if (parts['stated'] === '' && parts['remark'] !== undefined) return ', whose zone stands in brackets'
@@ -73,6 +72,10 @@ function readMoment(input: string): number | string {
   const timeMs = midnightMs + (hour * 60 + minute - zone - ahead) * minuteMs + second * 1000 + millisecond
   return timeMs > latestMomentMs ? tooLate : timeMs
 }
+
+// The pattern has adjacent optional spaces, so it would backtrack in cubic time on a long run of them.
+const partsOf = (text: string): Readonly<Record<string, string | undefined>> | undefined =>
+  momentPattern.exec(withNumbers(text).replace(/\s+/g, ' '))?.groups
 
 const tooLate = ', after the year 9999'
 
@@ -94,6 +97,12 @@ function hourOf(hour: number, half: string | undefined): number {
 export function parseMoment(text: string): number {
   const found = readMoment(text)
   return typeof found === 'number' ? found : Number.NaN
+}
+
+/** Whether a valid timestamp has its own offset or zone, such as `Z` or `+01:00`. */
+export function statesOffset(text: string): boolean {
+  const parts = partsOf(text.trim())
+  return parts?.['hour'] === undefined ? /Z\s*(\(|$)/i.test(text) : parts['stated']?.trim() !== ''
 }
 
 /** Milliseconds since 1970 UTC. Throws INVALID_ARGUMENT that names the field, the value, what is wrong with it and what is allowed. */

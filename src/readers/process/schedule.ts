@@ -3,6 +3,7 @@
 import { parseDelay } from '../../core/delay.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
+import { checkTimeZone, offsetMs, toUtc } from './time-zone.ts'
 
 /** A day of the week, in lower-case English. */
 export type Weekday = 'sunday' | 'monday' | 'tuesday' | 'wednesday' | 'thursday' | 'friday' | 'saturday'
@@ -16,10 +17,13 @@ const weekdays: readonly Weekday[] = [
   'saturday',
 ]
 
+/** A day of the week, a day of the month from 1 to 28, or `'last'` for the last day of the month. */
+export type ScheduleDay = Weekday | number | 'last'
+
 /** A schedule as stored with its timer. `on` lists days of the week or month, and defaults to every day. */
 export type Schedule =
   | { readonly everyMs: number }
-  | { readonly time: string; readonly timeZone: string; readonly on?: readonly (Weekday | number)[] }
+  | { readonly time: string; readonly timeZone: string; readonly on?: readonly ScheduleDay[] }
 
 const dayMs = 86_400_000
 /** A shorter interval would amount to a busy loop. */
@@ -34,15 +38,15 @@ const timePattern = /^([01]\d|2[0-3]):([0-5]\d)$/
 /** Throws INVALID_ARGUMENT, which names the invalid field. */
 export function parseSchedule(
   when: unknown,
-  { timeZone, on }: { readonly timeZone?: string; readonly on?: readonly (Weekday | number)[] },
+  { timeZone, on }: { readonly timeZone?: string; readonly on?: readonly ScheduleDay[] },
 ): Schedule {
   if (typeof when === 'string' && timePattern.test(when)) {
-    if (timeZone !== undefined) checkZone(timeZone)
+    if (timeZone !== undefined) checkTimeZone('every', timeZone)
     if (on !== undefined && !(Array.isArray(on) && on.length > 0 && on.every(isDay)))
       throw invalid(
         'on',
         on,
-        `a list of ${weekdays.join(', ')}, or of days of the month from 1 to ${dayOfMonthMax}`,
+        `a list of ${weekdays.join(', ')}, or of days of the month from 1 to ${dayOfMonthMax}, or "last" for the last day of the month`,
       )
     return { time: when, timeZone: timeZone ?? 'UTC', ...(on === undefined ? {} : { on }) }
   }
@@ -62,19 +66,7 @@ export function parseSchedule(
 const isDay = (day: unknown): boolean =>
   typeof day === 'number'
     ? Number.isInteger(day) && day >= 1 && day <= dayOfMonthMax
-    : weekdays.includes(day as Weekday)
-
-function checkZone(timeZone: unknown): void {
-  try {
-    if (typeof timeZone === 'string') {
-      formatOf(timeZone)
-      return
-    }
-  } catch {
-    // The error below also lists what is allowed.
-  }
-  throw invalid('timeZone', timeZone, 'a name such as "Europe/Berlin"')
-}
+    : day === 'last' || weekdays.includes(day as Weekday)
 
 const invalid = (field: string, found: unknown, allowed: string): GlynError =>
   new GlynError('INVALID_ARGUMENT', `every: ${field} is ${showValue(found)}; allowed: ${allowed}`)
@@ -92,9 +84,7 @@ export function nextOccurrence(schedule: Schedule, afterMs: number, lastMs: numb
   const [hour = 0, minute = 0] = time.split(':').map(Number)
   const today = Math.floor((afterMs + offsetMs(timeZone, afterMs)) / dayMs)
   for (let day = today - 1; day <= today + daysAheadMax; day += 1) {
-    const date = new Date(day * dayMs)
-    const weekday = weekdays[date.getUTCDay()]
-    if (on !== undefined && !on.some(one => one === weekday || one === date.getUTCDate())) continue
+    if (on !== undefined && !on.some(one => fallsOn(one, day))) continue
     const turnMs = toUtc(timeZone, day * dayMs + (hour * 60 + minute) * 60_000)
     if (turnMs > afterMs) return turnMs
   }
@@ -104,41 +94,18 @@ export function nextOccurrence(schedule: Schedule, afterMs: number, lastMs: numb
   )
 }
 
-/** `localMs` is the local clock time, encoded as if it were UTC. */
-function toUtc(timeZone: string, localMs: number): number {
-  const before = offsetMs(timeZone, localMs - dayMs)
-  const after = offsetMs(timeZone, localMs + dayMs)
-  const fits = [before, after].find(offset => offsetMs(timeZone, localMs - offset) === offset)
-  return localMs - (fits ?? before)
+/** `day` counts local days since 1970. */
+function fallsOn(wanted: ScheduleDay, day: number): boolean {
+  if (wanted === 'last') return fallsOn(1, day + 1)
+  const date = new Date(day * dayMs)
+  return wanted === (typeof wanted === 'number' ? date.getUTCDate() : weekdays[date.getUTCDay()])
 }
 
-const formats = new Map<string, Intl.DateTimeFormat>()
-
-/** Formats are cached, because creating one is slow. Throws RangeError for an unknown time zone. */
-function formatOf(timeZone: string): Intl.DateTimeFormat {
-  let format = formats.get(timeZone)
-  if (format === undefined) {
-    const digits = {
-      month: 'numeric',
-      day: 'numeric',
-      hour: 'numeric',
-      minute: 'numeric',
-      second: 'numeric',
-    } as const
-    format = new Intl.DateTimeFormat('en-US', { timeZone, hourCycle: 'h23', year: 'numeric', ...digits })
-    formats.set(timeZone, format)
-  }
-  return format
-}
-
-/** Returns how far the time zone is ahead of UTC. */
-function offsetMs(timeZone: string, timeMs: number): number {
-  const parts = new Map(
-    formatOf(timeZone)
-      .formatToParts(timeMs)
-      .map(({ type, value }) => [type, Number(value)]),
-  )
-  const of = (type: Intl.DateTimeFormatPartTypes): number => parts.get(type) ?? 0
-  const shownMs = Date.UTC(of('year'), of('month') - 1, of('day'), of('hour'), of('minute'), of('second'))
-  return shownMs - Math.floor(timeMs / 1000) * 1000
+/** Whether both schedules have the same interval, or the same time, time zone and days in any order. */
+export function isSameSchedule(a: Schedule, b: Schedule): boolean {
+  const keyOf = (schedule: Schedule): string =>
+    'everyMs' in schedule
+      ? String(schedule.everyMs)
+      : [schedule.time, schedule.timeZone, ...[...new Set(schedule.on)].sort()].join()
+  return keyOf(a) === keyOf(b)
 }

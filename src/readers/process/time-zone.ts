@@ -1,0 +1,70 @@
+// Converts between UTC and the local time of a time zone, and detects zone names that are probably mistakes.
+import { GlynError } from '../../core/errors.ts'
+import { showValue } from '../../core/format.ts'
+
+const dayMs = 86_400_000
+
+/** Throws INVALID_ARGUMENT unless the time zone is known. `action` names the caller in the message. */
+export function checkTimeZone(action: 'at' | 'every', timeZone: unknown): void {
+  try {
+    if (typeof timeZone === 'string') {
+      formatOf(timeZone)
+      return
+    }
+  } catch {
+    // The error below also lists what is allowed.
+  }
+  const text = `${action}: timeZone is ${showValue(timeZone)}; allowed: a name such as "Europe/Berlin"`
+  throw new GlynError('INVALID_ARGUMENT', text)
+}
+
+/**
+ * Whether the name is an abbreviation such as `BST`. JavaScript maps each one to a single region, which is often not
+ * the intended one: `BST` is Dhaka, and `EST` is Panama, which has no daylight saving time.
+ */
+export const isAbbreviation = (timeZone: string): boolean => /^(?!GMT|UCT)[a-z]{2}t$/i.test(timeZone)
+
+/** Returns the region that a valid time zone name stands for, such as `Asia/Dhaka`. */
+export const regionOf = (timeZone: string): string => formatOf(timeZone).resolvedOptions().timeZone
+
+/**
+ * `localMs` is the local clock time, encoded as if it were UTC. A time that daylight saving skips is shifted by the
+ * gap, and a repeated time counts the first time.
+ */
+export function toUtc(timeZone: string, localMs: number): number {
+  const before = offsetMs(timeZone, localMs - dayMs)
+  const after = offsetMs(timeZone, localMs + dayMs)
+  const fits = [before, after].find(offset => offsetMs(timeZone, localMs - offset) === offset)
+  return localMs - (fits ?? before)
+}
+
+const formats = new Map<string, Intl.DateTimeFormat>()
+
+/** Formats are cached, because creating one is slow. Throws RangeError for an unknown time zone. */
+function formatOf(timeZone: string): Intl.DateTimeFormat {
+  let format = formats.get(timeZone)
+  if (format === undefined) {
+    const digits = {
+      month: 'numeric',
+      day: 'numeric',
+      hour: 'numeric',
+      minute: 'numeric',
+      second: 'numeric',
+    } as const
+    format = new Intl.DateTimeFormat('en-US', { timeZone, hourCycle: 'h23', year: 'numeric', ...digits })
+    formats.set(timeZone, format)
+  }
+  return format
+}
+
+/** Returns how far the time zone is ahead of UTC. */
+export function offsetMs(timeZone: string, timeMs: number): number {
+  const parts = new Map(
+    formatOf(timeZone)
+      .formatToParts(timeMs)
+      .map(({ type, value }) => [type, Number(value)]),
+  )
+  const of = (type: Intl.DateTimeFormatPartTypes): number => parts.get(type) ?? 0
+  const shownMs = Date.UTC(of('year'), of('month') - 1, of('day'), of('hour'), of('minute'), of('second'))
+  return shownMs - Math.floor(timeMs / 1000) * 1000
+}
