@@ -5,6 +5,7 @@ import { silentLog } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import type { RequestOptions, Rpc, RpcHandler, RpcInit } from './rpc.ts'
 import { decodeRpcFrame, encodeAnswer, encodeFailure, encodeRequest, type RpcFrame } from './rpc-frame.ts'
+import { unsupportedMethod, withoutMethodList } from './unsupported-method.ts'
 
 /** The default limit of outgoing requests in flight. It equals a few seconds of full load. */
 const pendingMaxDefault = 20_000
@@ -181,13 +182,7 @@ export function createRpc(init: RpcInit): Rpc {
     try {
       stallDetector?.refuseLate(timeoutMs)
       const handler = handlers.get(method)
-      if (handler === undefined) {
-        const known = [...handlers.keys()].join(', ') || 'none'
-        throw new GlynError(
-          'INVALID_ARGUMENT',
-          `rpc method is ${JSON.stringify(method)}; served here: ${known}`,
-        )
-      }
+      if (handler === undefined) throw unsupportedMethod(method)
       if (serving >= servingMax) {
         throw new GlynError(
           'OVERLOADED',
@@ -277,7 +272,8 @@ function failureText(error: unknown): string {
 
 function parseFailure(text: string): GlynError {
   try {
-    return fromErrorBody(JSON.parse(text) as ErrorBody)
+    const body = JSON.parse(text) as ErrorBody
+    return fromErrorBody({ ...body, message: withoutMethodList(body.message) })
   } catch (cause) {
     return new GlynError(
       'INTERNAL',

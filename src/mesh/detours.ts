@@ -10,6 +10,7 @@ import { encodeJson } from '../core/json.ts'
 import { pause } from '../time/waiting.ts'
 import type { Mesh } from './mesh.ts'
 import type { RequestOptions, Rpc, RpcHandler } from './rpc.ts'
+import { unsupportedMethod } from './unsupported-method.ts'
 
 const relayMethod = 'rpc.pass'
 const echoMethod = 'rpc.echo'
@@ -141,8 +142,7 @@ export function createDetours(init: {
       )
     const handler = handlers.get(method)
     if (handler !== undefined) return await handler(from, body)
-    const known = [...handlers.keys()].join(', ')
-    throw new GlynError('INVALID_ARGUMENT', `rpc method is ${JSON.stringify(method)}; served here: ${known}`)
+    throw unsupportedMethod(method)
   }
 
   return {

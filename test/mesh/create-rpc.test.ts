@@ -94,7 +94,21 @@ t.test('an unknown method is refused by name', async t => {
   const { client, server, outcome } = await twoNodes()
   server.serve('one', () => bytes(''))
   const answer = await outcome(client.request('b', 'two', bytes(''), { timeoutMs }))
-  t.equal(answer, 'INVALID_ARGUMENT: rpc method is "two"; served here: one')
+  t.equal(
+    answer,
+    'INVALID_ARGUMENT: rpc method is "two"; that member does not serve it: it is still starting, or runs another release',
+  )
+})
+
+t.test('the list of methods that release 0.4.0 adds to that error is removed', async t => {
+  const { client, server, outcome } = await twoNodes()
+  server.serve('old', () => {
+    throw new GlynError('INVALID_ARGUMENT', 'rpc method is "old"; served here: one, two, three')
+  })
+  t.equal(
+    await outcome(client.request('b', 'old', bytes(''), { timeoutMs })),
+    'INVALID_ARGUMENT: rpc method is "old"; that member does not serve it: it is still starting, or runs another release',
+  )
 })
 
 t.test('after its deadline a request fails with TIMEOUT, and its late answer is ignored', async t => {
