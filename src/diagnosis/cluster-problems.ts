@@ -3,7 +3,7 @@ import { healthChecks } from './health-checks.ts'
 import { type MemberReport, type ReportedProblem, toReported } from './member-poller.ts'
 import type { HealthReport } from './node-status.ts'
 import type { TrackedProblem } from './problem-watch.ts'
-import { textOf } from './problems.ts'
+import { onOneLine, textOf } from './problems.ts'
 
 export interface ClusterProblem extends ReportedProblem {
   /** The line that `status` prints. */
@@ -33,7 +33,8 @@ export function mergeProblems(
     })
   }
   for (const problem of own.problems) add(toReported(problem), own, problem.promise.scope === 'cluster')
-  for (const one of others) for (const problem of one.problems) add(withNodeName(one, problem), one)
+  for (const one of others)
+    for (const problem of one.problems) add(onOneLine(withNodeName(one, problem)), one)
   return [...found.values()]
     .map(problem => ({ ...problem, text: textFor(own.peerId, problem) }))
     .sort((a, b) => checkIndexOf(a) - checkIndexOf(b))

@@ -20,10 +20,27 @@ export function textOf({ what, because, todo, tone }: Omit<Finding, 'id' | 'sinc
   return `${what}: ${because}. ${todo.startsWith('glyn-node ') ? todo : capitalized(todo)}`
 }
 
+/** Joins the lines of each text, which may quote an error of user code. `status` promises one line per problem. */
+export const onOneLine = <Found extends Pick<Finding, 'what' | 'because' | 'todo'>>(
+  finding: Found,
+): Found => ({
+  ...finding,
+  what: joinLines(finding.what),
+  ...(finding.because === undefined ? {} : { because: joinLines(finding.because) }),
+  todo: finding.todo === null ? null : joinLines(finding.todo),
+})
+
+const joinLines = (text: string): string => text.replace(/[\n\v\f\r\u0085\u2028\u2029]\s*/g, ' ')
+
 /** If `only` is set, runs just the partition checks, for that partition. */
 export function problemsOf(sources: StatusSources, only?: number): Problem[] {
   const asked = only === undefined ? sources : { ...sources, only }
   return healthChecks
     .filter(({ scope }) => only === undefined || scope === 'partition')
-    .flatMap(promise => promise.find(asked).map(finding => ({ ...finding, promise, text: textOf(finding) })))
+    .flatMap(promise =>
+      promise
+        .find(asked)
+        .map(onOneLine)
+        .map(finding => ({ ...finding, promise, text: textOf(finding) })),
+    )
 }
