@@ -116,7 +116,7 @@ function createListCommand({ io, setExitCode }: CommandContext, spec: DeadLetter
           // An owner that fails to load must not hide the others.
           if (name !== undefined || !isGlynError(error)) throw error
           setExitCode(1)
-          await writeLine(io.stderr, error.message)
+          await writeLine(io.stderr, showText(error.message))
         }
       }
       const silent = new Set([

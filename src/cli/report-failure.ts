@@ -4,6 +4,7 @@ import { type ErrorCode, exitCodeOf, GlynError, isGlynError, messageOf, toErrorB
 import { isPermanentFailure } from '../features/archive/locations/object-store.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, isGone, writeJson, writeLine } from './io.ts'
+import { indentStack } from './show-value.ts'
 import { withSourcePositions } from './source-positions.ts'
 
 /** `<again>` stands for the options that make the same command a retry. */
@@ -84,7 +85,7 @@ export async function reportFailure(
   if (isGlynError(known)) {
     if (next !== undefined) await writeLine(io.stderr, `What to do: ${asCalled(io, next)}.`)
   } else if (known instanceof Error && known.stack !== undefined) {
-    await writeLine(io.stderr, paint('dim', withSourcePositions(known.stack)))
+    await writeLine(io.stderr, paint('dim', indentStack(withSourcePositions(known.stack))))
   }
   return exitCode
 }

@@ -18,6 +18,7 @@ import {
 import { createPaint, type Io, writeJson, writeLine } from './io.ts'
 import { parseCount, parseDuration, parseMetadata } from './parse-arguments.ts'
 import { type JsonItem, readJsonItems } from './read-json-items.ts'
+import { showText } from './show-value.ts'
 import { openControlClients, openPeer, type TargetFlags } from './target.ts'
 
 /** The options of `send-command`. */
@@ -146,7 +147,7 @@ function createTextReport(io: Io): Report {
         if (shown <= shownFailuresMax) {
           await writeLine(
             io.stderr,
-            `${paint('yellow', `line ${result.line}:`)} ${problem} (command id ${result.commandId})`,
+            `${paint('yellow', `line ${result.line}:`)} ${showText(problem)} (command id ${result.commandId})`,
           )
         }
       }

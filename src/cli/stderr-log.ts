@@ -3,7 +3,7 @@ import { createRequire } from 'node:module'
 import { type Logger, pino, stdSerializers } from 'pino'
 import { asCalled } from './as-called.ts'
 import type { Io } from './io.ts'
-import { escapeControls, showText } from './show-value.ts'
+import { escapeControls, indentStack, showText } from './show-value.ts'
 import { withSourcePositions } from './source-positions.ts'
 
 const require = createRequire(import.meta.url)
@@ -55,8 +55,7 @@ function showFields(record: Readonly<Record<string, unknown>>, messageKey: strin
   const fields = Object.entries(record).filter(([name]) => ![messageKey, 'level', 'time'].includes(name))
   const stacks = fields.flatMap(([, value]) => stackOf(value) ?? [])
   const others = fields.filter(([, value]) => stackOf(value) === undefined)
-  // Indent the error's lines so that they cannot be mistaken for log records.
-  const indented = stacks.map(stack => stack.replace(/\n(?! )/g, '\n    '))
+  const indented = stacks.map(indentStack)
   return [others.map(([name, value]) => `${name}=${showField(value)}`).join(' '), ...indented].join('\n')
 }
 

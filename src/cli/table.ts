@@ -2,14 +2,18 @@
 import { stripVTControlCharacters } from 'node:util'
 import stringWidth from 'string-width'
 import { createPaint, type Io, ownEscape } from './io.ts'
+import { escapeLineBreaks } from './show-value.ts'
 
 const gap = '  '
 
-/** Cells may have several lines. Ends with a newline. */
-export function formatTable(io: Io, head: readonly string[], rows: readonly (readonly string[])[]): string {
+/** A list has one item per line. Line breaks in a string are escaped, so that text from users cannot forge a row. */
+export type Cell = string | readonly string[]
+
+/** Ends with a newline. */
+export function formatTable(io: Io, head: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const paint = createPaint(io, io.stdout)
   const table = [head.map(title => paint('bold', title)), ...rows].map(row =>
-    row.map(cell => cell.split('\n').map(text => ({ text, width: widthOf(text) }))),
+    row.map(cell => (typeof cell === 'string' ? [cell] : cell).map(toCellLine)),
   )
   const widths = head.map((_, column) =>
     table.reduce((most, row) => Math.max(most, ...(row[column] ?? []).map(({ width }) => width)), 0),
@@ -26,6 +30,11 @@ export function formatTable(io: Io, head: readonly string[], rows: readonly (rea
     ),
   )
   return `${lines.join('\n')}\n`
+}
+
+function toCellLine(line: string): { readonly text: string; readonly width: number } {
+  const text = escapeLineBreaks(line)
+  return { text, width: widthOf(text) }
 }
 
 /** Returns the width in terminal columns, with a fast path for ASCII. */

@@ -58,7 +58,7 @@ t.test(
     const paint = createPaint(io, io.stdout)
     const rows = [
       ['李雷', paint('yellow', 'open'), '1'],
-      ['Zoë', 'a\nbcdef', '2'],
+      ['Zoë', ['a', 'bcdef'], '2'],
       ['🙂', '', ''],
     ]
     await write(io.stdout, formatTable(io, ['name', 'state', 'n'], rows))
@@ -68,6 +68,18 @@ t.test(
     )
   },
 )
+
+t.test('a line break in a cell does not start a row', async t => {
+  t.equal(formatTable(createMemoryIo('/'), ['name', 'n'], [['a\nb', '1']]), 'name  n\na\\nb  1\n')
+})
+
+t.test('no line of a stack trace starts at the margin', async t => {
+  const io = createMemoryIo('/', { isTTY: true, env: { NO_COLOR: '1' } })
+  const error = Object.assign(new Error('no'), { stack: 'forged\nforged\n forged' })
+  createStderrLog(io, { level: 'info' }).warn({ err: error }, 'it failed')
+  await reportFailure(io, error, { isJson: false, command: 'query' })
+  t.same(io.err().match(/^ *forged$/gm), Array(6).fill('    forged'))
+})
 
 t.test('a table of a hundred thousand rows is there at once', async t => {
   const io = createMemoryIo('/')

@@ -10,6 +10,7 @@ import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
+import { showText } from '../show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `
@@ -105,10 +106,13 @@ async function printResult(io: Io, type: string, { aggregates, conflicts, failed
   const paint = createPaint(io, io.stdout)
   for (const { claim, aggregates: both } of conflicts) {
     const names = both.map(aggregateName).join(' and ')
-    await writeLine(io.stdout, `${paint('red', 'taken twice')}  ${claim}: ${names}`)
+    await writeLine(io.stdout, `${paint('red', 'taken twice')}  ${showText(claim)}: ${names}`)
   }
   for (const { aggregate, message } of failed)
-    await writeLine(io.stdout, `${paint('red', 'not reserved')} ${aggregateName(aggregate)}: ${message}`)
+    await writeLine(
+      io.stdout,
+      `${paint('red', 'not reserved')} ${aggregateName(aggregate)}: ${showText(message)}`,
+    )
   const problems = [
     ...(conflicts.length === 0 ? [] : [`${conflicts.length} taken twice`]),
     ...(failed.length === 0 ? [] : [`${failed.length} not reserved`]),

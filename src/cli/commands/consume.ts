@@ -10,6 +10,7 @@ import { messageOf } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { type CommandContext, type Io, isGone, writeData, writeJson, writeLine } from '../io.ts'
 import { parseCount, parseDuration } from '../parse-arguments.ts'
+import { showText } from '../show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `
@@ -54,7 +55,7 @@ export function createConsumeCommand({ io }: CommandContext): Command {
             onError(error, event) {
               // The reader of stdout has exited.
               if (isGone(error)) stop.abort()
-              const text = messageOf(error)
+              const text = showText(messageOf(error))
               void writeLine(io.stderr, event === null ? text : `${event.id}: ${text}`)
             },
           })

@@ -81,7 +81,7 @@ function formatChecks(io: Io, checks: readonly DoctorCheck[], failed: number): s
   const paint = createPaint(io, io.stdout)
   const rows = checks.map(({ name, state, text, remedy }) => {
     const [style, mark] = marks[state]
-    return [paint(style, mark), name, remedy === null ? text : `${text}\n→ ${remedy}`]
+    return [paint(style, mark), name, (remedy === null ? text : `${text}\n→ ${remedy}`).split('\n')]
   })
   const warnings = checks.filter(({ state }) => state === 'warning').length
   const end =

@@ -3,6 +3,7 @@ import { Command } from 'commander'
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../../api/explanation.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
+import { formatLines, showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
@@ -58,9 +59,9 @@ function formatExplanation(io: Io, explanation: Explanation): string {
     ),
   ]
   const parts = [
-    `${lines.join('\n')}\n`,
+    formatLines(lines),
     formatReplicas(io, explanation),
-    `${paint('bold', 'why there')}\n${explanation.why.map(sentence => `${sentence}\n`).join('')}`,
+    `${paint('bold', 'why there')}\n${formatLines(explanation.why)}`,
     formatChanges(io, explanation.changes),
   ]
   if (queries.length > 0) {
@@ -88,7 +89,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
   parts.push(
     problems.length === 0
       ? `${paint('green', 'No problems with this partition.')}\n`
-      : problems.map(problem => `${paint('yellow', 'problem:')} ${problem}\n`).join(''),
+      : formatLines(problems.map(problem => `${paint('yellow', 'problem:')} ${problem}`)),
   )
   return parts.join('\n')
 }
@@ -98,7 +99,7 @@ function formatQuarantined(
   { sequence, eventType, version, reason, since }: NonNullable<Explanation['quarantined']>,
 ): string {
   const paint = createPaint(io, io.stdout)
-  return `${paint('red', 'quarantined')} since ${clockTime(since)}: it takes no commands. Event ${sequence}, ${eventType} v${version}: ${reason}\n`
+  return `${paint('red', 'quarantined')} since ${clockTime(since)}: it takes no commands. Event ${sequence}, ${eventType} v${version}: ${showText(reason)}\n`
 }
 
 function formatPending({ commands, reads }: Explanation['pending']): string {
@@ -144,12 +145,12 @@ function formatChanges(io: Io, changes: readonly LeadershipChange[]): string {
   const lines = shown.map(({ time, term, name, type, reason }) => {
     const what = { elected: 'elected', 'stepped-down': 'stepped down', stood: 'stood for election' }[type]
     const why = reason.replace(/^elected in term \d+: /, '')
-    return `${clockTime(time)}  term ${term}  ${name} ${what}: ${why}\n`
+    return `${clockTime(time)}  term ${term}  ${name} ${what}: ${why}`
   })
   const more = changes.length - shown.length
   const rest = more > 0 ? `${more} earlier with --json\n` : ''
   const none = shown.length === 0 ? 'none since these nodes run\n' : ''
-  return `${paint('bold', 'changes of leadership')}\n${lines.join('')}${rest}${none}`
+  return `${paint('bold', 'changes of leadership')}\n${formatLines(lines)}${rest}${none}`
 }
 
 /** Formats a UTC time as `2026-01-31 08:31:04.120`. */

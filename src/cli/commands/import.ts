@@ -24,6 +24,7 @@ import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
 import { createProgressBar } from '../progress-bar.ts'
 import { readRecords } from '../read-records.ts'
+import { showText } from '../show-value.ts'
 import { untilStopped } from '../stopping.ts'
 import { addTargetOptions, withControlClient } from '../target.ts'
 
@@ -124,7 +125,7 @@ async function definitionsIn(io: Io, named?: string): Promise<ReadonlyMap<string
     throw new GlynError('INVALID_ARGUMENT', `--config is ${named}; allowed: a folder with aggregates/`)
   }
   const { bindings, problems } = await gatherAggregates({ configDirectory, aggregates: [] })
-  for (const problem of problems) await writeLine(io.stderr, `not used for the check: ${problem}`)
+  for (const problem of problems) await writeLine(io.stderr, `not used for the check: ${showText(problem)}`)
   return new Map([...bindings].map(([type, { definition }]) => [type, definition]))
 }
 

@@ -46,7 +46,7 @@ export function createMembersCommand({ io }: CommandContext): Command {
         member.state,
         member.role,
         member.state === 'removed' ? '' : member.reachable ? 'yes' : paint('red', 'no'),
-        member.addresses.join('\n'),
+        member.addresses,
       ])
       await write(
         io.stdout,

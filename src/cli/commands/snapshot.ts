@@ -7,6 +7,7 @@ import { aggregateName } from '../../core/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
+import { showText } from '../show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `
@@ -110,7 +111,7 @@ async function printSummary(io: Io, type: string, summary: SnapshotRebuildSummar
   const { rebuilt, failed, busy, failures, differences, differencesTotal } = summary
   const nameOf = ({ id }: { readonly id: string }): string => aggregateName({ type, id })
   for (const { aggregate, error } of failures)
-    await writeLine(io.stdout, `${paint('red', 'failed')}   ${nameOf(aggregate)}: ${error}`)
+    await writeLine(io.stdout, `${paint('red', 'failed')}   ${nameOf(aggregate)}: ${showText(String(error))}`)
   for (const { aggregate, where, sequence, found, replayed } of differences) {
     const what = where === 'snapshot' ? 'its snapshot' : 'its state in memory'
     await writeLine(

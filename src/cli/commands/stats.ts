@@ -6,6 +6,7 @@ import { aggregateName } from '../../core/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { formatCount } from '../queries-table.ts'
+import { formatLines } from '../show-value.ts'
 import { formatTable } from '../table.ts'
 import {
   addPeerOptions,
@@ -78,11 +79,11 @@ function ofNode(io: Io, { node, store, commands, queries, mesh, quarantined }: S
     type,
     formatCount(aggregates),
     formatCount(events),
-    kinds.map(kind => `${kind.type} v${kind.version}: ${formatCount(kind.events)}`).join('\n'),
+    kinds.map(kind => `${kind.type} v${kind.version}: ${formatCount(kind.events)}`),
   ])
   const table =
     rows.length === 0 ? '' : `\n${formatTable(io, ['type', 'aggregates', 'events', 'kinds'], rows)}`
-  return `${lines.join('\n')}\n${table}`
+  return `${formatLines(lines)}${table}`
 }
 
 function ofAggregate(io: Io, stats: AggregateStats): string {
@@ -114,7 +115,7 @@ function ofAggregate(io: Io, stats: AggregateStats): string {
     `leader     ${leader.name} ${leader.peerId}, partition ${position.partition}`,
     ...(quarantined === null ? [] : [paint('red', `quarantined: ${quarantined.reason}`)]),
   ]
-  return `${lines.join('\n')}\n`
+  return formatLines(lines)
 }
 
 function inBytes(bytes: number): string {

@@ -76,12 +76,7 @@ export function createTokenCommand({ io }: CommandContext): Command {
         const paint = createPaint(io, io.stdout)
         const rows = tokens.map(({ name, may, created, expires }) => {
           const isOver = expires !== null && Date.parse(expires) <= Date.now()
-          return [
-            name,
-            may.join('\n'),
-            created,
-            isOver ? paint('red', `${expires} (over)`) : (expires ?? 'never'),
-          ]
+          return [name, may, created, isOver ? paint('red', `${expires} (over)`) : (expires ?? 'never')]
         })
         await write(io.stdout, formatTable(io, ['name', 'may', 'created', 'expires'], rows))
       })
