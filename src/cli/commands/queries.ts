@@ -179,7 +179,7 @@ async function poll(io: Io, client: ControlClient, isJson: boolean): Promise<str
   } catch (error) {
     if (!isGlynError(error) || (!error.retryable && error.code !== 'NODE_NOT_RUNNING')) throw error
     if (isJson) return `${JSON.stringify({ error: { code: error.code, message: error.message } })}\n`
-    return `${createPaint(io, io.stdout)('yellow', error.message)}\n`
+    return `${createPaint(io, io.stdout)('yellow', showText(error.message))}\n`
   }
 }
 

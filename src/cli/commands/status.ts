@@ -7,6 +7,7 @@ import { levelOf } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
+import { formatLines } from '../show-value.ts'
 import { formatRemoved, formatTable } from '../table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
@@ -37,7 +38,7 @@ function formatStatus(io: Io, status: NodeStatus): string {
   const names = new Map(status.members.map(member => [member.peerId, member.name]))
   const leaderless = partitions.filter(partition => partition.leader === null)
   const led = partitions.filter(partition => partition.leader === node.peerId)
-  const parts = [
+  const summary = [
     `node       ${paint('bold', node.name)} ${node.peerId}, ${node.state}, up ${formatSeconds(node.uptimeSeconds)}, version ${node.version}\n`,
     formatStore(status),
     formatDisk(status),
@@ -50,6 +51,9 @@ function formatStatus(io: Io, status: NodeStatus): string {
         ? 'all have a leader\n'
         : `${paint('red', `without a leader: ${leaderless.map(({ id }) => id).join(' ')}`)}\n`),
     formatZones(status),
+  ]
+  const parts = [
+    formatLines(summary.filter(line => line !== '').map(line => line.trimEnd())),
     `\n${formatMembers(io, status, names)}`,
   ]
   if (queries.length > 0) parts.push(`\n${formatQueries(io, status)}`)
@@ -78,7 +82,7 @@ function formatProblems(io: Io, status: NodeStatus): string {
   })
   // A node of an earlier release reports no notes.
   const notes = (status.notes ?? []).map(note => `${paint('dim', 'note:   ')} ${note}`)
-  return [...problems, ...fine, ...notes].map(line => `${line}\n`).join('')
+  return formatLines([...problems, ...fine, ...notes])
 }
 
 function formatStore({ store }: NodeStatus): string {
@@ -169,7 +173,7 @@ function formatMembers(io: Io, status: NodeStatus, names: ReadonlyMap<string, st
       member.reachable ? member.state : paint('red', `${member.state}, not reachable`),
       member.role,
       String(countLed(member.peerId)),
-      member.addresses.join('\n'),
+      member.addresses,
     ]),
   )
   return removed === 0 ? table : `${table}${paint('dim', formatRemoved(removed))}\n`
