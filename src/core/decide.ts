@@ -163,7 +163,7 @@ function failedAt(call: string, cause: unknown): GlynError {
 }
 
 /** Validates the command and returns it with the output of its schema. */
-function checkCommand(aggregate: AnyAggregate, command: Command): Command {
+export function checkCommand(aggregate: AnyAggregate, command: Command): Command {
   const schemas = aggregate.commands as AnyAggregate['commands'] & Record<string, unknown>
   if (schemas === undefined) return command
   if (!Object.hasOwn(schemas, command.type)) {
