@@ -46,6 +46,11 @@ export interface LoadEventsOptions extends ReadOptions {
 export interface QueryOptions extends ReadOptions {
   /** A command's position token. The answer then includes the effects of that command. */
   readonly after?: string
+  /**
+   * Accepts an answer from a read model that is still being built, and so lacks events. By default the call waits for
+   * the build, and throws QUERY_LAGGING on timeout.
+   */
+  readonly partial?: boolean
 }
 
 /** Selects events by aggregate definition, and optionally by aggregate id and event type. */
@@ -218,7 +223,7 @@ const optionsOf: {
   execute: { ...executeOptions, signal: true },
   loadAggregate: { at: true, ...reading },
   loadEvents: { fromSequence: true, limit: true, ...reading },
-  query: { after: true, ...reading },
+  query: { after: true, partial: true, ...reading },
   subscribe: { ...subscribeOptions, filter: true, signal: true },
 }
 

@@ -168,6 +168,20 @@ export interface QueryBuild {
   readonly ratePerSecond: number
   readonly progress: BuildProgress
   readonly lastError: QueryStatus['lastError']
+  /**
+   * Present if it has parked more entries than the serving version. It takes over only when they have been retried or
+   * dropped. Until then, the query's `parked`, `held` and dead letters are those of this version.
+   */
+  readonly hasTooManyParked?: true
+}
+
+/** A read model that is still being built. Its questions wait, unless the caller accepts a partial answer. */
+export interface IncompleteReadModel {
+  readonly progress: BuildProgress
+  /** Why it is not complete yet. */
+  readonly reason: string
+  /** How long it has been building since the node started. */
+  readonly forMs: number
 }
 
 /** Counts of `onMessage` deliveries since the node started. */
@@ -200,6 +214,8 @@ export interface QueryStatus {
   /** The progress of the first catch-up since the query started. Null at other times. */
   readonly progress: BuildProgress | null
   readonly building: QueryBuild | null
+  /** Present while the query has no complete read model to answer from. */
+  readonly incomplete?: IncompleteReadModel
   readonly positions: Readonly<Record<string, number>>
   readonly file: string | null
   readonly lastError: {
@@ -215,6 +231,11 @@ export interface QueryStatus {
 export interface EventSource {
   /** The highest index known to be committed, by partition. */
   heads(): ReadonlyMap<number, number>
+  /**
+   * Returns heads that cover every command acknowledged before the call, and advances `heads` to them. Rejects if a
+   * leader does not answer. Absent if `heads` is always current.
+   */
+  currentHeads?(): Promise<ReadonlyMap<number, number>>
   /**
    * Calls the listener after heads have advanced, at most once per event loop turn. Returns an unsubscribe function.
    */
