@@ -1,9 +1,11 @@
 // Runs an aggregate's code: decides a command against a state, and applies a recorded event to a state.
+
 import type { AnyAggregate, Rejection } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import type { AggregateKey, Command, CommandContext } from './command.ts'
 import { GlynError, messageOf } from './errors.ts'
 import type { DomainEvent } from './event.ts'
+import { noteEventFields } from './event-fields.ts'
 import { showValue } from './format.ts'
 import { toJson } from './json.ts'
 import { limits } from './limits.ts'
@@ -221,6 +223,7 @@ function record(
     return refuse('a promise; allowed: events, because handle is synchronous')
   }
   if (typeof type !== 'string' || type === '') return refuse('an event without a type')
+  noteEventFields(aggregate, event)
   // A UTF-16 code unit takes at most three bytes, so most strings need not be encoded.
   if (type.length * 3 > limits.nameBytesMax && bytesOf(type) > limits.nameBytesMax) {
     return refuse(`an event type of ${bytesOf(type)} bytes; allowed: ${limits.nameBytesMax}`)

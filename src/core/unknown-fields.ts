@@ -103,3 +103,38 @@ export const noteDroppedFields = <Result extends object>(
 /** Returns what {@link noteDroppedFields} has recorded. */
 export const droppedFieldsOf = (result: unknown): readonly UnknownField[] =>
   (result as { readonly [dropped]?: readonly UnknownField[] } | null | undefined)?.[dropped] ?? none
+
+/** The unknown fields of one definition or call, which `owner` names: `process hold`, or `execute()`. */
+export interface OwnedFields {
+  readonly owner: string
+  readonly fields: readonly UnknownField[]
+}
+
+/** Remembers unknown fields that are seen only while code runs. */
+export interface SeenFields {
+  /** Returns the fields that were not seen before. */
+  add(owner: string, fields: readonly UnknownField[]): readonly UnknownField[]
+  of(owner: string): readonly UnknownField[]
+  forget(owner: string): void
+  list(): readonly OwnedFields[]
+}
+
+/** Names may come from data, as in `{ ...request.body }`, so their number is limited. */
+const seenPerOwnerMax = 20
+
+export function createSeenFields(): SeenFields {
+  const seen = new Map<string, readonly UnknownField[]>()
+  return {
+    add(owner, fields) {
+      const before = seen.get(owner) ?? none
+      const added = fields
+        .filter(({ within, name }) => !before.some(one => one.name === name && one.within === within))
+        .slice(0, seenPerOwnerMax - before.length)
+      seen.set(owner, withMore(before, added))
+      return added
+    },
+    of: owner => seen.get(owner) ?? none,
+    forget: owner => void seen.delete(owner),
+    list: () => [...seen].map(([owner, fields]) => ({ owner, fields })),
+  }
+}

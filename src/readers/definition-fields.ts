@@ -107,11 +107,13 @@ function findInParts(kind: DefinitionKind, definition: object): readonly Unknown
 }
 
 /** A helper that the definition's functions reach as `this.name` has an effect, so it is not a mistake. */
-function usesItself(definition: object, name: string): boolean {
-  for (const field in definition) {
-    const value = (definition as Record<string, unknown>)[field]
-    if (typeof value !== 'function') continue
-    for (const [, used] of String(value).matchAll(/\bthis\??\.([\w$]+)/g)) if (used === name) return true
-  }
-  return false
+function usesItself(definition: object | null, name: string): boolean {
+  if (definition === null) return false
+  const usesIt = ({ value }: PropertyDescriptor): boolean =>
+    typeof value === 'function' &&
+    [...String(value).matchAll(/\bthis\??\.([\w$]+)/g)].some(([, used]) => used === name)
+  return (
+    Object.values(Object.getOwnPropertyDescriptors(definition)).some(usesIt) ||
+    usesItself(Object.getPrototypeOf(definition) as object | null, name)
+  )
 }
