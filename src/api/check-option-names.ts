@@ -7,15 +7,10 @@ import { findMisspelt } from './misspelt.ts'
 export type OptionNames<Options> = Readonly<Record<keyof Required<Options>, true>>
 
 /**
- * Throws INVALID_ARGUMENT for a misspelling of a key of `names`. Returns unrelated names, because callers may pass
- * objects with extra properties.
+ * Throws INVALID_ARGUMENT for a misspelling of a key of `names`. Unrelated names pass, because callers may pass
+ * objects with extra properties. They are reported as unknown fields instead.
  */
-export function checkOptionNames(
-  call: string,
-  options: object | undefined,
-  names: object,
-): readonly string[] {
-  const others: string[] = []
+export function checkOptionNames(call: string, options: object | undefined, names: object): void {
   for (const name in options) {
     if (Object.hasOwn(names, name)) continue
     const meant = findMisspelt(name, Object.keys(names))
@@ -23,9 +18,7 @@ export function checkOptionNames(
       throw new GlynError('INVALID_ARGUMENT', `${name} is no option of ${call}; did you mean ${meant}?`, {
         details: { didYouMean: meant },
       })
-    others.push(name)
   }
-  return others
 }
 
 /** Copies the options listed in `names` that are not undefined. */

@@ -45,7 +45,7 @@ function suggestionFor({ name, known, isClassMember }: UnknownField): string | n
 }
 
 /** Quotes an unusual name, so that it cannot break a line of a terminal or a log. */
-const shown = (name: string): string => (/^[\w$.()-]{1,100}$/.test(name) ? name : showValue(name, 100))
+const shown = (name: string): string => (/^[\w$.() -]{1,100}$/.test(name) ? name : showValue(name, 100))
 
 /** Describes each field once. `owner` names the definition or call that has them, such as `aggregate user`. */
 export function reportUnknownFields(

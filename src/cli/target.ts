@@ -132,9 +132,9 @@ export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient |
   const { peer, scope } = settings
   if (peer === undefined) return null
   const secret = await readSecret(io, settings['secret-file'])
-  const { createPeerClient } = await import('../client/create-peer-client.ts')
+  const { startPeerClient } = await import('../client/start-peer-client.ts')
   const log = createStderrLog(io, { level: 'warn' })
-  return await createPeerClient({ peer, scope, log, ...(secret === undefined ? {} : { secret }) })
+  return await startPeerClient({ peer, scope, log, ...(secret === undefined ? {} : { secret }) })
 }
 
 function findTargets(io: Io, flags: TargetFlags) {

@@ -1,20 +1,24 @@
 // `connect`: the single entry point for clients, over the mesh, HTTP or a control socket.
+
 import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { checkPositive } from '../api/check-arguments.ts'
-import { checkOptionNames, type OptionNames } from '../api/check-option-names.ts'
+import { checkOptionNames } from '../api/check-option-names.ts'
 import { controlSocketName } from '../api/control-socket.ts'
 import { type TypedCalls, type TypedInspection, withDefinitions } from '../api/glyn-node.ts'
 import type { MemberApi, NodeApi } from '../api/node-api.ts'
+import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
 import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { type Log, silentLog } from '../core/log.ts'
+import { type FieldNames, findUnknownFields } from '../core/unknown-fields.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 import { consumeEvents } from './consume.ts'
 import type { ClientTls } from './http-calls.ts'
 import type { PeerClient } from './peer-client.ts'
 import { callRetrying } from './retrying.ts'
+import { watchClient } from './watch-client.ts'
 
 const connectTimeoutMs = 10_000
 const graceMs = 200
@@ -41,9 +45,10 @@ export interface ConnectOptions {
   readonly log?: Log
 }
 
-const connectOptions: OptionNames<ConnectOptions> = {
+const tlsFields: FieldNames<ClientTls> = { cert: true, key: true, ca: true }
+const connectOptions: FieldNames<ConnectOptions> = {
   token: true,
-  tls: true,
+  tls: tlsFields,
   scope: true,
   secret: true,
   timeoutMs: true,
@@ -85,6 +90,12 @@ export async function connect(
   options: ConnectOptions = {},
 ): Promise<Client> {
   checkOptionNames('connect', options, connectOptions)
+  const { log } = options
+  warnOfUnknownFields('connect()', findUnknownFields(options, connectOptions), log)
+  return watchClient(await openClient(target, options), { log, isTyped: true })
+}
+
+async function openClient(target: string | readonly string[], options: ConnectOptions): Promise<Client> {
   const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? connectTimeoutMs)
   const targets = [target].flat()
   const name = targets.join(', ')
@@ -153,8 +164,8 @@ async function openPeer(
   peer: readonly string[],
   { scope = 'default', secret, log = silentLog }: ConnectOptions,
 ): Promise<PeerClient> {
-  const { createPeerClient } = await import('./create-peer-client.ts')
-  return await createPeerClient({ peer, scope, log, ...(secret === undefined ? {} : { secret }) })
+  const { startPeerClient } = await import('./start-peer-client.ts')
+  return await startPeerClient({ peer, scope, log, ...(secret === undefined ? {} : { secret }) })
 }
 
 type Kind = { readonly type: 'peer' | 'url' } | { readonly type: 'socket'; readonly path: string }

@@ -1,11 +1,16 @@
 // The entry point of the library. The mesh and the stores are loaded lazily with the first node, so that code that only
 // imports definitions, such as query and handler threads, does not load them.
+
 import { join, resolve } from 'node:path'
+import { watchCallFields } from '../api/call-fields.ts'
 import { controlSocketName } from '../api/control-socket.ts'
 import type { GlynNode } from '../api/glyn-node.ts'
+import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
 import { GlynError } from '../core/errors.ts'
 import { silentLog } from '../core/log.ts'
+import { createSeenFields, type UnknownField } from '../core/unknown-fields.ts'
 import { checkNodeOptions } from '../options/check-node-options.ts'
+import type { StartOptions } from '../options/node-defaults.ts'
 import type { NodeOptions } from '../options/node-options.ts'
 import { clearingRealTimers, pinRealTimers } from '../platform/system-clock.ts'
 import { assertNodeVersion } from '../platform/version.ts'
@@ -17,14 +22,28 @@ import type { ServedNode } from '../server/serve-node.ts'
  * fake timers, and the store's errors.
  */
 export async function createNode(options: NodeOptions): Promise<GlynNode> {
+  const seen = createSeenFields()
+  const report = (owner: string, fields: readonly UnknownField[]): void =>
+    warnOfUnknownFields(owner, seen.add(owner, fields), options.log)
+  assertNodeVersion()
+  report('createNode()', checkNodeOptions(options))
+  return watchCallFields(await startChecked({ ...options, unknownOptions: seen.list }), report)
+}
+
+/** Starts the node of `glyn-node start`. Only the HTTP server calls it, and the server validates its own requests. */
+export async function createNodeForCli(options: NodeOptions): Promise<GlynNode> {
   assertNodeVersion()
   checkNodeOptions(options)
+  return await startChecked(options)
+}
+
+async function startChecked(options: StartOptions): Promise<GlynNode> {
   await pinRealTimers()
   const node = await startAndServe(options)
   return { ...node, close: () => clearingRealTimers(node.close) }
 }
 
-async function startAndServe(options: NodeOptions): Promise<GlynNode> {
+async function startAndServe(options: StartOptions): Promise<GlynNode> {
   const { startNode } = await import('./start-node.ts')
   const { control = false, http } = options
   if (control === false && http === undefined) return await startNode(options)

@@ -1,5 +1,13 @@
 // Validates the options of `createNode`. See also `check-option-names.ts`.
+
 import { checkOptionNames, type OptionNames } from '../api/check-option-names.ts'
+import {
+  type AnyFieldNames,
+  droppedFieldsOf,
+  findUnknownFields,
+  type UnknownField,
+} from '../core/unknown-fields.ts'
+import type { GlynStore } from '../features/glyn-store/index.ts'
 import type { TlsFiles } from '../server/tls-files.ts'
 import type { HttpOptions, NodeOptions } from './node-options.ts'
 import { optionRows, optionTable } from './option-table.ts'
@@ -20,15 +28,22 @@ const timing: OptionNames<NonNullable<NodeOptions['timing']>> = {
   heartbeatTicks: true,
 }
 
-/** Throws INVALID_ARGUMENT for a misspelled option, and for a value that its row refuses. Logs other unknown options. */
-export function checkNodeOptions(options: NodeOptions): void {
+const nodeOptions: AnyFieldNames = {
+  ...Object.fromEntries(optionRows.map(([name]) => [name, true] as const)),
+  http: { ...httpOptions, tls: tlsFiles },
+  timing,
+}
+
+/**
+ * Throws INVALID_ARGUMENT for a misspelled option, and for a value that its row refuses. Returns the other unknown options,
+ * including those that the store was created with.
+ */
+export function checkNodeOptions(options: NodeOptions): readonly UnknownField[] {
   for (const [name, row] of optionRows) if (options[name] !== undefined) row.check?.(options[name])
-  const ignored = [
-    ...checkOptionNames('createNode', options, optionTable),
-    ...checkOptionNames('createNode({ http })', options.http, httpOptions),
-    ...checkOptionNames('createNode({ http: { tls } })', options.http?.tls, tlsFiles),
-    ...checkOptionNames('createNode({ timing })', options.timing, timing),
-  ]
-  if (ignored.length > 0)
-    options.log?.warn({ options: ignored }, 'these are no options of createNode, and are ignored')
+  checkOptionNames('createNode', options, optionTable)
+  checkOptionNames('createNode({ http })', options.http, httpOptions)
+  checkOptionNames('createNode({ http: { tls } })', options.http?.tls, tlsFiles)
+  checkOptionNames('createNode({ timing })', options.timing, timing)
+  const stores = [options.store, (options.store as Partial<GlynStore> | undefined)?.inner]
+  return [...findUnknownFields(options, nodeOptions), ...stores.flatMap(droppedFieldsOf)]
 }

@@ -1,4 +1,5 @@
 // The defaults of `createNode`, collected from the option table.
+import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { NodeOptions } from './node-options.ts'
 import { type OptionTable, optionRows } from './option-table.ts'
 
@@ -6,8 +7,14 @@ type NameWithDefault = {
   [Name in keyof OptionTable]: OptionTable[Name] extends { readonly default: unknown } ? Name : never
 }[keyof OptionTable]
 
+/** The node options, and what `createNode` adds to them. */
+export interface StartOptions extends NodeOptions {
+  /** Returns the unknown options that the application has passed so far, for `status`. */
+  readonly unknownOptions?: () => readonly OwnedFields[]
+}
+
 /** The node options with defaults applied. */
-export type CompleteNodeOptions = NodeOptions &
+export type CompleteNodeOptions = StartOptions &
   Required<Pick<NodeOptions, NameWithDefault | 'topic' | 'dataDirectory'>>
 
 /** The default options: one node on loopback with 32 partitions. */

@@ -57,7 +57,7 @@ export type CreateNode = (options: NodeOptions) => Promise<NodeApi>
 
 const createRealNode: CreateNode = async options => {
   installResolveHook()
-  return (await import('../../node/create-node.ts')).createNode(options)
+  return (await import('../../node/create-node.ts')).createNodeForCli(options)
 }
 
 /** Creates `start` or `dev`. With `dev`, the node reloads changed files. */

@@ -1,7 +1,9 @@
 // `glynStore(config, innerStore, queries)` makes any store distributed. A node runs on the result, which is itself an
 // event store: appends go to the leader, are published and reach the queries.
+
 import { GlynError } from '../../core/errors.ts'
 import { checkName } from '../../core/names.ts'
+import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
 import type { AnyQuery, AnyQueryFunction } from '../../readers/query/define-query.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { InnerStore } from './inner-store.ts'
@@ -13,6 +15,8 @@ export interface GlynConfig {
   /** The namespace of the registry: nodes of two scopes never see each other. */
   readonly scope: string
 }
+
+const configFields: FieldNames<GlynConfig> = { topic: true, scope: true }
 
 type GivenQuery = AnyQuery | AnyQueryFunction
 
@@ -73,7 +77,7 @@ export function glynStore(
     statistics: async () => await node().statistics(),
     close: async () => {},
   }
-  return store
+  return noteDroppedFields(store, findUnknownFields(config, configFields, 'glynStore()'))
 }
 
 export const isGlynStore = (value: unknown): value is GlynStore =>

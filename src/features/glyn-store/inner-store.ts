@@ -2,6 +2,7 @@
 
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
+import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 
 /**
@@ -15,8 +16,11 @@ export interface LocalStoreChoice {
 }
 
 /** Stores events in SQLite. `path` is the data directory, which holds `glyn.db`, the identity and the read models. */
-export const sqliteStore = ({ path }: { readonly path: string }): LocalStoreChoice => {
-  if (typeof path === 'string' && path !== '') return { kind: 'local', path }
+export const sqliteStore = (options: { readonly path: string }): LocalStoreChoice => {
+  const { path } = options
+  const fields: FieldNames<typeof options> = { path: true }
+  if (typeof path === 'string' && path !== '')
+    return noteDroppedFields({ kind: 'local', path }, findUnknownFields(options, fields, 'sqliteStore()'))
   const shown = showValue(path)
   throw new GlynError('INVALID_ARGUMENT', `sqliteStore: path is ${shown}; allowed: a folder`)
 }

@@ -1,5 +1,7 @@
 // A shared store in PostgreSQL. The database provides ordering, durability and replication. See docs/stores.md.
+
 import { GlynError } from '../../core/errors.ts'
+import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
 import { checkAppends } from '../check-append.ts'
 import type { SharedStore, StoreBinding } from '../shared-store.ts'
 import { clusterOf } from './cluster-of.ts'
@@ -17,7 +19,16 @@ import { writeAppends } from './write-appends.ts'
  * `open`. Throws INVALID_CONFIGURATION for an invalid option. Its methods throw the errors described in `SharedStore`.
  */
 export function postgresStore(options: PostgresOptions): SharedStore {
-  return createPostgresStore(options)
+  const store = createPostgresStore(options)
+  return noteDroppedFields(store, findUnknownFields(options, optionFields, 'postgresStore()'))
+}
+
+const optionFields: FieldNames<PostgresOptions> = {
+  connectionString: true,
+  schema: true,
+  poolSize: true,
+  connectTimeoutMs: true,
+  statementTimeoutMs: true,
 }
 
 /** Like `postgresStore`, with replaceable migrations. */

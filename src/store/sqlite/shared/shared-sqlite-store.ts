@@ -1,9 +1,11 @@
 // The main thread's side of a SQLite file that the nodes of one machine share. It forwards calls to a thread.
+
 import { dirname, resolve } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../../../core/entry-points.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import { showValue } from '../../../core/format.ts'
+import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../../core/unknown-fields.ts'
 import { realTimers, withHardDeadline } from '../../../time/waiting.ts'
 import { checkAppends } from '../../check-append.ts'
 import { makeDirectory } from '../../make-directory.ts'
@@ -41,6 +43,11 @@ export function sharedSqliteStore(options: { readonly path: string }): SharedSto
       `sharedSqliteStore: path is ${shown}; allowed: the path of a file`,
     )
   }
+  const fields: FieldNames<typeof options> = { path: true }
+  return noteDroppedFields(createStore(path), findUnknownFields(options, fields, 'sharedSqliteStore()'))
+}
+
+function createStore(path: string): SharedStore {
   const waiting = new Map<number, Waiting>()
   let worker: Worker | null = null
   let ended: Promise<void> = Promise.resolve()
