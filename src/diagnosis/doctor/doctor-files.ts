@@ -1,8 +1,10 @@
 // The `doctor` checks that do not read the history: the Node.js version, directories and their permissions, the files
 // of the config directory, and disk space.
+
 import { type Stats, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
+import { unknownFieldsOf } from '../../api/unknown-fields.ts'
 import { diskOf } from '../../platform/disk-space.ts'
 import { isNodeNewEnough, nodeVersionMin } from '../../platform/version.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
@@ -124,6 +126,14 @@ export async function checkConfig(
     checks.push(
       ok('reactions', `${counted(handlers.length, 'handler')}, ${counted(processes.length, 'process file')}`),
     )
+  // Handler files may connect to other services when they are imported, so only a running node reports their fields.
+  const unknownFields = [
+    ...[...loaded.bindings.values()].flatMap(({ definition }) => unknownFieldsOf('aggregate', definition)),
+    ...queries.loaded.flatMap(({ definition: query }) => unknownFieldsOf('query', query.definition)),
+    ...processes.flatMap(({ definition }) => unknownFieldsOf('process', definition)),
+  ]
+  for (const { what, todo } of unknownFields)
+    checks.push(notOk('fields', what, { state: 'warning', remedy: todo }))
   return checks
 }
 
