@@ -1,4 +1,5 @@
 // Tests an event handler by calling it as a node does, including redelivery after a crash.
+
 import type { EventEnvelope } from '../core/event.ts'
 import { passesFilter } from '../core/event-filter.ts'
 import { systemClock } from '../platform/system-clock.ts'
@@ -10,6 +11,7 @@ import {
 import { runHandler } from '../readers/handler/run-handler.ts'
 import { compare } from './compare.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
+import { warnOfDefinition } from './test-warnings.ts'
 
 /** A handler under test. The test itself must check the handler's side effects. */
 export interface GivenHandler {
@@ -33,6 +35,7 @@ export interface GivenHandler {
 /** Starts a test of an event handler. Throws INVALID_ARGUMENT if `handler` is not a handler. */
 export function givenHandler(handler: AnyHandler | AnyHandlerFunction): GivenHandler {
   const normal = normalizeHandler(handler)
+  warnOfDefinition('handler', handler)
   const { signal } = new AbortController()
   let known: readonly EventEnvelope[] = []
   let handled: string[] = []

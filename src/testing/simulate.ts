@@ -3,6 +3,7 @@
 import { copyLimits } from '../cluster/copying.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
+import type { FieldNames } from '../core/unknown-fields.ts'
 import { assertNodeVersion } from '../platform/version.ts'
 import type { AnyHandler } from '../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../readers/process/define-process.ts'
@@ -22,6 +23,7 @@ import {
 } from './default-setup.ts'
 import { billing, book, current, daybook, endAndCarry, keeper, porter, ticket } from './ending-setup.ts'
 import { confide, person } from './erasure-setup.ts'
+import { simulateFields } from './simulate-fields.ts'
 import { type ArchiveOptions, drawArchivePlan } from './simulator/archive/archive-plan.ts'
 import { customer, withCustomers } from './simulator/archive/customers.ts'
 import type { SimulatedClient } from './simulator/client.ts'
@@ -32,6 +34,7 @@ import { createDice, type Dice } from './simulator/seeded-random.ts'
 import { runSimulation } from './simulator/simulation.ts'
 import type { SimulationInit, SimulationPlan, SimulationReport } from './simulator/simulation-plan.ts'
 import type { TakenBackup } from './simulator/taken-backup.ts'
+import { warnOfArgument, warnOfDefinition } from './test-warnings.ts'
 
 /** The options of {@link simulate}. Only the seed is required. */
 export interface SimulateOptions {
@@ -147,6 +150,7 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   assertNodeVersion()
   const { seed } = options
   checkOptions(options)
+  warnOfUnknownOptions(options)
   const plan = planOf(options)
   const init: SimulationInit = {
     plan,
@@ -230,6 +234,14 @@ async function runRestored(
     restored,
   })
   return { ok, story, traceHash, violation: violation === null ? null : `after a restore: ${violation}` }
+}
+
+function warnOfUnknownOptions(options: SimulateOptions): void {
+  warnOfArgument('simulate', options, simulateFields satisfies FieldNames<SimulateOptions>)
+  for (const aggregate of options.aggregates ?? []) warnOfDefinition('aggregate', aggregate)
+  for (const query of options.queries ?? []) warnOfDefinition('query', query)
+  for (const handler of options.handlers ?? []) warnOfDefinition('handler', handler)
+  for (const process of options.processes ?? []) warnOfDefinition('process', process)
 }
 
 /** Throws INVALID_ARGUMENT with the name of the invalid option. */

@@ -1,5 +1,6 @@
 // Turns a config directory and definitions in code into one list of definitions, which a node runs on the main thread.
 // The files are read before virtual time starts, so the nodes need no threads and no file watchers.
+
 import { statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -15,6 +16,7 @@ import {
   type NormalQuery,
   normalizeQuery,
 } from '../../readers/query/define-query.ts'
+import { warningOfActions, warnOfDefinition } from '../test-warnings.ts'
 import type { TestClusterOptions } from './test-cluster.ts'
 
 export interface Application {
@@ -54,7 +56,7 @@ export async function loadApplication(options: TestClusterOptions): Promise<Appl
 
   return {
     aggregates: await gather('aggregates', 'aggregate', toAggregate, ({ type }) => type),
-    queries: await gather('queries', 'query', normalizeQuery, ({ name }) => name),
+    queries: await gather('queries', 'query', toQuery, ({ name }) => name),
     handlers: await gather('handlers', 'handler', toHandler, ({ name }) => name),
     processes: await gather('processes', 'process', toProcess, ({ name }) => name),
   }
@@ -87,15 +89,24 @@ function checkDirectory(directory: string | URL): string {
 
 function toAggregate(value: unknown): AnyAggregate {
   checkAggregate(value)
+  warnOfDefinition('aggregate', value)
   return value
+}
+
+function toQuery(value: unknown, stem?: string): NormalQuery {
+  const query = normalizeQuery(value, stem)
+  warnOfDefinition('query', value as object)
+  return query
 }
 
 function toHandler(value: unknown, stem?: string): AnyHandler {
   const { name, handle } = normalizeHandler(value, stem)
+  warnOfDefinition('handler', value as object)
   return typeof value === 'function' ? { name, handle } : { ...(value as AnyHandler), handle }
 }
 
 function toProcess(value: unknown): AnyProcess {
   checkProcess(value)
-  return value
+  warnOfDefinition('process', value)
+  return warningOfActions(value)
 }

@@ -1,5 +1,8 @@
 // Puts a test cluster together: the application, the nodes in a virtual world, and the calls that control them.
+
+import { watchCallFields } from '../../api/call-fields.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
+import { warnOfUnknownFields } from '../../api/warn-unknown-fields.ts'
 import { parseDelay } from '../../core/delay.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
@@ -174,7 +177,8 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       call: result => call(whileUp(name, result)),
       next: item => nextItem(whileUp(name, item)),
     })
-    return { ...handle, consume: consumeOn(name), close: async () => await (closing ?? cluster.stop(name)) }
+    const close = async (): Promise<void> => await (closing ?? cluster.stop(name))
+    return watchCallFields({ ...handle, consume: consumeOn(name), close }, warnOfUnknownFields)
   }
 
   function checkOpen(): void {

@@ -1,7 +1,9 @@
 // The conformance suite for shared stores runs every claim (a requirement with its check) and explains each failure.
 
 import { messageOf } from '../../core/errors.ts'
+import type { FieldNames } from '../../core/unknown-fields.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
+import { warnOfArgument } from '../test-warnings.ts'
 import { appendClaims } from './append-claims.ts'
 import { BrokenClaim, binding, inShort, type SharedStoreClaim } from './claim.ts'
 import { concurrencyClaims } from './concurrency-claims.ts'
@@ -55,10 +57,13 @@ export async function checkSharedStore(subject: SharedStoreSubject): Promise<rea
   )
 }
 
+const subjectFields: FieldNames<SharedStoreSubject> = { create: true, remove: true, timeoutMs: true }
+
 let dataSetCount = 0
 
 /** Runs one claim. Rejects with an Error whose message names the claim and describes the failure. */
 export async function checkClaim(claim: SharedStoreClaim, subject: SharedStoreSubject): Promise<void> {
+  warnOfArgument('checkSharedStore', subject, subjectFields)
   dataSetCount += 1
   const name = `kit_${Date.now().toString(36)}_${process.pid}_${dataSetCount}`
   const stores: SharedStore[] = []

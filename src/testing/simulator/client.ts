@@ -18,7 +18,9 @@ import { GlynError, hasCode, isGlynError, mayHaveArrived } from '../../core/erro
 import type { Outcome } from '../../core/outcome.ts'
 import type { Position } from '../../core/position.ts'
 import { formatToken } from '../../core/token.ts'
+import type { FieldNames } from '../../core/unknown-fields.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
+import { commandFields, warnOfArgument } from '../test-warnings.ts'
 import type { Ledger } from './ledger.ts'
 import type { Dice } from './seeded-random.ts'
 import { isKeyStoreFailure } from './simulated-disk.ts'
@@ -80,6 +82,15 @@ export interface SimulatedClient {
   seen(aggregate: string | AnyAggregate, id: string): number
   /** Asserts a condition. If it is false, the run fails with this text. */
   expect(claim: boolean, text: string): void
+}
+
+const executeFields: FieldNames<SimulatedExecuteOptions> = {
+  commandId: true,
+  retry: true,
+  attempts: true,
+  expectedSequence: true,
+  unless: true,
+  after: true,
 }
 
 export interface ClientInit {
@@ -252,6 +263,8 @@ export function createClient(init: ClientInit): ClientHandle {
       options: SimulatedExecuteOptions = {},
     ): Promise<never> => {
       const { commandId, retry = false, attempts = Number.POSITIVE_INFINITY } = options
+      warnOfArgument('execute', command, commandFields)
+      warnOfArgument('execute', options, executeFields)
       commands += 1
       const aggregate: AggregateKey = { type: typeOf(named), id }
       const envelope = {

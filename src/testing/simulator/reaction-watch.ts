@@ -24,6 +24,7 @@ import {
 import type { ParkedInput } from '../../readers/process/process-waiting.ts'
 import { idempotencyKeyOf } from '../../readers/reactions/restores.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { warningOfActions } from '../test-warnings.ts'
 import { type CommitOracle, hasEnded } from './commit-oracle.ts'
 import type { TakenBackup } from './taken-backup.ts'
 import type { TraceSubject } from './trace.ts'
@@ -116,13 +117,15 @@ export class ReactionWatch {
   /** Returns the process managers, wrapped with injected errors. */
   processes(): readonly AnyProcess[] {
     const { mayThrow } = this.#init
-    return this.#init.processes.map(process => ({
-      ...process,
-      react(state: unknown, event: EventEnvelope, timer?: string) {
-        if (mayThrow()) throw new Error('the simulator lets the process throw')
-        return process.react(state, event, timer)
-      },
-    }))
+    return this.#init.processes.map(process =>
+      warningOfActions({
+        ...process,
+        react(state: unknown, event: EventEnvelope, timer?: string) {
+          if (mayThrow()) throw new Error('the simulator lets the process throw')
+          return process.react(state, event, timer)
+        },
+      }),
+    )
   }
 
   /**

@@ -1,0 +1,46 @@
+// The known fields of the options of `simulate`.
+import type { FieldNames } from '../core/unknown-fields.ts'
+import type { ArchiveOptions } from './simulator/archive/archive-plan.ts'
+import type { GrowthStep } from './simulator/growth.ts'
+import type { Invariant } from './simulator/invariant.ts'
+
+const archive: FieldNames<ArchiveOptions> = {
+  keepLocal: true,
+  storageFaults: true,
+  keyHang: true,
+  ending: true,
+}
+const growth: FieldNames<GrowthStep> = { nodes: true, replicas: true }
+const invariants: FieldNames<Invariant> = { name: true, check: true }
+
+/** `simulate.ts` checks that this list is complete. */
+export const simulateFields = {
+  seed: true,
+  aggregates: true,
+  queries: true,
+  handlers: true,
+  processes: true,
+  workload: true,
+  invariants,
+  nodes: true,
+  partitions: true,
+  replicas: true,
+  clients: true,
+  seconds: true,
+  reacts: true,
+  claims: true,
+  expect: true,
+  growth,
+  slowDisk: true,
+  restores: true,
+  ordered: true,
+  ends: true,
+  consumers: true,
+  forgets: true,
+  clockJumps: true,
+  upgrades: true,
+  standstill: true,
+  archive,
+  faults: true,
+  onLine: true,
+} as const

@@ -1,0 +1,29 @@
+// The testing helpers report unknown fields as process warnings. An error would break tests that passed with earlier releases.
+import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
+import type { AnyAggregate } from '../core/aggregate.ts'
+import type { AggregateKey, Command } from '../core/command.ts'
+import { eventFieldsOf } from '../core/event-fields.ts'
+import { type AnyFieldNames, type FieldNames, findUnknownFields } from '../core/unknown-fields.ts'
+import { type DefinitionKind, findDefinitionFields } from '../readers/definition-fields.ts'
+import { watchActionFields } from '../readers/process/action-fields.ts'
+import type { AnyProcess } from '../readers/process/define-process.ts'
+
+export const aggregateKeyFields: FieldNames<AggregateKey> = { type: true, id: true }
+export const commandFields: FieldNames<Command> = { type: true, data: true }
+
+/** Warns about the unknown fields of an argument, or of its items. `call` names the function that takes it. */
+export const warnOfArgument = (call: string, argument: unknown, names: AnyFieldNames): void =>
+  warnOfUnknownFields(`${call}()`, findUnknownFields(argument, names))
+
+export function warnOfDefinition(kind: DefinitionKind, definition: object): void {
+  const name = kind === 'aggregate' ? (definition as AnyAggregate).type : (definition as AnyProcess).name
+  warnOfUnknownFields(`${kind} ${name}`, findDefinitionFields(kind, definition))
+}
+
+/** Warns about the unknown fields of the events that the aggregate has returned so far. */
+export const warnOfEvents = (aggregate: AnyAggregate): void =>
+  warnOfUnknownFields(`aggregate ${aggregate.type}`, eventFieldsOf(aggregate))
+
+/** Returns a process manager that warns about the unknown fields of the actions that it returns. */
+export const warningOfActions = <Process extends AnyProcess>(process: Process): Process =>
+  watchActionFields(process, fields => warnOfUnknownFields(`process ${process.name}`, fields))
