@@ -13,13 +13,16 @@ import type { Membership } from '../cluster/membership.ts'
 import type { Reconciler } from '../cluster/reconciler.ts'
 import type { SlowDisks } from '../cluster/slow-disks.ts'
 import type { Clock } from '../core/clock.ts'
+import { eventFieldsOf } from '../core/event-fields.ts'
 import type { EventFilter } from '../core/event-filter.ts'
+import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { NodeQueries } from '../features/queries/index.ts'
 import { findRetentionBlockingQueries } from '../features/retention/index.ts'
 import type { StoreGate } from '../features/shared-store/index.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import type { SharedFeed } from '../pubsub/shared-feed.ts'
+import { findDefinitionFields } from '../readers/definition-fields.ts'
 import type { Reactions } from '../readers/reactions/reactions.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
 import type { RaftEngine } from '../replication/raft-engine.ts'
@@ -62,7 +65,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly quarantine: Pick<Quarantine, 'status'>
   readonly counts: CallCounts
   readonly queries: NodeQueries
-  readonly reactions: Pick<Reactions, 'status' | 'reads' | 'stuckTimers'>
+  readonly reactions: Pick<Reactions, 'status' | 'reads' | 'unknownFields' | 'stuckTimers'>
   /** The filters of the active subscriptions. */
   readonly followed: ReadonlySet<EventFilter>
   /** Undefined on a shared store, which has no global order. */
@@ -74,6 +77,8 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly archive: () => ArchiveState | null
   /** Problems with the files that were loaded at startup. */
   readonly pluginProblems: readonly string[]
+  /** Returns the unknown options that the application has passed to `createNode` and to the node's calls. */
+  readonly unknownOptions: () => readonly OwnedFields[]
   /** Returns the expiry of the HTTP server's certificate, or null without TLS. */
   readonly certificateEnds: () => Date | null
 }
@@ -152,6 +157,7 @@ export function createSourceCollector(
       aggregates,
       kinds: gate === undefined ? () => store.eventKinds() : null,
     }),
+    unknownFields: unknownFieldsOn(needs),
 
     // Features.
     queries: queries.status(),
@@ -200,6 +206,25 @@ function storeStatusOf({ store, gate }: SourceNeeds): StatusSources['store'] {
     ...(syncs === undefined ? {} : { syncs: { sumMs: syncs.sumMs, counts: syncs.counts } }),
   }
 }
+
+const unknownFieldsOn = ({
+  aggregates,
+  queries,
+  reactions,
+  unknownOptions,
+}: SourceNeeds): readonly OwnedFields[] => [
+  ...[...aggregates].map(([type, { definition }]) => ({
+    owner: `aggregate ${type}`,
+    fields: [...findDefinitionFields('aggregate', definition), ...eventFieldsOf(definition)],
+  })),
+  // While a new version is being built, it is the one in the file.
+  ...queries.host.reads().map(query => ({
+    owner: `query ${query.name}`,
+    fields: (query.next ?? query).unknownFields ?? [],
+  })),
+  ...reactions.unknownFields(),
+  ...unknownOptions(),
+]
 
 function filterReadersOf(
   { queries, reactions, followed }: SourceNeeds,

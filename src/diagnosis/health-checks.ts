@@ -1,5 +1,6 @@
 // Collects the health checks of the kernel and of all features. `status`, the dashboard, `explain`, metrics and alerts
 // read this list, and the simulator and the chaos tests consult it after each fault.
+
 import type { HealthCheck } from '../api/health-check.ts'
 import {
   archiveCheck,
@@ -30,6 +31,7 @@ import {
 } from './health/nodes.ts'
 import { commandsCheck, copiesCheck, placementCheck, replicasCheck } from './health/partitions.ts'
 import { definitionsCheck, reactionsCheck, timersCheck } from './health/reactions.ts'
+import { knownFieldsCheck } from './health/unknown-fields.ts'
 import type { StatusSources } from './status-sources.ts'
 
 /** The health checks, in the order in which their problems are reported. */
@@ -58,6 +60,7 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   processCommandsCheck,
   consumersCheck,
   filtersCheck,
+  knownFieldsCheck,
   claimedOnceCheck,
   backupsCheck,
   archiveCheck,

@@ -1,7 +1,9 @@
 // Runs the health checks of a node: the local ones periodically, and the cluster-wide ones on request and on the
 // controller's leader.
+
 import type { ConsumerStatus } from '../api/consumers-api.ts'
 import { clusterCheckIntervalMs } from '../api/health-check.ts'
+import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
 import type { ControllerLog } from '../cluster/controller-log.ts'
 import type { MemberCalls } from '../cluster/member-calls.ts'
 import type { MemberContacts } from '../cluster/member-contacts.ts'
@@ -58,6 +60,7 @@ export function startHealthMonitor(needs: HealthNeeds): HealthMonitor {
   function collectAndLog(): StatusSources {
     const sources = collect()
     logFilterProblems(sources)
+    for (const { owner, fields } of sources.unknownFields) warnOfUnknownFields(owner, fields, log)
     return sources
   }
 

@@ -7,6 +7,7 @@ import type { Contacts } from '../cluster/contacts.ts'
 import type { LostLink } from '../cluster/member-contacts.ts'
 import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import type { StalledMove } from '../cluster/move-watch.ts'
+import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { ArchiveHealthSources } from '../features/archive/index.ts'
 import type { BackupHealthSources } from '../features/backup/index.ts'
 import type { ClaimsHealthSources } from '../features/claims/index.ts'
@@ -84,6 +85,8 @@ export interface StatusSources
   /** Stored event kinds that no loaded aggregate can read, one line each. */
   readonly historyProblems: readonly string[]
   readonly filterNameIssues: readonly FilterNameIssues[]
+  /** The fields that have no effect, for each definition and call. */
+  readonly unknownFields: readonly OwnedFields[]
   /** Files of the config directory that failed to load, one line each. */
   readonly pluginProblems: readonly string[]
 }

@@ -144,6 +144,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
     startedAt: inputs.startedAt,
     pluginProblems: code.pluginProblems,
     historyProblems: code.historyProblems,
+    unknownOptions: options.unknownOptions ?? (() => []),
     certificateEnds: options.certificateEnds ?? (() => null),
     archive: archive.state,
     refusedCounts: deadLetters.refusedCounts,

@@ -121,6 +121,14 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
       { kind: 'query', name: 'balance', unknown: [{ name: 'bnak_account', nearest: null }], former: [] },
     ],
   },
+  'known-fields': {
+    unknownFields: [
+      {
+        owner: 'aggregate user',
+        fields: [{ within: '', name: 'claim', known: ['claims'], isClassMember: false }],
+      },
+    ],
+  },
   history: { historyProblems: ['account: nobody reads Opened v1'] },
   files: { pluginProblems: ['queries/x.ts: oops'] },
 }

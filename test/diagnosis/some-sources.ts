@@ -114,6 +114,7 @@ export function sources(
     hasKeys: false,
     certificateExpiresMs: null,
     filterNameIssues: [],
+    unknownFields: [],
     duplicateClaims: [],
     stalledMoves: [],
     unordered: null,

@@ -3,6 +3,7 @@
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { blame } from '../../core/blame.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
+import type { UnknownField } from '../../core/unknown-fields.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { formatCheckpointKey } from '../reactions/checkpoint-keys.ts'
 import { mayReactTo, type Reaction, type ReactionEnvironment } from '../reactions/reaction.ts'
@@ -11,7 +12,9 @@ import type { NormalHandler } from './define-handler.ts'
 import type { HandlerCall } from './run-handler.ts'
 
 /** A handler's settings without its code. */
-export type HandlerSettings = Omit<NormalHandler, 'handle'>
+export type HandlerSettings = Omit<NormalHandler, 'handle'> & {
+  readonly unknownFields?: readonly UnknownField[]
+}
 
 /** Returns the key of the handler's checkpoint. Checkpoints of earlier releases count as version 1. */
 export const handlerKey = ({ formerly, version }: Pick<HandlerSettings, 'formerly' | 'version'>): string =>

@@ -1,9 +1,11 @@
 // The entry point of the worker thread that runs one handler file.
+
 import type { Clock } from '../../core/clock.ts'
 import { toErrorText } from '../../plugin/error-text.ts'
 import { insideThread } from '../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../plugin/release-memory.ts'
 import { startTimer } from '../../time/waiting.ts'
+import { findDefinitionFields } from '../definition-fields.ts'
 import { type NormalHandler, normalizeHandler } from './define-handler.ts'
 import type { FromHandler, ToHandler } from './handler-messages.ts'
 import { runHandler } from './run-handler.ts'
@@ -21,7 +23,12 @@ const clock: Clock = {
   },
 }
 
-thread.load('handler', normalizeHandler).then(
+const toHandler = (value: unknown, name?: string) => ({
+  ...normalizeHandler(value, name),
+  unknownFields: findDefinitionFields('handler', value),
+})
+
+thread.load('handler', toHandler).then(
   handler => {
     thread.onMessage(message => {
       if (message.type === 'abort') running.get(message.id)?.abort()

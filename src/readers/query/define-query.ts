@@ -1,4 +1,5 @@
 // Validates what a query file exports, and normalizes both forms of a query (projection) to one shape.
+
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { EventOf } from '../../core/aggregate-types.ts'
@@ -13,6 +14,7 @@ import {
   type FilteredType,
   withNamedFilter,
 } from '../../core/event-filter.ts'
+import type { UnknownField } from '../../core/unknown-fields.ts'
 import type { AnswerWithSchema, AnyAnswers, QueryAnswers, QueryDefinition, QueryFunction } from './query.ts'
 
 /** Any query of the full form. Every query definition is assignable to this type. */
@@ -144,6 +146,8 @@ export interface QueryReads {
   readonly order?: 'cluster' | undefined
   readonly needsEnded?: boolean | undefined
   readonly questions: readonly QueryQuestion[]
+  /** Only the query's thread sees the definition, so it finds these for `status`. */
+  readonly unknownFields?: readonly UnknownField[]
 }
 
 /** A question that a query answers. */

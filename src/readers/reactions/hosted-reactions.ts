@@ -1,20 +1,24 @@
 // The registry of a node's handlers and process managers, from files or defined in code. It tracks their names and
 // builds each partition's reactions. `reactions.ts` decides where and when they run.
+
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { type EventFilter, passesFilter } from '../../core/event-filter.ts'
 import { createPairCounts, createTimings, type PairCounts, type Timings } from '../../core/timings.ts'
+import { createSeenFields, type OwnedFields } from '../../core/unknown-fields.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
 import { within } from '../../time/waiting.ts'
 import { consumersAggregate } from '../consumer/consumer.ts'
 import { parkedAggregate } from '../dead-letters/parked-events.ts'
 import { refusedAggregate } from '../dead-letters/refused-commands.ts'
+import { findDefinitionFields } from '../definition-fields.ts'
 import { type AnyHandler, type AnyHandlerFunction, normalizeHandler } from '../handler/define-handler.ts'
 import { type HandlerSettings, handlerKey, handlerReaction } from '../handler/handler-reaction.ts'
 import { createHandlerThread, type HandlerThread } from '../handler/handler-thread.ts'
 import { type HandlerCall, runHandler } from '../handler/run-handler.ts'
+import { watchActionFields } from '../process/action-fields.ts'
 import { type AnyProcess, checkProcess } from '../process/define-process.ts'
 import { processAggregate } from '../process/process-aggregate.ts'
 import { instanceOf, processReactions } from '../process/process-reactions.ts'
@@ -69,6 +73,8 @@ export interface HostedReactions {
     readonly formerly: string
     readonly filter: EventFilter
   })[]
+  /** Returns the unknown fields of the loaded definitions, and of the actions that their code has returned here. */
+  unknownFields(): readonly OwnedFields[]
   /** Returns the processes whose instances never restart, with their retention period. */
   ending(): readonly {
     readonly name: string
@@ -117,6 +123,7 @@ export function createHostedReactions(init: {
   )
   const names = new Map<string, string>()
   const passedOver = new Map<string, number>()
+  const actionFields = createSeenFields()
   const timings = createTimings()
   const sentByHandlers = createPairCounts()
 
@@ -147,7 +154,8 @@ export function createHostedReactions(init: {
     claim('handler', handler, inCode)
     const onSent = (aggregateType: string): void => sentByHandlers.add(handler.name, aggregateType)
     const handle = timed(handler.name, (call, signal) => runHandler(handler, call, { signal, clock, onSent }))
-    inline.push({ settings: handler, reaction: handlerReaction(() => handler, handle, environment) })
+    const settings = { ...handler, unknownFields: findDefinitionFields('handler', hosted) }
+    inline.push({ settings, reaction: handlerReaction(() => handler, handle, environment) })
   }
 
   function addProcess(hosted: HostedProcess): 'new' | 'known' {
@@ -156,6 +164,7 @@ export function createHostedReactions(init: {
     if (known !== undefined && known.file !== null && known.file === hosted.file) {
       Object.setPrototypeOf(known.definition, hosted.definition)
       processes.set(formerly, { ...known, name })
+      actionFields.forget(formerly)
       return 'known'
     }
     checkProcess(hosted.definition)
@@ -163,7 +172,8 @@ export function createHostedReactions(init: {
     // The prototype lets existing references see reloaded code.
     const definition = Object.create(hosted.definition, { name: { value: formerly } }) as AnyProcess
     processes.set(formerly, { ...hosted, definition, name })
-    const aggregate = processAggregate(definition, { canRepeat: () => canPark(environment) })
+    const watched = watchActionFields(definition, fields => actionFields.add(formerly, fields))
+    const aggregate = processAggregate(watched, { canRepeat: () => canPark(environment) })
     aggregates.set(aggregate.type, aggregate)
     return 'new'
   }
@@ -304,6 +314,16 @@ export function createHostedReactions(init: {
         name,
         formerly,
         filter: definition.filter ?? {},
+      })),
+    ],
+    unknownFields: () => [
+      ...loadedHandlers().map(({ name, unknownFields = [] }) => ({
+        owner: `handler ${name}`,
+        fields: unknownFields,
+      })),
+      ...[...processes].map(([formerly, { name, definition }]) => ({
+        owner: `process ${name}`,
+        fields: [...findDefinitionFields('process', definition), ...actionFields.of(formerly)],
       })),
     ],
     ending: () =>

@@ -44,7 +44,14 @@ export interface ReactionsInit {
 export interface Reactions
   extends Pick<
       HostedReactions,
-      'aggregates' | 'start' | 'reads' | 'ending' | 'timings' | 'sentByHandlers' | 'instancesOf'
+      | 'aggregates'
+      | 'start'
+      | 'reads'
+      | 'unknownFields'
+      | 'ending'
+      | 'timings'
+      | 'sentByHandlers'
+      | 'instancesOf'
     >,
     LeadershipEvents {
   /** Resolves when all progress so far is in the log. */
@@ -172,6 +179,7 @@ export function createReactions(init: ReactionsInit): Reactions {
   return {
     aggregates: hosted.aggregates,
     reads: hosted.reads,
+    unknownFields: hosted.unknownFields,
     ending: hosted.ending,
     timings: hosted.timings,
     sentByHandlers: hosted.sentByHandlers,

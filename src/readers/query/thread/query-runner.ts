@@ -6,6 +6,7 @@ import { cutsPartition, type Reach } from '../../../core/event-order.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
+import { findDefinitionFields } from '../../definition-fields.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { BatchInProgress, FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
@@ -70,7 +71,15 @@ export function startQueryRunner(init: RunnerInit): void {
       const { name, formerly, version, questions, onError, attempts } = loaded
       const takesMessages = loaded.definition?.onMessage !== undefined
       const { filter = {}, order, needsEnded } = loaded.definition ?? {}
-      const reads = { form: loaded.form, filter, order, needsEnded, questions: describeQuestions(loaded) }
+      const unknownFields = findDefinitionFields('query', loaded.definition)
+      const reads = {
+        form: loaded.form,
+        filter,
+        order,
+        needsEnded,
+        questions: describeQuestions(loaded),
+        unknownFields,
+      }
       const code = init.code?.() ?? null
       const names = { name, formerly }
       port.post({
