@@ -1,4 +1,5 @@
 // Tests a query against a real in-memory read model, using the same code as a node.
+
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
 import type { EventOf } from '../core/aggregate-types.ts'
@@ -6,6 +7,7 @@ import type { AggregateKey, Metadata } from '../core/command.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { type Forgotten, forgottenEventType } from '../core/system-types.ts'
+import type { FieldNames } from '../core/unknown-fields.ts'
 import { assertNodeVersion } from '../platform/version.ts'
 import { type AnyQuery, type NormalQuery, normalizeQuery } from '../readers/query/define-query.ts'
 import type { AnswerOf, ParametersOf, QuestionOf } from '../readers/query/query-types.ts'
@@ -14,6 +16,7 @@ import { applyBatch } from '../readers/query/thread/apply-batch.ts'
 import { entriesOf, groupByAggregate } from '../readers/query/thread/event-groups.ts'
 import { openReadModel, type ReadModel } from '../readers/query/thread/read-model.ts'
 import { compare, throughJson } from './compare.ts'
+import { aggregateKeyFields, warnOfArgument, warnOfDefinition } from './test-warnings.ts'
 
 /** An input event for a test. Omitted fields get defaults. */
 export interface QueryEvent {
@@ -95,6 +98,7 @@ export function givenEvents<Definition extends AnyQuery>(
   }
   assertNodeVersion()
   const normal = normalizeQuery(query)
+  warnOfDefinition('query', query)
   const envelopes = toEnvelopes(events)
   const ask = async (question: string, parameters: unknown): Promise<unknown> => {
     if (!normal.questions.includes(question)) {
@@ -240,6 +244,7 @@ function tablesAfter(
 
 /** Converts test events to the envelopes that readers receive, filling in defaults. */
 export function toEnvelopes(events: readonly QueryEvent[]): readonly EventEnvelope[] {
+  warnOfArgument('given', events, queryEventFields)
   const sequences = new Map<string, number>()
   let index = 0
   let before: QueryEvent | undefined
@@ -268,4 +273,19 @@ export function toEnvelopes(events: readonly QueryEvent[]): readonly EventEnvelo
       time: event.time ?? new Date(Date.UTC(2026, 0, 1, 0, 0, eventIndex)).toISOString(),
     }
   })
+}
+
+/** A test may also pass envelopes that it has read from a node. */
+const queryEventFields: FieldNames<QueryEvent | EventEnvelope> = {
+  aggregate: aggregateKeyFields,
+  type: true,
+  data: true,
+  version: true,
+  metadata: true,
+  time: true,
+  commandId: true,
+  id: true,
+  sequence: true,
+  position: true,
+  key: true,
 }

@@ -1,4 +1,5 @@
 // Tests a process manager without a node and without waiting for its timers. Instances run the same code as on a node.
+
 import { isDeepStrictEqual } from 'node:util'
 import type { Rejection } from '../core/aggregate.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
@@ -18,6 +19,7 @@ import { instanceOf } from '../readers/process/process-reactions.ts'
 import { compare, throughJson } from './compare.ts'
 import { givenTime } from './given.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
+import { warningOfActions, warnOfDefinition } from './test-warnings.ts'
 
 /** The state type of a process manager's instances, as in `StateOfProcess<typeof reminders>`. */
 export type StateOfProcess<Process extends AnyProcess> = Process['emptyState']
@@ -80,6 +82,7 @@ export function givenProcess<Process extends AnyProcess>(
   events: readonly QueryEvent[] = [],
 ): GivenProcess<Process> {
   checkProcess(process)
+  warnOfDefinition('process', process)
   const start: Scenario = {
     nowMs: Date.parse(givenTime),
     events: [],
@@ -175,7 +178,7 @@ function advanceClock(process: AnyProcess, begun: Scenario, untilMs: number): Sc
 
 /** Runs one step of an instance and records the resulting timers and commands. */
 function runStep(process: AnyProcess, scenario: Scenario, instance: string, command: Command): Scenario {
-  const aggregate = processAggregate(process)
+  const aggregate = processAggregate(warningOfActions(process))
   const before = (scenario.instances.get(instance) ?? aggregate.emptyState) as InstanceState
   const context = {
     id: instance,

@@ -18,13 +18,16 @@ import { decideInGroup, type Member, noGroup } from '../core/decide-in-group.ts'
 import { deepFreeze } from '../core/deep-freeze.ts'
 import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
+import { eventFields } from '../core/event-fields.ts'
 import { NotJson, toJson } from '../core/json.ts'
 import { copyState } from '../core/own-state.ts'
 import type { RecordedEvent } from '../core/record.ts'
 import { carriedIn } from '../core/retention.ts'
 import { accessTo, onCopies, type StateAccess } from '../core/state-access.ts'
+import type { FieldNames } from '../core/unknown-fields.ts'
 import { currentVersion } from '../core/upcast.ts'
 import { compare, type From, throughJson } from './compare.ts'
+import { commandFields, warnOfArgument, warnOfDefinition, warnOfEvents } from './test-warnings.ts'
 
 /**
  * An event that an earlier version of the aggregate wrote, possibly under a former name. It is upcast before it is
@@ -116,6 +119,13 @@ export function given<Definition extends AnyAggregate>(
 
 function memberAfter(definition: AnyAggregate, events: readonly DomainEvent[]): Member {
   checkAggregate(definition)
+  warnOfDefinition('aggregate', definition)
+  // A test may also pass envelopes that it has read from a node.
+  warnOfArgument(
+    'given',
+    events.filter(event => !('position' in event)),
+    eventFields,
+  )
   let state = copyState(definition.emptyState, true)
   for (const event of events) {
     const { type, version = currentVersion(definition, type), data } = event
@@ -134,6 +144,14 @@ function contextOf(sequence: number, given: GivenContext): Omit<CommandContext, 
   if (Number.isNaN(date.getTime()))
     throw new GlynError('INVALID_ARGUMENT', `time is ${JSON.stringify(time)}; allowed: a date, or ISO 8601`)
   return deepFreeze({ id, sequence, time: date.toISOString(), commandId, metadata: { ...metadata } })
+}
+
+const contextFields: FieldNames<GivenContext> = {
+  id: true,
+  time: true,
+  commandId: true,
+  metadata: true,
+  taken: true,
 }
 
 type CommandResult = Decided | { readonly type: 'failed'; readonly error: GlynError }
@@ -156,11 +174,14 @@ function createGiven<Definition extends AnyAggregate>(
       return createGiven(aggregate, { ...scenario, others }) as typeof self
     },
     when(command, given = {}) {
+      warnOfArgument('when', command, commandFields)
+      warnOfArgument('when', given, contextFields)
       const result = runCommand(scenario, {
         command: command as Command,
         context: contextOf(sequence, given),
         taken: given.taken ?? [],
       })
+      warnOfEvents(aggregate)
       return createWhen(aggregate, { before: scenario, command: command as Command, happened: result })
     },
     thenState(expected) {
