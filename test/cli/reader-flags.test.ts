@@ -167,8 +167,9 @@ t.test('story --json prints the story as one JSON object', async t => {
   await open('told')
   t.match(await cli('story', 'bank_account', 'told'), /AccountOpened/)
   const story = JSON.parse(await cli('story', 'bank_account', 'told', '--json')) as { boxes: unknown[] }
-  t.match(story.boxes, (await node.story('bank_account/told')).boxes)
-  t.match(JSON.stringify(story.boxes), /AccountOpened/)
+  // The process manager may add a step at any moment, so only the event is compared.
+  t.strictSame(story.boxes[0], (await node.story('bank_account/told')).boxes[0])
+  t.match(story.boxes[0], { kind: 'event', title: 'AccountOpened' })
 })
 
 t.test('import --as-listed takes records in the order of the file, whatever their times say', async t => {
