@@ -21,6 +21,7 @@ export interface ParkedCounts {
  */
 export interface ParkedEntry extends Position {
   readonly aggregate: AggregateKey
+  /** The events as they were upcast when the entry was parked. Lists show them, but a retry reads the entry again. */
   readonly events: readonly EventEnvelope[]
   readonly state: 'failed' | 'held'
   /** The message of the handler's error, or null for a held entry. */
@@ -202,6 +203,22 @@ export function createParkedEntries(db: Database): ParkedEntries {
     },
     aggregatesWithId: id => withId.all(id),
   }
+}
+
+/**
+ * Erases from `events` what has been erased from the parked copy. A node whose log is ahead of its keys could still
+ * decrypt such events.
+ */
+export function withoutForgotten(
+  events: readonly EventEnvelope[],
+  parked: Pick<ParkedEntry, 'events'>,
+): readonly EventEnvelope[] {
+  const keys = new Set(
+    parked.events.flatMap(({ type, data }) => (type === forgottenEventType ? [(data as Forgotten).key] : [])),
+  )
+  return events.map(event =>
+    event.key !== undefined && keys.has(event.key) ? withoutData(event, event.key) : event,
+  )
 }
 
 /** Returns an erased event in the form that other readers receive. */

@@ -1,15 +1,22 @@
 // Operations on dead letters: list, retry and drop. A retried entry is deleted in the same transaction as the handler's
-// writes, and the entries held behind it follow in order.
+// writes, and the entries held behind it follow in order. A retry reads the entry from the history again, so that it
+// gets the output of the current upcasts.
 
 import { aggregateName } from '../../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../../core/command.ts'
-import { GlynError } from '../../../core/errors.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
+import { passesFilter } from '../../../core/event-filter.ts'
 import type { Position } from '../../../core/position.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import type { NormalQuery } from '../define-query.ts'
 import { callHandle } from './apply-batch.ts'
-import { failureOf } from './batch.ts'
-import type { ParkedCounts, ParkedEntry, ParkedFailure } from './parked-entries.ts'
+import { type Batch, failureOf } from './batch.ts'
+import {
+  type ParkedCounts,
+  type ParkedEntry,
+  type ParkedFailure,
+  withoutForgotten,
+} from './parked-entries.ts'
 import type { ReadModel } from './read-model.ts'
 
 /**
@@ -50,6 +57,8 @@ export interface ParkedOperationsInit {
   readonly query: NormalQuery
   /** Returns undefined if the read model is closed. */
   model(): ReadModel | undefined
+  /** Reads a batch that begins at this position. Rejects if the history cannot be read. */
+  readAt(position: Position): Promise<Batch>
   /** Wraps each handler call in a deadline. */
   guard<Result>(action: () => Result): Result
   /** Yields to the event loop. */
@@ -111,18 +120,39 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
     }
   }
 
-  /** Returns whether the handler succeeded. Throws if the database itself fails. */
-  const retryEntry = (entry: ParkedEntry, tally: Tally): boolean => {
+  /** The result is empty if the current upcasts drop the entry's events, or if the filter now excludes them. */
+  const readEvents = async (
+    position: Position,
+  ): Promise<Pick<Batch, 'events'> | { readonly error: Error }> => {
+    const { filter = {} } = query.definition ?? {}
+    try {
+      const { events, renamed } = await init.readAt(position)
+      const own = events.filter(event => event.position.index === position.index)
+      return { events: own.filter(event => passesFilter(filter, event, renamed)) }
+    } catch (cause) {
+      return { error: new Error(`its events cannot be read from the history: ${messageOf(cause)}`) }
+    }
+  }
+
+  /** Returns whether the entry is no longer parked. Throws if the database itself fails. */
+  const retryEntry = async (position: Position, tally: Tally): Promise<boolean> => {
+    const read = await readEvents(position)
     const model = opened()
-    const { aggregate, events } = entry
+    // During the read, another request may have handled or dropped the entry, or its data may have been erased.
+    const entry = model.parked.find(position)
+    if (entry === undefined) return true
+    const { aggregate } = entry
+    const attempts = entry.attempts + ('error' in read ? 0 : 1)
     const fail = (failure: Pick<ParkedFailure, 'message' | 'stack'>): void =>
-      model.parked.fail(entry, { ...failure, attempts: entry.attempts + 1, time: init.time() })
+      model.parked.fail(entry, { ...failure, attempts, time: init.time() })
     // Record a failure first, so that a handler that crashes the thread is not called again automatically.
     inTransaction(model, () => fail({ message: 'the thread ended while it was handled again', stack: null }))
     try {
+      if ('error' in read) throw read.error
+      const events = withoutForgotten(read.events, entry)
       init.guard(() =>
         inTransaction(model, () => {
-          callHandle({ query, model }, { aggregate, events })
+          if (events.length > 0) callHandle({ query, model }, { aggregate, events })
           model.parked.remove(entry)
         }),
       )
@@ -149,7 +179,7 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
     for (;;) {
       const entry = opened().parked.next(aggregate, index)
       if (entry === undefined) return
-      const isDone = retryEntry(entry, tally)
+      const isDone = await retryEntry(entry, tally)
       if (!isDone && isHolding) return
       index = entry.index
       await init.pause()
@@ -209,7 +239,7 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
         const text = `${nameOf(entry)} is held behind ${nameOf(head)} of the same aggregate; retry that one`
         throw new GlynError('INVALID_ARGUMENT', text, { details: { allowed: [nameOf(head)] } })
       }
-      const isDone = retryEntry(entry, tally)
+      const isDone = await retryEntry(entry, tally)
       if (isDone && isHolding) await retryAggregate(entry.aggregate, tally)
       return outcome(tally)
     },

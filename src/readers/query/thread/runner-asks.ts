@@ -5,7 +5,12 @@ import { encodeJson } from '../../../core/json.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { answerQuestion } from './answer-question.ts'
-import { createParkedOperations, type ParkedOperations, type ParkedSelection } from './parked-operations.ts'
+import {
+  createParkedOperations,
+  type ParkedOperations,
+  type ParkedOperationsInit,
+  type ParkedSelection,
+} from './parked-operations.ts'
 import type { ReadModel } from './read-model.ts'
 
 export type AskMessage = Extract<ToRunner, { type: 'ask' }>
@@ -13,7 +18,7 @@ type Reply = Extract<FromRunner, { type: 'answer' | 'answer-failed' }>
 
 type Json = Extract<FromRunner, { type: 'answer' }>['json']
 
-export interface RunnerAsksInit {
+export interface RunnerAsksInit extends Pick<ParkedOperationsInit, 'readAt'> {
   readonly query: NormalQuery
   /** Larger answers are rejected here, before they reach another thread. */
   readonly answerBytesMax: number
@@ -47,6 +52,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
     createParkedOperations({
       query,
       model: init.model,
+      readAt: init.readAt,
       guard(action) {
         const end = init.begin(ask)
         try {
