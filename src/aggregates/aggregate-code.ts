@@ -17,6 +17,8 @@ import { refusalOf } from './outcomes.ts'
 export interface AggregateBinding {
   readonly definition: AnyAggregate
   readonly definitionId: string
+  /** Identifies the code among members, whereas `definitionId` may depend on the node. System aggregates have none. */
+  readonly codeHash?: string
   /** The work does not decide on the state, so it may use an aggregate that is quarantined because of lost events. */
   readonly allowsLoss?: true
 }

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { type AnyAggregate, checkAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
+import { hashOfDefinition, hashOfFiles } from '../plugin/code-hash.ts'
 import { loadAggregates } from '../plugin/load-aggregates.ts'
 import type { CodePart } from '../plugin/plugin-parts.ts'
 import type { AggregateBinding } from './aggregate-host.ts'
@@ -35,7 +36,8 @@ export async function gatherAggregates(init: {
         `aggregates: two have the type ${definition.type}; allowed: one`,
       )
     }
-    bindings.set(definition.type, { definition, definitionId: `code:${sourceHash(definition)}` })
+    const codeHash = hashOfDefinition(definition)
+    bindings.set(definition.type, { definition, definitionId: `code:${sourceHash(definition)}`, codeHash })
   }
   if (init.configDirectory === null) return { bindings, linked, problems, parts: [] }
   const folder = await loadAggregates(join(init.configDirectory, 'aggregates'), {
@@ -48,7 +50,8 @@ export async function gatherAggregates(init: {
       problems.push(`${file}: aggregate type ${definition.type} is given in code too; the file is not used`)
       continue
     }
-    bindings.set(definition.type, { definition, definitionId: `file:${contentHash}` })
+    const codeHash = hashOfFiles({ contentHash, linkedHash })
+    bindings.set(definition.type, { definition, definitionId: `file:${contentHash}`, codeHash })
     if (linkedHash !== '') linked.set(definition.type, { contentHash, linkedHash })
   }
   return { bindings, linked, problems, parts: folder.parts }
