@@ -158,6 +158,10 @@ class Runner {
       query,
       answerBytesMax: settings.answerBytesMax,
       model: () => (this.#isClosed ? undefined : this.#model.current),
+      readAt: ({ partition, index }) => {
+        const readable = Math.min(index, this.#partitions.readableOf(partition))
+        return this.#reads.read(partition, { afterIndex: index - 1, readable, limit: 1, last: undefined })
+      },
       begin: ask => this.#begin({ batch: null, ask }),
       soon: init.soon,
       time: () => this.#time(),
