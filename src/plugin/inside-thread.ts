@@ -1,9 +1,11 @@
 // The worker side of a plugin thread, used by the entry file of each kind of plugin. See start-thread.ts.
 import { parentPort, workerData } from 'node:worker_threads'
 import { InvariantError } from '../core/assert.ts'
+import { hashOfFiles } from './code-hash.ts'
 import { useGuard } from './end-thread.ts'
-import { checkDefinition, importPlugin } from './import-plugin.ts'
+import { checkDefinition, importPlugin, partsOfImported } from './import-plugin.ts'
 import { stemOf } from './plugin-files.ts'
+import { hashLinked, hashParts } from './plugin-parts.ts'
 import type { ThreadData } from './start-thread.ts'
 import { type OutputMessage, takeOutput } from './thread-output.ts'
 
@@ -13,6 +15,8 @@ export interface InsideThread<ToThread, FromThread> {
    * the expected kind in messages.
    */
   load<Definition>(kind: string, normalize: (value: unknown, name: string) => Definition): Promise<Definition>
+  /** The hash of the files that `load` has imported. */
+  codeHash(): string
   post(message: FromThread, transferred?: readonly ArrayBuffer[]): void
   onMessage(listener: (message: ToThread) => void): void
   /** Lets the thread exit. If a timer of the plugin keeps it alive, it is terminated after a while. */
@@ -33,6 +37,10 @@ export function insideThread<ToThread, FromThread, Data = object>(): InsideThrea
     async load(kind, normalize) {
       const value = await importPlugin(plugin, { timeoutMs: importTimeoutMs, types })
       return checkDefinition(plugin.file, kind, () => normalize(value, stemOf(plugin.file)))
+    },
+    codeHash() {
+      const parts = partsOfImported(plugin)
+      return hashOfFiles({ contentHash: hashParts(parts), linkedHash: hashLinked(parts) })
     },
     post: (message, transferred = []) => port.postMessage(message, transferred),
     onMessage: listener => void port.on('message', listener),

@@ -9,7 +9,7 @@ export type ToHandler =
   | { readonly type: 'abort'; readonly id: number }
 
 export type FromHandler =
-  | { readonly type: 'loaded'; readonly facts: HandlerSettings }
+  | { readonly type: 'loaded'; readonly facts: HandlerSettings; readonly codeHash: string }
   | { readonly type: 'load-failed'; readonly error: ErrorText }
   /** The handler sent a command to an aggregate of this type. */
   | { readonly type: 'sent'; readonly aggregateType: string }

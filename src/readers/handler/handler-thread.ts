@@ -24,6 +24,8 @@ export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | '
   readonly file: string
   /** Returns undefined until the file has loaded once. */
   settings(): HandlerSettings | undefined
+  /** The hash of the code that was loaded last, or of the file if it has never loaded. Null during the first attempt. */
+  codeHash(): string | null
   state(): PluginThread<ToHandler>['state']
   lastError(): LastError | null
   /** Rejects with the handler's error, with TIMEOUT, or if the thread exits. */
@@ -59,6 +61,7 @@ export function createHandlerThread(init: {
   const interrupted = new Map<number, Cancel>()
   const lastError = createErrorMemory(clock)
   let settings: HandlerSettings | undefined
+  let codeHash: string | undefined
   let lastId = 0
   const name = (): string => settings?.name ?? stemOf(file)
 
@@ -97,6 +100,7 @@ export function createHandlerThread(init: {
           return
         }
         settings = message.facts
+        codeHash = message.codeHash
         thread.becomeOpen()
         dispatchNext()
         return
@@ -172,6 +176,7 @@ export function createHandlerThread(init: {
   return {
     file,
     settings: () => settings,
+    codeHash: () => codeHash ?? (lastError.last === null ? null : plugin.contentHash),
     state: () => thread.state,
     lastError: () => lastError.last,
     call(handling, signal) {

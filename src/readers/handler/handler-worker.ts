@@ -35,7 +35,7 @@ thread.load('handler', toHandler).then(
       else void handle(handler, message)
     })
     const { handle: _, ...settings } = handler
-    thread.post({ type: 'loaded', facts: settings })
+    thread.post({ type: 'loaded', facts: settings, codeHash: thread.codeHash() })
     releaseMemory()
   },
   (error: unknown) => thread.post({ type: 'load-failed', error: toErrorText(error) }),

@@ -8,6 +8,7 @@ import { GlynError } from '../../core/errors.ts'
 import { decodeJson } from '../../core/json.ts'
 import type { Log } from '../../core/log.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
+import { type DefinitionCode, hashOfDefinition } from '../../plugin/code-hash.ts'
 import { type StartThread, startThread } from '../../plugin/start-thread.ts'
 import { type StartTurns, startTurns } from '../../plugin/start-turns.ts'
 import { createHeadHistory } from '../../time/head-history.ts'
@@ -83,6 +84,8 @@ export interface QueryHost {
   askJson: (...question: Parameters<QueryHost['ask']>) => Promise<Uint8Array>
   /** Delivers the message to every query that has an `onMessage`. */
   deliver(message: QueryMessage): void
+  /** Returns the hash of each query's newest code. */
+  code(): readonly DefinitionCode[]
   /** Sorted by name. */
   status(): readonly QueryStatus[]
   /** What each loaded query reads, sorted by name. `next` describes a version that is being built. */
@@ -123,6 +126,8 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const headHistory = createHeadHistory({ clock, heads: () => source.heads() })
   const lifecycles = new Set<QueryLifecycle>()
   const names = new NameClaims()
+  /** The hashes of the queries that were passed in code. Unlike their content hashes, these cover the answers too. */
+  const inlineHashes = new WeakMap<QueryLifecycle, string>()
   /** The queries that the host started with. Null once all of them have loaded or failed to load. */
   let starting: ReadonlySet<QueryLifecycle> | null = new Set()
   let notifyLoaded = (): void => {}
@@ -201,6 +206,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       limits,
     })
     lifecycles.add(lifecycle)
+    if (plugin === null) inlineHashes.set(lifecycle, hashOfDefinition(hosted))
     return lifecycle
   }
 
@@ -303,6 +309,12 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     deliver(message) {
       for (const lifecycle of lifecycles) lifecycle.deliver(message)
     },
+    code: () =>
+      [...lifecycles].map(lifecycle => ({
+        kind: 'query',
+        name: lifecycle.formerly,
+        hash: inlineHashes.get(lifecycle) ?? lifecycle.codeHash(),
+      })),
     status: () =>
       [...lifecycles].map(lifecycle => lifecycle.status()).sort((a, b) => (a.name < b.name ? -1 : 1)),
     reads: () =>

@@ -7,6 +7,7 @@ import type { EventEnvelope } from '../../core/event.ts'
 import { type EventFilter, passesFilter } from '../../core/event-filter.ts'
 import { createPairCounts, createTimings, type PairCounts, type Timings } from '../../core/timings.ts'
 import { createSeenFields, type OwnedFields } from '../../core/unknown-fields.ts'
+import { type DefinitionCode, hashOfDefinition } from '../../plugin/code-hash.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
 import { within } from '../../time/waiting.ts'
@@ -35,6 +36,8 @@ export interface HostedProcess {
   readonly definition: AnyProcess
   /** The file's path, or null for a definition in code. */
   readonly file: string | null
+  /** The hash of the file and its imports. */
+  readonly codeHash?: string
 }
 
 export interface HostedReactions {
@@ -68,6 +71,8 @@ export interface HostedReactions {
     readonly keys: readonly string[]
     readonly own: Pick<OwnReactionStatus, 'state' | 'lastError'>
   }[]
+  /** Returns the hash of each handler's and process manager's code. */
+  code(): readonly DefinitionCode[]
   /** Returns the filter of each loaded handler and process. */
   reads(): readonly (Pick<ReactionStatus, 'kind' | 'name'> & {
     readonly formerly: string
@@ -108,13 +113,14 @@ export function createHostedReactions(init: {
 }): HostedReactions {
   const { environment } = init
   const { clock } = environment
-  const inline: { readonly settings: HandlerSettings; readonly reaction: Reaction }[] = []
+  const inline: { readonly settings: HandlerSettings; readonly reaction: Reaction; readonly hash: string }[] =
+    []
   const threads: HandlerThread[] = []
   /**
    * Keyed by the original name, which the definition here also carries because all data is stored under it. `name` is
    * the current name.
    */
-  const processes = new Map<string, HostedProcess & { readonly name: string }>()
+  const processes = new Map<string, HostedProcess & { readonly name: string; readonly codeHash: string }>()
   // Any node may lead a process's list of refused commands, even one without its file.
   const aggregates = new Map<string, AnyAggregate>(
     [refusedAggregate, resumedAggregate, checkpointAggregate, consumersAggregate, parkedAggregate].map(
@@ -155,15 +161,17 @@ export function createHostedReactions(init: {
     const onSent = (aggregateType: string): void => sentByHandlers.add(handler.name, aggregateType)
     const handle = timed(handler.name, (call, signal) => runHandler(handler, call, { signal, clock, onSent }))
     const settings = { ...handler, unknownFields: findDefinitionFields('handler', hosted) }
-    inline.push({ settings, reaction: handlerReaction(() => handler, handle, environment) })
+    const reaction = handlerReaction(() => handler, handle, environment)
+    inline.push({ settings, reaction, hash: hashOfDefinition(hosted) })
   }
 
   function addProcess(hosted: HostedProcess): 'new' | 'known' {
     const { name, formerly = name } = hosted.definition
+    const { codeHash = hashOfDefinition(hosted.definition) } = hosted
     const known = processes.get(formerly)
     if (known !== undefined && known.file !== null && known.file === hosted.file) {
       Object.setPrototypeOf(known.definition, hosted.definition)
-      processes.set(formerly, { ...known, name })
+      processes.set(formerly, { ...known, name, codeHash })
       actionFields.forget(formerly)
       return 'known'
     }
@@ -171,7 +179,7 @@ export function createHostedReactions(init: {
     claim('process', { name, formerly }, hosted.file ?? inCode)
     // The prototype lets existing references see reloaded code.
     const definition = Object.create(hosted.definition, { name: { value: formerly } }) as AnyProcess
-    processes.set(formerly, { ...hosted, definition, name })
+    processes.set(formerly, { ...hosted, definition, name, codeHash })
     const watched = watchActionFields(definition, fields => actionFields.add(formerly, fields))
     const aggregate = processAggregate(watched, { canRepeat: () => canPark(environment) })
     aggregates.set(aggregate.type, aggregate)
@@ -302,6 +310,15 @@ export function createHostedReactions(init: {
       }))
       return [...ofThreads, ...ofInline, ...ofProcesses]
     },
+    code: () => [
+      ...threads.map(thread => ({
+        kind: 'handler' as const,
+        name: thread.settings()?.formerly ?? stemOf(thread.file),
+        hash: thread.codeHash(),
+      })),
+      ...inline.map(({ settings, hash }) => ({ kind: 'handler' as const, name: settings.formerly, hash })),
+      ...[...processes].map(([name, { codeHash }]) => ({ kind: 'process' as const, name, hash: codeHash })),
+    ],
     reads: () => [
       ...loadedHandlers().map(({ name, formerly, filter = {} }) => ({
         kind: 'handler' as const,

@@ -1,4 +1,5 @@
 // Loads the handlers and process managers of a config directory.
+import { hashOfFiles } from '../../plugin/code-hash.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { listPluginFiles } from '../../plugin/plugin-files.ts'
 import type { CodePart } from '../../plugin/plugin-parts.ts'
@@ -35,7 +36,11 @@ export async function loadReactions(
   })
   return {
     handlers: handlers.files,
-    processes: processes.loaded.map(({ definition, file }) => ({ definition, file })),
+    processes: processes.loaded.map(one => ({
+      definition: one.definition,
+      file: one.file,
+      codeHash: hashOfFiles(one),
+    })),
     parts: processes.parts,
     unloaded: processes.failed.map(({ file }) => file),
     problems: [...handlers.failed, ...processes.failed].map(({ file, message }) =>

@@ -46,6 +46,7 @@ export interface Reactions
       HostedReactions,
       | 'aggregates'
       | 'start'
+      | 'code'
       | 'reads'
       | 'unknownFields'
       | 'ending'
@@ -178,6 +179,7 @@ export function createReactions(init: ReactionsInit): Reactions {
 
   return {
     aggregates: hosted.aggregates,
+    code: hosted.code,
     reads: hosted.reads,
     unknownFields: hosted.unknownFields,
     ending: hosted.ending,

@@ -62,6 +62,8 @@ export interface QueryLifecycle extends QueryNames {
     options: AskOptions,
   ): Promise<Uint8Array>
   status(): QueryStatus
+  /** Identifies the newest code, even if it is still being built. Null while that code is loading. */
+  codeHash(): string | null
   /** What the serving version reads. Null until it is loaded. */
   reads(): QueryReads | null
   /** What the version that is being built reads. */
@@ -147,6 +149,13 @@ class Lifecycle implements QueryLifecycle {
 
   reads(): QueryReads | null {
     return this.#serving.supervisor.reads
+  }
+
+  codeHash(): string | null {
+    const { supervisor } = this.#building ?? this.#serving
+    if (supervisor.status().state === 'loading') return null
+    // The content hash ignores a rename.
+    return `${supervisor.name} ${supervisor.contentHash} ${supervisor.linkedHash}`
   }
 
   nextReads(): QueryReads | null {
