@@ -7,8 +7,10 @@ import { createServedWorld } from '../support/served-world.ts'
 async function startPair(t: Test, { archiveAlone = false, keeperLevel = thisRelease.understood } = {}) {
   const { start, advance, cli } = await createServedWorld(t)
   const options = { partitions: 1, archive: 's3://archive', compressAfter: 0 }
-  await start('a', { ...options, keepLocalMs: 60_000, archiveAlone })
-  const keeper = await start('keeper', options, { release: { ...thisRelease, understood: keeperLevel } })
+  // The cluster must stay at a level that the keeper can join.
+  const release = { ...thisRelease, needed: keeperLevel }
+  await start('a', { ...options, keepLocalMs: 60_000, archiveAlone }, { release })
+  const keeper = await start('keeper', options, { release: { ...release, understood: keeperLevel } })
   await advance(15_000)
   return { cli, keeperId: keeper.peerId }
 }

@@ -15,7 +15,7 @@ const note = defineAggregate({
 const keeping = { aggregates: [note], partitions: 4, archive: 's3://archive', compressAfter: 0 }
 const offloading = { ...keeping, keepLocalMs: 5000 }
 const pace = { blocks: { charactersMin: 300 }, newestEntries: 2 }
-const olderPace = { ...pace, release: { ...thisRelease, understood: 4 } }
+const olderPace = { ...pace, release: { ...thisRelease, understood: 4, needed: 4 } }
 
 /** Starts offloading nodes with these names, and the node `keeper`, which keeps all events. */
 async function startCluster(world: World, names: readonly string[], options: Partial<NodeOptions> = {}) {
@@ -134,6 +134,8 @@ t.test('while it is missing, others take its votes, but its replicas stay', t =>
 
 t.test('placement stays that of the older release until its last member is upgraded', t =>
   onVirtualTime(t, async world => {
+    await world.start('a', offloading, olderPace)
+    await world.stop('a')
     const a = await world.start('a', offloading, pace)
     await world.start('b', offloading, olderPace)
     await world.start('keeper', keeping, pace)
