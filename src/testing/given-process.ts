@@ -14,8 +14,10 @@ import { passesFilter } from '../core/event-filter.ts'
 import { accessTo, onCopies, type StateAccess } from '../core/state-access.ts'
 import type { Send } from '../readers/process/actions.ts'
 import { type AnyProcess, checkProcess } from '../readers/process/define-process.ts'
+import { abbreviatedZonesOf, type StoredTimer, scheduleOf } from '../readers/process/instance-timers.ts'
 import { type InstanceState, processAggregate, type Reacted } from '../readers/process/process-aggregate.ts'
 import { instanceOf } from '../readers/process/process-reactions.ts'
+import { abbreviationText } from '../readers/process/time-zone.ts'
 import { compare, throughJson } from './compare.ts'
 import { givenTime } from './given.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
@@ -33,7 +35,15 @@ export interface GivenProcess<Process extends AnyProcess> {
   when(events: readonly QueryEvent[]): GivenProcess<Process>
   /** Advances the clock by a delay such as `'28d'`, and fires the due timers in order. */
   after(delay: string): GivenProcess<Process>
-  /** Simulates the rejection of a command that the process manager has sent. */
+  /**
+   * Advances the clock as if the cluster were down meanwhile. The due timers then fire late, unless `skipAfter` skips
+   * them, and a schedule fires once for all missed occurrences.
+   */
+  afterDowntime(delay: string): GivenProcess<Process>
+  /**
+   * Simulates the rejection of a command that the process manager has sent. With the code AGGREGATE_ENDED, a schedule
+   * stops sending to that aggregate, as it does on a node.
+   */
   whenRejected(command: Send, rejection: Rejection): GivenProcess<Process>
   /**
    * Asserts the commands sent by the last `when…` or `after`, in order. Takes one command or a list (`[]` for none).
@@ -57,6 +67,8 @@ interface Sent {
   /** The sequence of the step that sent the command. */
   readonly step: number
   readonly send: Pick<Send, 'aggregate' | 'command'>
+  /** The name of the schedule that sent the command, if any. */
+  readonly schedule: string | undefined
 }
 
 /** The current state of the test scenario. */
@@ -105,6 +117,11 @@ function createGiven<Process extends AnyProcess>(
   const self: GivenProcess<Process> = {
     when: events => next(begun => deliverEvents(process, begun, events)),
     after: delay => next(begun => advanceClock(process, begun, begun.nowMs + parseDelay(delay))),
+    afterDowntime: delay =>
+      next(begun => {
+        const nowMs = begun.nowMs + parseDelay(delay)
+        return advanceClock(process, { ...begun, nowMs }, nowMs)
+      }),
     whenRejected: (command, { code, message, details }) =>
       next(begun => {
         const found = begun.sent.findLast(({ send }) => isDeepStrictEqual(shown(send), shown(command)))
@@ -112,9 +129,11 @@ function createGiven<Process extends AnyProcess>(
           const text = `whenRejected: ${process.name} has not sent ${JSON.stringify(shown(command))}`
           throw new GlynError('INVALID_ARGUMENT', `${text}; allowed: a command that it has sent`)
         }
-        const { instance, step, send } = found
+        const { instance, step, send, schedule } = found
         const rejection = { ...send, code, message, ...(details === undefined ? {} : { details }) }
-        const data = { rejection, commandId: `${instance}/${step}`, step }
+        const orphaned =
+          code === 'AGGREGATE_ENDED' && schedule !== undefined ? { orphanedSchedule: schedule } : {}
+        const data = { rejection, commandId: `${instance}/${step}`, step, ...orphaned }
         return runStep(process, begun, instance, { type: 'Rejected', data })
       }),
     // biome-ignore lint/suspicious/noThenProperty: this is the `then` of given/when/then, and it throws if awaited.
@@ -172,7 +191,12 @@ function advanceClock(process: AnyProcess, begun: Scenario, untilMs: number): Sc
         one.aggregate.id === asked.aggregate.id,
     )
     const command = { type: 'Fire', data: { name, setBy, ...(event === undefined ? {} : { event }) } }
-    scenario = runStep(process, { ...scenario, timers, nowMs: dueMs }, instance, command)
+    scenario = runStep(
+      process,
+      { ...scenario, timers, nowMs: Math.max(scenario.nowMs, dueMs) },
+      instance,
+      command,
+    )
   }
 }
 
@@ -205,6 +229,7 @@ function runStep(process: AnyProcess, scenario: Scenario, instance: string, comm
   if (decided.type !== 'accepted' || reacted === undefined) return scenario
   const { sends = [], timers = [], cancelled = [] } = reacted
   const step = before.sequence + 1
+  warnOfTimeZones(process, timers)
   const gone = new Set([...cancelled, ...timers.map(({ name }) => name)])
   return {
     ...scenario,
@@ -218,7 +243,18 @@ function runStep(process: AnyProcess, scenario: Scenario, instance: string, comm
         dueMs: scenario.nowMs + delayMs,
       })),
     ],
-    sent: [...scenario.sent, ...sends.map(send => ({ instance, step, send }))],
+    sent: [...scenario.sent, ...sends.map(send => ({ instance, step, send, schedule: scheduleOf(reacted) }))],
+  }
+}
+
+/** The abbreviations that each definition has been warned about. */
+const warnedZones = new WeakMap<AnyProcess, Set<string>>()
+
+function warnOfTimeZones(definition: AnyProcess, timers: readonly StoredTimer[]): void {
+  for (const zone of abbreviatedZonesOf(timers)) {
+    const warned = warnedZones.get(definition) ?? new Set()
+    if (!warned.has(zone)) process.emitWarning(`process ${definition.name}: ${abbreviationText(zone)}`)
+    warnedZones.set(definition, warned.add(zone))
   }
 }
 

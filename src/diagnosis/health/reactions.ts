@@ -7,6 +7,7 @@ import {
 } from '../../api/health-check.ts'
 import { archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
 import { formatIds } from '../../core/format.ts'
+import { abbreviationText } from '../../readers/process/time-zone.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 function checkReactionHealth(sources: StatusSources): Finding[] {
@@ -104,6 +105,33 @@ const checkStuckTimers = ({ stuckTimers }: StatusSources): Finding[] =>
         }
   })
 
+const checkDroppedTimers = ({ reactions }: StatusSources): Finding[] =>
+  reactions.flatMap(({ name, droppedTimers }): Finding[] => {
+    if (droppedTimers === undefined) return []
+    const { count, instance, dueAt } = droppedTimers
+    const dropped =
+      count === 1 ? 'a timer whose date had passed:' : `${count} timers whose dates had passed, most recently`
+    return [
+      {
+        id: `${name} dropped`,
+        what: `process ${name} dropped ${dropped} the one of ${instance} for ${dueAt}`,
+        todo: "if it is a deadline, send its command yourself and add late: 'forever' to the timer. If dropping is intended, add late: '0s'",
+      },
+    ]
+  })
+
+const checkTimeZones = ({ reactions }: StatusSources): Finding[] =>
+  reactions.flatMap(({ name, ambiguousTimeZones = [] }) =>
+    ambiguousTimeZones.map(
+      (zone): Finding => ({
+        id: `${name} zone ${zone}`,
+        what: `process ${name}: ${abbreviationText(zone)}`,
+        todo: null,
+        tone: 'note',
+      }),
+    ),
+  )
+
 export const reactionsCheck: HealthCheck<StatusSources> = {
   name: 'reactions',
   holds: 'Each event reaches each handler and each process that wants it',
@@ -121,7 +149,7 @@ export const timersCheck: HealthCheck<StatusSources> = {
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: 30_000 + healthCheckIntervalMs,
-  find: checkStuckTimers,
+  find: sources => [...checkStuckTimers(sources), ...checkDroppedTimers(sources), ...checkTimeZones(sources)],
 }
 
 export const definitionsCheck: HealthCheck<StatusSources> = {

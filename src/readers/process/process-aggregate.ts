@@ -6,9 +6,18 @@ import type { Command, CommandContext } from '../../core/command.ts'
 import type { DomainEvent, EventEnvelope } from '../../core/event.ts'
 import { type EventLocator, partIn } from '../../core/record.ts'
 import { forgottenEventType, processPrefix } from '../../core/system-types.ts'
-import { type Actions, type After, noActions, type ProcessAction, type Send, sortActions } from './actions.ts'
+import { requireLevel } from './action-level.ts'
+import { type Actions, noActions, type ProcessAction, type Send, sortActions } from './actions.ts'
 import type { AnyProcess, ProcessReaction, ProcessRejection } from './define-process.ts'
-import { nextOccurrence, type Schedule } from './schedule.ts'
+import {
+  applyTimers,
+  fireTimer,
+  type InstanceTimers,
+  type StoredTimer,
+  setTimers,
+  storedSend,
+  withoutTarget,
+} from './instance-timers.ts'
 
 /** The inputs of an instance, as commands. */
 export type InstanceCommand =
@@ -23,6 +32,8 @@ export type InstanceCommand =
         readonly step?: number
         /** The command's number within its step. */
         readonly ordinal?: number
+        /** Names the schedule that sent the command, if its target has ended or was deleted. */
+        readonly orphanedSchedule?: string
       }
     >
   /** `event` is set for a timer that calls `react` again. Its data may have been erased since. */
@@ -37,6 +48,8 @@ export type InstanceCommand =
   | Command<'Unlisted', Unlisted>
   /** Adopts an instance of another process, unless this instance has already received an input. */
   | Command<'TakeOver', TakenOver>
+
+type DataOf<Type> = Extract<InstanceCommand, { readonly type: Type }>['data']
 
 interface EventInput<Event> {
   readonly event: Event
@@ -81,14 +94,6 @@ export interface Unlisted {
   readonly ordinal: number
 }
 
-/**
- * A recurring timer. `turnMs` is its next occurrence, from which the following one is computed regardless of the clock.
- */
-interface Repeated {
-  readonly schedule: Schedule
-  readonly turnMs: number
-}
-
 /** The stored data of a step. Empty fields are omitted. */
 export interface Reacted {
   readonly input:
@@ -107,18 +112,13 @@ export interface Reacted {
   readonly state?: unknown
   readonly sends?: readonly Pick<Send, 'aggregate' | 'command'>[]
   /** The timers set in this step. */
-  readonly timers?: readonly {
-    readonly name: string
-    readonly delayMs: number
-    /** Set for a date. See {@link PendingTimer}. */
-    readonly dated?: true
-    readonly every?: Repeated
-    /** The event with which `react` is called again. */
-    readonly again?: EventLocator
-    readonly sends: readonly Pick<Send, 'aggregate' | 'command'>[]
-  }[]
+  readonly timers?: readonly StoredTimer[]
   /** Past dates for which no timer was set, in ISO 8601. */
   readonly over?: readonly string[]
+  /** The dates in `over` that exceeded a limit which the process chose. Earlier releases omit it. */
+  readonly overLimit?: readonly string[]
+  /** The due date, in ISO 8601, if the timer of this step was skipped because of `skipAfter`. */
+  readonly skipped?: string
   /** The names of cancelled timers. */
   readonly cancelled?: readonly string[]
   readonly ended?: true
@@ -137,18 +137,7 @@ export interface InstanceState {
   readonly state: unknown
   /** The sequence of the last event. Every step is one event. */
   readonly sequence: number
-  /** The pending timers by name. */
-  readonly timers: Readonly<
-    Record<
-      string,
-      {
-        readonly setBy: number
-        readonly sends: readonly Pick<Send, 'aggregate' | 'command'>[]
-        readonly every?: Repeated
-        readonly again?: EventLocator
-      }
-    >
-  >
+  readonly timers: InstanceTimers
   readonly ended: boolean
   /** The sequence of the step that restarted the instance after its end, if any. */
   readonly restartedBy?: number
@@ -166,13 +155,11 @@ export const processOf = (aggregateType: string): string | undefined =>
 const snapshotEvery = 50
 /** Beyond this limit, further inputs fail and are retried at their source. */
 const waitingMax = 1000
-/** If two leaders' clocks differ by more, one of them was wrong. */
-const clocksApartMsMax = 3_600_000
 
-/** `canRepeat` guards recurring timers, which earlier releases would fire only once. */
+/** `level` returns the cluster's level, for which newer kinds of timers wait. By default, all are allowed. */
 export function processAggregate(
   process: AnyProcess,
-  { canRepeat = () => true }: { readonly canRepeat?: () => boolean } = {},
+  { level = () => Number.POSITIVE_INFINITY }: { readonly level?: (() => number) | undefined } = {},
 ): AnyAggregate {
   return {
     type: instanceType(process.name),
@@ -207,21 +194,6 @@ export function processAggregate(
   }
 
   function decide(instance: InstanceState, command: InstanceCommand, timeMs: number): Step | readonly [] {
-    const result = decideUnchecked(instance, command, timeMs)
-    const isNew = ({ every, again }: NonNullable<Reacted['timers']>[number]): boolean =>
-      every !== undefined || again !== undefined
-    if ('data' in result && result.data.timers?.some(isNew) === true && !canRepeat())
-      throw new Error(
-        'every(…) and again() have to wait until all members run 0.4.0, and the level of the cluster has risen',
-      )
-    return result
-  }
-
-  function decideUnchecked(
-    instance: InstanceState,
-    command: InstanceCommand,
-    timeMs: number,
-  ): Step | readonly [] {
     if (instance.ended) return command.type === 'React' ? reactAfterEnd(instance, command.data, timeMs) : []
     switch (command.type) {
       case 'React': {
@@ -229,48 +201,60 @@ export function processAggregate(
         const about = referenceTo(command.data)
         return step(instance, inputOf(event), process.react(instance.state, event), timeMs, about)
       }
-      case 'Rejected': {
-        const { rejection, commandId, step: decidedBy } = command.data
-        // The command predates the instance's restart.
-        if (decidedBy !== undefined && decidedBy < (instance.restartedBy ?? 0)) return []
-        const input = { type: 'rejection', commandId, code: rejection.code } as const
-        return step(instance, input, process.rejected?.(instance.state, rejection), timeMs)
-      }
-      case 'Fire': {
-        const { name, setBy, event } = command.data
-        const timer = instance.timers[name]
-        // The timer was cancelled or replaced, which is final.
-        if (timer?.setBy !== setBy) return []
-        const { sends, every, again } = timer
-        const next = every && {
-          name,
-          sends,
-          dated: true as const,
-          ...(again === undefined ? {} : { again }),
-          ...nextOccurrenceOf(every.schedule, timeMs, every.turnMs),
-        }
-        const input = { type: 'timer', name, setBy } as const
-        if (again === undefined || event === undefined || event.type === forgottenEventType)
-          return {
-            type: reactedType,
-            data: { input, sends, ...(next === undefined || again !== undefined ? {} : { timers: [next] }) },
-          }
-        const about = referenceTo({ ...command.data, event })
-        const asked = step(instance, input, process.react(instance.state, event, name), timeMs, about)
-        const { timers = [], cancelled = [], ended } = asked.data
-        const isOver = ended || cancelled.includes(name) || timers.some(one => one.name === name)
-        return next === undefined || isOver
-          ? asked
-          : { ...asked, data: { ...asked.data, timers: [...timers, next] } }
-      }
+      case 'Rejected':
+        return reactToRejection(instance, command.data, timeMs)
+      case 'Fire':
+        return fire(instance, command.data, timeMs)
       default:
         return []
     }
   }
 
+  function reactToRejection(
+    instance: InstanceState,
+    { rejection, commandId, step: decidedBy, orphanedSchedule }: DataOf<'Rejected'>,
+    timeMs: number,
+  ): Step | readonly [] {
+    // The command predates the instance's restart.
+    if (decidedBy !== undefined && decidedBy < (instance.restartedBy ?? 0)) return []
+    const input = { type: 'rejection', commandId, code: rejection.code } as const
+    const decided = step(instance, input, process.rejected?.(instance.state, rejection), timeMs)
+    if (orphanedSchedule === undefined || decidesOn(decided, orphanedSchedule)) return decided
+    const rest = withoutTarget(instance.timers, orphanedSchedule, rejection.aggregate, timeMs)
+    if (rest === undefined) return decided
+    if (rest.sends.length > 0) return withTimer(decided, rest)
+    const { cancelled = [] } = decided.data
+    return { ...decided, data: { ...decided.data, cancelled: [...cancelled, orphanedSchedule] } }
+  }
+
+  function fire(instance: InstanceState, due: DataOf<'Fire'>, timeMs: number): Step | readonly [] {
+    const { name, event } = due
+    const fired = fireTimer(instance.timers, due, timeMs)
+    // The timer was cancelled or replaced, which is final.
+    if (fired === undefined) return []
+    const { timer, next, skipped } = fired
+    const input = { type: 'timer', name, setBy: timer.setBy } as const
+    if (skipped !== undefined) return withTimer({ type: reactedType, data: { input, skipped } }, next)
+    const sending: Step = { type: reactedType, data: { input, sends: timer.sends } }
+    if (timer.again === undefined) return withTimer(sending, next)
+    if (event === undefined || event.type === forgottenEventType) return sending
+    // If `react` sets the schedule again with `keep`, it continues with the occurrence after this one.
+    const timers = applyTimers(instance.timers, withTimer(sending, next).data, instance.sequence + 1)
+    const reaction = process.react(instance.state, event, name)
+    const about = referenceTo({ ...due, event })
+    const asked = step(
+      { ...instance, timers: { ...instance.timers, ...timers } },
+      input,
+      reaction,
+      timeMs,
+      about,
+    )
+    return decidesOn(asked, name) ? asked : withTimer(asked, next)
+  }
+
   function reactAfterEnd(
     instance: InstanceState,
-    result: Extract<InstanceCommand, { type: 'React' }>['data'],
+    result: DataOf<'React'>,
     timeMs: number,
   ): Step | readonly [] {
     const { event, isLate } = result
@@ -284,17 +268,38 @@ export function processAggregate(
     // The state is always recorded, or the state from before the restart would survive.
     return { type, data: { ...data, state: 'state' in data ? data.state : process.emptyState } }
   }
+
+  /** Builds a step. `timeMs` is its time, which only dates need. `event` is its input event; a rejection has none. */
+  function step(
+    instance: InstanceState,
+    input: Reacted['input'],
+    reaction: ProcessReaction<unknown>,
+    timeMs: number,
+    event?: EventLocator,
+  ): Step {
+    const { state, actions } = normalizeReaction(reaction)
+    if (event === undefined && actions.timers.some(({ again }) => again === true))
+      throw new Error('again() is for react: a rejection has no event with which it could be asked again')
+    for (const timer of actions.timers) requireLevel(timer, level())
+    const data: Reacted = {
+      input,
+      ...(state === undefined ? {} : { state }),
+      ...(actions.sends.length === 0 ? {} : { sends: actions.sends.map(storedSend) }),
+      ...setTimers(instance, actions, timeMs, event),
+      ...(actions.ends ? { ended: true as const } : {}),
+    }
+    return { type: reactedType, data }
+  }
 }
 
-/**
- * `lastMs` is the previous occurrence. A slightly slow clock must not repeat it, and a clock that was far ahead must
- * not stall the schedule.
- */
-const nextOccurrenceOf = (schedule: Schedule, timeMs: number, lastMs: number) => {
-  const fromMs = lastMs - timeMs > clocksApartMsMax ? timeMs : lastMs
-  const turnMs = nextOccurrence(schedule, Math.max(timeMs, fromMs), fromMs)
-  return { delayMs: turnMs - timeMs, every: { schedule, turnMs } }
-}
+/** Whether the step ends the instance, or sets or cancels this timer. */
+const decidesOn = ({ data: { ended, timers = [], cancelled = [] } }: Step, name: string): boolean =>
+  ended === true || cancelled.includes(name) || timers.some(timer => timer.name === name)
+
+const withTimer = (step: Step, timer: StoredTimer | undefined): Step =>
+  timer === undefined
+    ? step
+    : { ...step, data: { ...step.data, timers: [...(step.data.timers ?? []), timer] } }
 
 /** Returns the stored reference to an event that is delivered later. */
 const referenceTo = ({
@@ -342,59 +347,6 @@ function waitingStep({ type, data }: InstanceCommand): Reacted | undefined {
   }
 }
 
-/** Builds a step. `timeMs` is its time, which only dates need. `event` is its input event; a rejection has none. */
-function step(
-  instance: InstanceState,
-  input: Reacted['input'],
-  reaction: ProcessReaction<unknown>,
-  timeMs: number,
-  event?: EventLocator,
-): Step {
-  const { state, actions } = normalizeReaction(reaction)
-  if (event === undefined && actions.timers.some(({ again }) => again === true))
-    throw new Error('again() is for react: a rejection has no event with which it could be asked again')
-  const sequence = instance.sequence + 1
-  const isOver = ({ moment }: After): boolean => moment !== undefined && moment.atMs + moment.lateMs < timeMs
-  const over = actions.timers.filter(isOver)
-  const timers = actions.timers.flatMap((timer, ordinal) => {
-    const { name, delayMs, moment, every, sends, again } = timer
-    if (isOver(timer)) return []
-    return {
-      // User-defined names cannot have this form, so there are no collisions.
-      name: name ?? `#${sequence}.${ordinal}`,
-      // Earlier releases support only delays.
-      delayMs: moment === undefined ? delayMs : Math.max(0, moment.atMs - timeMs),
-      ...(every === undefined ? {} : nextOccurrenceOf(every, timeMs, timeMs)),
-      ...(moment === undefined && every === undefined ? {} : { dated: true as const }),
-      ...(again === undefined || event === undefined ? {} : { again: event }),
-      sends: sends.map(bare),
-    }
-  })
-  // A new date replaces the earlier timer, even if the date has passed.
-  const replaced = over.flatMap(({ name }) => name ?? [])
-  const cancelled = actions.ends
-    ? Object.keys(instance.timers)
-    : [...new Set([...actions.cancelled, ...replaced])].filter(isSet)
-  const data: Reacted = {
-    input,
-    ...(state === undefined ? {} : { state }),
-    ...(actions.sends.length === 0 ? {} : { sends: actions.sends.map(bare) }),
-    ...(timers.length === 0 ? {} : { timers }),
-    ...(cancelled.length === 0 ? {} : { cancelled }),
-    ...(over.length === 0
-      ? {}
-      : { over: over.map(({ moment }) => new Date(moment?.atMs ?? 0).toISOString()) }),
-    ...(actions.ends ? { ended: true as const } : {}),
-  }
-  return { type: reactedType, data }
-
-  function isSet(name: string): boolean {
-    return Object.hasOwn(instance.timers, name)
-  }
-}
-
-const bare = ({ aggregate, command }: Send): Pick<Send, 'aggregate' | 'command'> => ({ aggregate, command })
-
 /** Throws if the value is not a valid reaction. */
 function normalizeReaction(reaction: unknown): {
   readonly state: unknown
@@ -421,21 +373,11 @@ export function applyStep(
   if (data.waits !== undefined)
     return { ...instance, sequence, waiting: [...before, { ...data.waits, step: sequence }] }
   const waiting = data.next === undefined ? before : before.slice(1)
-  const timers = { ...instance.timers }
-  for (const name of data.cancelled ?? []) delete timers[name]
-  if (data.input.type === 'timer') delete timers[data.input.name]
-  for (const { name, sends, every, again } of data.timers ?? [])
-    timers[name] = {
-      setBy: sequence,
-      sends,
-      ...(every === undefined ? {} : { every }),
-      ...(again === undefined ? {} : { again }),
-    }
   const restartedBy = instance.ended && data.ended !== true ? sequence : instance.restartedBy
   return {
     state: 'state' in data ? data.state : instance.state,
     sequence,
-    timers,
+    timers: applyTimers(instance.timers, data, sequence),
     ended: data.ended ?? false,
     ...(waiting.length === 0 ? {} : { waiting }),
     ...(restartedBy === undefined ? {} : { restartedBy }),

@@ -32,16 +32,20 @@ import {
   tryUnlisted,
   unlist,
 } from './process-waiting.ts'
+import { createTimerNotices, type TimerNotices } from './timer-notices.ts'
 
 /** The number of instances per partition that receive inputs or send commands concurrently. */
 const lanesMax = 32
 
 export function processReactions(
   /** `process` carries the original name. `name` is the current one, if it differs. */
-  init: Omit<ProcessContext, 'failures' | 'brokenSince' | 'isLast'> & { readonly name?: string },
+  init: Omit<ProcessContext, 'failures' | 'brokenSince' | 'isLast'> & {
+    readonly name?: string
+    readonly notices?: TimerNotices
+  },
   { checkpointer, timers }: LeadershipContext,
 ): readonly Reaction[] {
-  const { process, environment } = init
+  const { process, environment, notices = createTimerNotices(process.name, environment) } = init
   const processContext = {
     ...init,
     failures: new Map<string, number>(),
@@ -96,7 +100,8 @@ export function processReactions(
       lanesMax: 1,
       laneOf: row => (isStep(row) ? '' : null),
       perform(row) {
-        const { input, timers: setNow = [], cancelled = [], over = [] } = JSON.parse(row.data) as Reacted
+        const step = JSON.parse(row.data) as Reacted
+        const { input, timers: setNow = [], cancelled = [] } = step
         const { aggregateId: instance, sequence: setBy, timeMs } = row
         const names = input.type === 'timer' ? [input.name, ...cancelled] : cancelled
         for (const name of names) {
@@ -104,10 +109,7 @@ export function processReactions(
           timers.gone(key)
           checkpointer.gone(key)
         }
-        if (over.length > 0) {
-          const text = `process/${process.name}: ${over.join(', ')} was over when ${instance} heard of it, and nothing is sent; late: '1h' would allow it`
-          environment.log.info({ process: process.name, instance }, text)
-        }
+        notices.note(row, step)
         for (const { name, delayMs, dated } of setNow) {
           const timer = { process: process.name, instance, name, setBy, dueMs: timeMs + delayMs, delayMs }
           const pending = dated === undefined ? timer : { ...timer, dated }

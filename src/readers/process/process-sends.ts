@@ -12,9 +12,11 @@ import { plainReasons } from '../dead-letters/reasons.ts'
 import { type RefusedCommand, refusedKey, refusedMax } from '../dead-letters/refused-commands.ts'
 import { canPark, type PerformContext, type ReactionEnvironment } from '../reactions/reaction.ts'
 import { withRestore } from '../reactions/restores.ts'
+import { waitsForLevel } from './action-level.ts'
 import type { Send } from './actions.ts'
 import type { AnyProcess, ProcessRejection } from './define-process.ts'
 import { outputEntry, outputId, refusedId, rejectionId, unlistedId, waitedId } from './derived-id.ts'
+import { scheduleOf } from './instance-timers.ts'
 import type { Reacted, Unlisted } from './process-aggregate.ts'
 
 /** The timeout of one attempt. Attempts are repeated indefinitely. */
@@ -131,12 +133,19 @@ export async function sendOne(
     message,
     ...(details === undefined ? {} : { details }),
   }
+  const orphanedSchedule = hasTargetEnded(rejection) ? scheduleOf(JSON.parse(row.data) as Reacted) : undefined
   const steps = await deliverRejection().catch(async (error: unknown) => {
     // If `rejected` keeps failing, the command is listed for an operator and the instance continues.
     if (!isFailure(error) || !(context.isLast || hasExhaustedAttempts(process, attempt))) throw error
     return null
   })
   if (steps?.some(({ waits }) => waits !== undefined) === true) return
+  if (steps !== null && orphanedSchedule !== undefined) {
+    const instance = row.aggregateId
+    const text = `process/${process.name}: the schedule ${orphanedSchedule} of ${instance} sent ${command.type} to ${aggregateName(aggregate)}, which has ended or was deleted`
+    environment.log.info({ process: process.name, instance }, text)
+    return
+  }
   const isDealtWith =
     steps !== null && process.rejected !== undefined && (!commandFaults.has(code) || steps.some(hasActed))
   if (!isDealtWith)
@@ -149,6 +158,7 @@ export async function sendOne(
       commandId,
       step: row.sequence,
       ordinal,
+      ...(orphanedSchedule === undefined ? {} : { orphanedSchedule }),
       ...(waited === undefined ? {} : { waited }),
     }
     const outcome = await environment.send(
@@ -167,6 +177,10 @@ export async function sendOne(
   }
 }
 
+/** A command to a group gets the same code if another aggregate has ended. Only the message names the aggregate. */
+const hasTargetEnded = ({ aggregate, code, message }: ProcessRejection): boolean =>
+  code === 'AGGREGATE_ENDED' && message.startsWith(`${aggregateName(aggregate)} `)
+
 /** Returns the steps that an input produced. An instance never rejects an input. */
 export function stepsIn(outcome: Outcome): readonly Reacted[] {
   if (outcome.type === 'accepted') return outcome.events.map(({ data }) => data as Reacted)
@@ -175,7 +189,7 @@ export function stepsIn(outcome: Outcome): readonly Reacted[] {
 
 /** Whether the process's code threw or returned something that cannot be stored, so that a retry would fail too. */
 export const isFailure = (error: unknown): error is GlynError =>
-  hasCode(error, 'AGGREGATE_FAILED', 'MESSAGE_TOO_LARGE', 'INVALID_ARGUMENT')
+  hasCode(error, 'AGGREGATE_FAILED', 'MESSAGE_TOO_LARGE', 'INVALID_ARGUMENT') && !waitsForLevel(error)
 
 export const hasExhaustedAttempts = (
   { onError = 'park', attempts = attemptsDefault }: AnyProcess,

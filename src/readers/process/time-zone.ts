@@ -24,8 +24,9 @@ export function checkTimeZone(action: 'at' | 'every', timeZone: unknown): void {
  */
 export const isAbbreviation = (timeZone: string): boolean => /^(?!GMT|UCT)[a-z]{2}t$/i.test(timeZone)
 
-/** Returns the region that a valid time zone name stands for, such as `Asia/Dhaka`. */
-export const regionOf = (timeZone: string): string => formatOf(timeZone).resolvedOptions().timeZone
+/** Returns the warning about an abbreviation, which names the region that it stands for. */
+export const abbreviationText = (timeZone: string): string =>
+  `the time zone ${timeZone} is an abbreviation, which is read as ${formatOf(timeZone).resolvedOptions().timeZone}. Use the name of a region, such as Europe/London or America/New_York`
 
 /**
  * `localMs` is the local clock time, encoded as if it were UTC. A time that daylight saving skips is shifted by the

@@ -23,10 +23,11 @@ import { watchActionFields } from '../process/action-fields.ts'
 import { type AnyProcess, checkProcess } from '../process/define-process.ts'
 import { processAggregate } from '../process/process-aggregate.ts'
 import { instanceOf, processReactions } from '../process/process-reactions.ts'
+import { createTimerNotices, type TimerNotices, type TimerWarnings } from '../process/timer-notices.ts'
 import { checkpointAggregate, resumedAggregate } from './checkpoint-aggregate.ts'
 import { processKeys } from './names.ts'
 import type { LeadershipContext } from './partition-reactions.ts'
-import { canPark, type Reaction, type ReactionEnvironment } from './reaction.ts'
+import type { Reaction, ReactionEnvironment } from './reaction.ts'
 import type { OwnReactionStatus, ReactionStatus } from './reaction-status.ts'
 
 /** A handler file, which runs on its own thread, or a definition in code, which runs on the main thread. */
@@ -67,7 +68,8 @@ export interface HostedReactions {
   unloadedFiles(): readonly string[]
   /** Returns the identity, checkpoint keys and load state of each handler and process. */
   describe(): readonly {
-    readonly facts: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> & { readonly formerly: string }
+    readonly facts: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> &
+      TimerWarnings & { readonly formerly: string }
     readonly keys: readonly string[]
     readonly own: Pick<OwnReactionStatus, 'state' | 'lastError'>
   }[]
@@ -120,7 +122,10 @@ export function createHostedReactions(init: {
    * Keyed by the original name, which the definition here also carries because all data is stored under it. `name` is
    * the current name.
    */
-  const processes = new Map<string, HostedProcess & { readonly name: string; readonly codeHash: string }>()
+  const processes = new Map<
+    string,
+    HostedProcess & { readonly name: string; readonly codeHash: string; readonly notices: TimerNotices }
+  >()
   // Any node may lead a process's list of refused commands, even one without its file.
   const aggregates = new Map<string, AnyAggregate>(
     [refusedAggregate, resumedAggregate, checkpointAggregate, consumersAggregate, parkedAggregate].map(
@@ -179,9 +184,10 @@ export function createHostedReactions(init: {
     claim('process', { name, formerly }, hosted.file ?? inCode)
     // The prototype lets existing references see reloaded code.
     const definition = Object.create(hosted.definition, { name: { value: formerly } }) as AnyProcess
-    processes.set(formerly, { ...hosted, definition, name, codeHash })
+    const notices = createTimerNotices(formerly, environment)
+    processes.set(formerly, { ...hosted, definition, name, codeHash, notices })
     const watched = watchActionFields(definition, fields => actionFields.add(formerly, fields))
-    const aggregate = processAggregate(watched, { canRepeat: () => canPark(environment) })
+    const aggregate = processAggregate(watched, { level: environment.level })
     aggregates.set(aggregate.type, aggregate)
     return 'new'
   }
@@ -253,10 +259,10 @@ export function createHostedReactions(init: {
         const info = thread.settings()
         return info === undefined ? [] : [threadReaction(thread, info)]
       })
-      const ofProcesses = [...processes.values()].flatMap(({ definition: process, name }) => {
+      const ofProcesses = [...processes.values()].flatMap(({ definition: process, name, notices }) => {
         const onPassedOver = (instance: string, event: EventEnvelope): void =>
           countIgnored(name, instance, event)
-        return processReactions({ name, process, environment, onPassedOver }, context)
+        return processReactions({ name, process, environment, onPassedOver, notices }, context)
       })
       return [...inline.map(({ reaction }) => reaction), ...fromFiles, ...ofProcesses]
     },
@@ -303,8 +309,8 @@ export function createHostedReactions(init: {
         keys: [handlerKey({ formerly, version })],
         own: running,
       }))
-      const ofProcesses = [...processes].map(([formerly, { name, file }]) => ({
-        facts: { name, formerly, kind: 'process', file } as const,
+      const ofProcesses = [...processes].map(([formerly, { name, file, notices }]) => ({
+        facts: { name, formerly, kind: 'process', file, ...notices.warnings() } as const,
         keys: Object.values(processKeys(formerly)),
         own: running,
       }))

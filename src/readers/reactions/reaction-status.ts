@@ -2,11 +2,12 @@
 import type { Clock } from '../../core/clock.ts'
 import { type LastError, newestError } from '../../plugin/error-text.ts'
 import type { HeadHistory } from '../../time/head-history.ts'
+import type { TimerWarnings } from '../process/timer-notices.ts'
 import type { CursorStatus } from './cursor.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
 /** The status of a handler or process manager on the node that was asked. */
-export interface ReactionStatus {
+export interface ReactionStatus extends TimerWarnings {
   readonly name: string
   /** The original name, if it was renamed. Ids and stored data keep using this name. */
   readonly formerly?: string
@@ -70,7 +71,10 @@ export function createStatusOf({
   return statusOf
 
   function statusOf(
-    { formerly, ...info }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> & { readonly formerly: string },
+    {
+      formerly,
+      ...info
+    }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> & TimerWarnings & { readonly formerly: string },
     keys: readonly string[],
     own: Pick<OwnReactionStatus, 'state' | 'lastError'>,
   ): OwnReactionStatus {

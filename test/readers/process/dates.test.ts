@@ -35,7 +35,7 @@ t.test('a new process sends overdue commands, except those that a later event ha
       t.equal((await later.loadAggregate('counter', id)).sequence, 0, id)
     t.match(
       world.logs.join('\n'),
-      /process\/deadline: \S+Z was over when over heard of it, and nothing is sent/,
+      /process\/deadline: over dropped a timer for \S+Z, because that date had passed/,
     )
   }),
 )

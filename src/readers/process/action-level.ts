@@ -1,0 +1,39 @@
+// Some timers have a stored form that earlier releases would misread, so they wait for the cluster's level.
+import type { ProcessAction } from './actions.ts'
+
+/** Release 0.3.0 would fire a recurring timer only once, and send nothing for `again()`. */
+const levelForSchedules = 4
+/** Release 0.4.0 would ignore `skipAfter`, and find no occurrence on the last day of the month. */
+const levelForTimerOptions = 5
+
+export interface NeededLevel {
+  readonly level: number
+  /** The feature that needs the level, as it appears in the user's code. */
+  readonly feature: string
+}
+
+/** Returns the highest cluster level that an action needs, or null if every release can store it. */
+export function levelNeededBy(action: ProcessAction): NeededLevel | null {
+  if (action.type !== 'after') return null
+  const { every, again, skipAfterMs } = action
+  if (skipAfterMs !== undefined) return { level: levelForTimerOptions, feature: 'skipAfter' }
+  if (every !== undefined && 'time' in every && every.on?.includes('last') === true)
+    return { level: levelForTimerOptions, feature: "on: ['last']" }
+  if (every !== undefined) return { level: levelForSchedules, feature: 'every(…)' }
+  return again === undefined ? null : { level: levelForSchedules, feature: 'again()' }
+}
+
+/** An error of an instance reaches the caller as AGGREGATE_FAILED, possibly from another node, so only its text is left. */
+const waitsText = "waits for the cluster's level"
+
+/** Throws if the action cannot be stored at this level. */
+export function requireLevel(action: ProcessAction, level: number): void {
+  const needed = levelNeededBy(action)
+  if (needed === null || needed.level <= level) return
+  throw new Error(
+    `${needed.feature} ${waitsText}: it needs level ${needed.level}, and the cluster is at level ${level}. The level rises an hour after the last member was upgraded, and the process then continues automatically`,
+  )
+}
+
+/** Whether `requireLevel` caused the error. The input is then retried rather than parked. */
+export const waitsForLevel = ({ message }: Error): boolean => message.includes(waitsText)

@@ -1,0 +1,232 @@
+// The timers in the state of one instance: how a step sets, keeps, drops, fires and skips them. Everything here is pure.
+import type { AggregateKey } from '../../core/command.ts'
+import type { EventLocator } from '../../core/record.ts'
+import type { Actions, After, Send } from './actions.ts'
+import { isSameSchedule, nextOccurrence, type Schedule } from './schedule.ts'
+import { isAbbreviation } from './time-zone.ts'
+
+type StoredSend = Pick<Send, 'aggregate' | 'command'>
+
+/** A recurring timer. `turnMs` is its next occurrence, from which the following one is computed regardless of the clock. */
+interface Repeated {
+  readonly schedule: Schedule
+  readonly turnMs: number
+}
+
+/** The fields that an instance needs in order to fire a timer. */
+interface TimerBody {
+  readonly sends: readonly StoredSend[]
+  readonly every?: Repeated
+  /** The event with which `react` is called again. */
+  readonly again?: EventLocator
+  /** The timer is skipped if it fires more than `afterMs` late. A recurring timer has no `dueMs`, but uses `turnMs`. */
+  readonly skip?: { readonly afterMs: number; readonly dueMs?: number }
+}
+
+/** A timer as stored in the step that sets it. */
+export interface StoredTimer extends TimerBody {
+  readonly name: string
+  /** It is negative for a kept schedule that is already due. */
+  readonly delayMs: number
+  /** Set for a date. Such a timer fires only after the process has received all earlier events. */
+  readonly dated?: true
+  /** The time zone in which the date was read. It is stored only for warnings. */
+  readonly timeZone?: string
+}
+
+interface InstanceTimer extends TimerBody {
+  /** The sequence of the step that last set the timer. */
+  readonly setBy: number
+  /** If later steps kept this occurrence of a schedule, the first step that set it. */
+  readonly firstSetBy?: number
+}
+
+/** The pending timers of an instance, by name. */
+export type InstanceTimers = Readonly<Record<string, InstanceTimer>>
+
+/** The fields of a step that concern timers. `Reacted` describes them. */
+interface TimerChanges {
+  readonly timers?: readonly StoredTimer[]
+  readonly cancelled?: readonly string[]
+  readonly over?: readonly string[]
+  readonly overLimit?: readonly string[]
+}
+
+interface TimerStep extends TimerChanges {
+  readonly input: { readonly type: string; readonly name?: string }
+}
+
+/** If two leaders' clocks differ by more, one of them was wrong. */
+const clocksApartMsMax = 3_600_000
+
+export const storedSend = ({ aggregate, command }: Send): StoredSend => ({ aggregate, command })
+
+/** Returns the timer fields of a step at `timeMs`. `event` is the step's input event. */
+export function setTimers(
+  instance: { readonly sequence: number; readonly timers: InstanceTimers },
+  actions: Actions,
+  timeMs: number,
+  event: EventLocator | undefined,
+): TimerChanges {
+  const isOver = ({ moment }: After): boolean => moment !== undefined && moment.atMs + moment.lateMs < timeMs
+  const timers = actions.timers.flatMap((action, ordinal) => {
+    if (isOver(action)) return []
+    // User-defined names cannot have this form, so there are no collisions.
+    const name = action.name ?? `#${instance.sequence + 1}.${ordinal}`
+    const isKept = action.keep === true && !actions.cancelled.includes(name)
+    const kept = isKept ? timerNamed(instance.timers, name)?.every : undefined
+    return { name, ...dueOf(action, timeMs, kept), ...bodyOf(action, timeMs, event) }
+  })
+  const dropped = actions.timers.filter(isOver)
+  // A new date replaces the earlier timer, even if the date has passed.
+  const replaced = dropped.flatMap(({ name }) => name ?? [])
+  const cancelled = actions.ends
+    ? Object.keys(instance.timers)
+    : [...new Set([...actions.cancelled, ...replaced])].filter(name => Object.hasOwn(instance.timers, name))
+  const overLimit = dropped.filter(({ hasLateLimit }) => hasLateLimit)
+  const dateOf = ({ moment }: After): string => new Date(moment?.atMs ?? 0).toISOString()
+  return {
+    ...(timers.length === 0 ? {} : { timers }),
+    ...(cancelled.length === 0 ? {} : { cancelled }),
+    ...(dropped.length === 0 ? {} : { over: dropped.map(dateOf) }),
+    ...(overLimit.length === 0 ? {} : { overLimit: overLimit.map(dateOf) }),
+  }
+}
+
+type Due = Pick<StoredTimer, 'delayMs' | 'dated' | 'every'>
+
+/** Every timer is stored with a delay, because earlier releases support only delays. */
+function dueOf({ delayMs, moment, every }: After, timeMs: number, kept: Repeated | undefined): Due {
+  if (every === undefined)
+    return moment === undefined ? { delayMs } : { delayMs: Math.max(0, moment.atMs - timeMs), dated: true }
+  const turnMs = nextTurnMs(every, timeMs, timeMs)
+  if (kept === undefined || !isSameSchedule(kept.schedule, every)) return occurrence(every, turnMs, timeMs)
+  // An occurrence that was set by a clock far ahead must not stall the schedule.
+  return occurrence(every, kept.turnMs - turnMs > clocksApartMsMax ? turnMs : kept.turnMs, timeMs)
+}
+
+function bodyOf(
+  action: After,
+  timeMs: number,
+  event: EventLocator | undefined,
+): TimerBody & Pick<StoredTimer, 'timeZone'> {
+  const { delayMs, moment, every, again, skipAfterMs: afterMs, timeZone } = action
+  const due = every === undefined ? { dueMs: moment?.atMs ?? timeMs + delayMs } : {}
+  return {
+    ...(again === undefined || event === undefined ? {} : { again: event }),
+    ...(afterMs === undefined ? {} : { skip: { afterMs, ...due } }),
+    ...(timeZone === undefined ? {} : { timeZone }),
+    sends: action.sends.map(storedSend),
+  }
+}
+
+const occurrence = (schedule: Schedule, turnMs: number, timeMs: number): Due => ({
+  delayMs: turnMs - timeMs,
+  dated: true,
+  every: { schedule, turnMs },
+})
+
+/**
+ * `lastMs` is the previous occurrence. A slightly slow clock must not repeat it, and a clock that was far ahead must
+ * not stall the schedule.
+ */
+function nextTurnMs(schedule: Schedule, timeMs: number, lastMs: number): number {
+  const fromMs = lastMs - timeMs > clocksApartMsMax ? timeMs : lastMs
+  return nextOccurrence(schedule, Math.max(timeMs, fromMs), fromMs)
+}
+
+const timerNamed = (timers: InstanceTimers, name: string): InstanceTimer | undefined =>
+  Object.hasOwn(timers, name) ? timers[name] : undefined
+
+const copyBody = ({ sends, every, again, skip }: TimerBody): TimerBody => ({
+  sends,
+  ...(every === undefined ? {} : { every }),
+  ...(again === undefined ? {} : { again }),
+  ...(skip === undefined ? {} : { skip }),
+})
+
+export interface FiredTimer {
+  readonly timer: InstanceTimer
+  /** The next occurrence of a recurring timer. */
+  readonly next: StoredTimer | undefined
+  /** The due date in ISO 8601, if the timer is too late for its `skipAfter`. */
+  readonly skipped: string | undefined
+}
+
+/**
+ * Returns undefined if the timer that step `setBy` set has been cancelled or replaced. A kept occurrence has not been
+ * replaced; otherwise a busy instance would always overtake its own timer.
+ */
+export function fireTimer(
+  timers: InstanceTimers,
+  { name, setBy }: { readonly name: string; readonly setBy: number },
+  timeMs: number,
+): FiredTimer | undefined {
+  const timer = timerNamed(timers, name)
+  if (timer === undefined || setBy > timer.setBy || setBy < (timer.firstSetBy ?? timer.setBy))
+    return undefined
+  const { every } = timer
+  const next = every && {
+    name,
+    ...copyBody(timer),
+    ...occurrence(every.schedule, nextTurnMs(every.schedule, timeMs, every.turnMs), timeMs),
+  }
+  return { timer, next, skipped: skippedDate(timer, timeMs) }
+}
+
+function skippedDate({ skip, every }: TimerBody, timeMs: number): string | undefined {
+  const dueMs = every?.turnMs ?? skip?.dueMs
+  if (skip === undefined || dueMs === undefined) return undefined
+  const earliestMs = timeMs - skip.afterMs
+  if (dueMs >= earliestMs) return undefined
+  // After several missed occurrences, the most recent one counts.
+  if (every !== undefined && nextOccurrence(every.schedule, earliestMs - 1, dueMs) <= timeMs) return undefined
+  return new Date(dueMs).toISOString()
+}
+
+/** Returns the name of the schedule whose occurrence caused this step, if the schedule continues. */
+export const scheduleOf = ({ input, timers = [] }: TimerStep): string | undefined =>
+  timers.find(({ name, every }) => input.type === 'timer' && name === input.name && every !== undefined)?.name
+
+/** Returns the time zones of these timers that are abbreviations, in upper case. */
+export const abbreviatedZonesOf = (timers: readonly StoredTimer[]): readonly string[] =>
+  timers.flatMap(({ every, timeZone }) => {
+    const zone = every !== undefined && 'timeZone' in every.schedule ? every.schedule.timeZone : timeZone
+    return zone !== undefined && isAbbreviation(zone) ? zone.toUpperCase() : []
+  })
+
+/** Returns a schedule without its commands to `target`, or undefined if it has no such commands. */
+export function withoutTarget(
+  timers: InstanceTimers,
+  name: string,
+  target: AggregateKey,
+  timeMs: number,
+): StoredTimer | undefined {
+  const timer = timerNamed(timers, name)
+  if (timer?.every === undefined) return undefined
+  const sends = timer.sends.filter(({ aggregate: { type, id } }) => type !== target.type || id !== target.id)
+  if (sends.length === timer.sends.length) return undefined
+  return { name, ...copyBody(timer), sends, ...occurrence(timer.every.schedule, timer.every.turnMs, timeMs) }
+}
+
+/** Returns the timers after the step with this sequence. */
+export function applyTimers(before: InstanceTimers, step: TimerStep, sequence: number): InstanceTimers {
+  const timers = { ...before }
+  for (const name of step.cancelled ?? []) delete timers[name]
+  if (step.input.type === 'timer' && step.input.name !== undefined) delete timers[step.input.name]
+  for (const timer of step.timers ?? []) {
+    const earlier = timerNamed(timers, timer.name)
+    const kept =
+      earlier !== undefined && isSameOccurrence(earlier, timer)
+        ? { firstSetBy: earlier.firstSetBy ?? earlier.setBy }
+        : {}
+    timers[timer.name] = { setBy: sequence, ...kept, ...copyBody(timer) }
+  }
+  return timers
+}
+
+/** Both timers must send commands or both call `react`, because only the second kind is fired with an event. */
+const isSameOccurrence = (a: TimerBody, b: TimerBody): boolean =>
+  a.every !== undefined &&
+  a.every.turnMs === b.every?.turnMs &&
+  (a.again === undefined) === (b.again === undefined)
