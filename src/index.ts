@@ -180,6 +180,7 @@ export {
 export {
   type After,
   type Again,
+  type AtOptions,
   after,
   again,
   at,
@@ -190,6 +191,7 @@ export {
   end,
   every,
   type ProcessAction,
+  type ScheduleOptions,
   type Send,
   send,
   type TimerOptions,
@@ -201,7 +203,8 @@ export {
   type ProcessReaction,
   type ProcessRejection,
 } from './readers/process/define-process.ts'
-export type { Schedule, Weekday } from './readers/process/schedule.ts'
+export type { Schedule, ScheduleDay, Weekday } from './readers/process/schedule.ts'
+export type { DroppedTimers, TimerWarnings } from './readers/process/timer-notices.ts'
 export {
   type AnyQuery,
   type AnyQueryFunction,

@@ -237,6 +237,16 @@ export const nodeStatus = schemaOf<NodeStatus>()(
           passedOver: count().describe(
             'Events for instances of a process that have ended, since the node runs.',
           ),
+          droppedTimers: z
+            .object({ count: count(), instance: z.string(), dueAt: time() })
+            .exactOptional()
+            .describe(
+              'Timers that a process dropped because their date had passed, with the instance and date of the last one. Reported for a day.',
+            ),
+          ambiguousTimeZones: z
+            .array(z.string())
+            .exactOptional()
+            .describe('Time zone abbreviations, such as BST, in the timers that a process has set.'),
           lost: z
             .array(count())
             .describe(

@@ -3,14 +3,15 @@
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { CommandOf } from '../../core/aggregate-types.ts'
 import type { AggregateKey, Command } from '../../core/command.ts'
-import { parseDelay } from '../../core/delay.ts'
+import { durationMs, parseDelay } from '../../core/delay.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { showValue } from '../../core/format.ts'
 import { checkAggregateKey, checkName } from '../../core/names.ts'
 import { isSystemType, systemPrefix } from '../../core/system-types.ts'
-import { checkMoment } from '../../time/moment.ts'
-import { parseSchedule, type Schedule, type Weekday } from './schedule.ts'
+import { checkMoment, statesOffset } from '../../time/moment.ts'
+import { parseSchedule, type Schedule, type ScheduleDay } from './schedule.ts'
+import { checkTimeZone, toUtc } from './time-zone.ts'
 
 /** A command to an aggregate. */
 export interface Send {
@@ -26,8 +27,16 @@ export interface After {
   readonly delayMs: number
   /** The due date. If it is more than `lateMs` in the past when the timer is set, nothing is sent. */
   readonly moment?: { readonly atMs: number; readonly lateMs: number }
+  /** Set if the caller chose how late the date may be. A dropped timer is then intended, and not a problem. */
+  readonly hasLateLimit?: true
+  /** The time zone that was passed to `at`. */
+  readonly timeZone?: string
+  /** The timer is skipped if it would fire more than this long after it was due. */
+  readonly skipAfterMs?: number
   /** The schedule of a recurring timer. */
   readonly every?: Schedule
+  /** If set, a pending timer with the same name and schedule keeps its next occurrence. */
+  readonly keep?: true
   /** The timer's name, or null if it cannot be cancelled individually. */
   readonly name: string | null
   readonly sends: readonly Send[]
@@ -56,6 +65,8 @@ export type ProcessAction = Send | After | CancelTimer | End
 
 /** The limit per reaction, because one log entry holds all of its actions. */
 const actionsMax = 100
+/** Every timer fires slightly late, so a lower limit would skip timers at random. */
+const skipAfterMsMin = 1000
 /** The pattern excludes `__proto__`, because timer names are keys in an instance's state. */
 const timerNamePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/
 
@@ -99,15 +110,44 @@ export const again = (): Again => ({ type: 'again' })
 export interface TimerOptions {
   /** Setting a timer with the same name replaces the earlier one. */
   readonly name?: string
+  /**
+   * Skips the timer if it would fire more than this long after it was due, such as `10m`, for example after downtime. A
+   * schedule continues with its next occurrence. If omitted, a timer that was set fires however late.
+   */
+  readonly skipAfter?: string
 }
 
 /** The options of a timer that is due at a date. */
 export interface DatedTimerOptions extends TimerOptions {
   /**
-   * How far the date may be in the past, such as `1h`, when the process receives the event. If omitted, nothing is sent
-   * for a past date.
+   * How far the date may be in the past, such as `1h`, when the process receives the event. Use `forever` for a
+   * deadline, which must fire however late. It defaults to `skipAfter`. Without either option, a timer for a past date
+   * is dropped, and `status` reports that.
    */
   readonly late?: string
+}
+
+/** The options of `at`. */
+export interface AtOptions extends DatedTimerOptions {
+  /**
+   * The time zone, such as `Europe/Berlin`, of a string without an offset. It defaults to UTC, and has no effect on a
+   * `Date` or a string with an offset.
+   */
+  readonly timeZone?: string
+}
+
+/** The options of `every`. */
+export interface ScheduleOptions extends TimerOptions {
+  readonly name: string
+  /** The time zone of a time of day, such as `Europe/Berlin`. It defaults to UTC. */
+  readonly timeZone?: string
+  /** Limits a time of day to days of the week (`['monday']`) or of the month (`[1, 15]`, `['last']`). */
+  readonly on?: readonly ScheduleDay[]
+  /**
+   * If the instance already has the same schedule under this name, it keeps its next occurrence, and only its commands
+   * are replaced. By default the schedule restarts, so an interval never ends while an instance keeps setting it.
+   */
+  readonly keep?: boolean
 }
 
 /**
@@ -122,52 +162,67 @@ export function after(
   const delayMs = parseDelay(delay)
   if (!('since' in options)) return timer('after', { delayMs }, sends, options)
   const sinceMs = checkMoment('after: since', options.since?.time, 'an event')
-  return timer('after', dated(sinceMs + delayMs, options), sends, options)
+  return timer('after', dated('after', sinceMs + delayMs, options), sends, options)
 }
 
 /**
  * Sends commands at a date: `at(visit.remindAt, send(…), { name: 'reminder' })`. The date is a `Date` or a string such
- * as `2026-12-24T18:00:00Z`. A string without an offset is UTC.
+ * as `2026-12-24T18:00:00Z`. A string without an offset is in `timeZone`, or else UTC. If the date has already
+ * passed, the timer is dropped, so give a deadline `late: 'forever'`.
  */
 export function at(
   moment: string | Date,
   sends: Send | readonly Send[] | Again,
-  options: DatedTimerOptions = {},
+  options: AtOptions = {},
 ): After {
   const text = moment instanceof Date && !Number.isNaN(moment.getTime()) ? moment.toISOString() : moment
   const atMs = checkMoment('at: the date', text, 'a valid Date, or a text such as 2026-12-24T18:00:00Z')
-  return timer('at', dated(atMs, options), sends, options)
+  const { timeZone } = options
+  if (timeZone === undefined) return timer('at', dated('at', atMs, options), sends, options)
+  checkTimeZone('at', timeZone)
+  if (statesOffset(String(text))) return timer('at', dated('at', atMs, options), sends, options)
+  return { ...timer('at', dated('at', toUtc(timeZone, atMs), options), sends, options), timeZone }
 }
 
 /**
  * Sends commands on a recurring schedule, until `cancel(name)` or `end()`. `every('08:00', send(…), { name: 'report',
  * timeZone: 'Europe/Berlin' })` fires daily, and `on: ['monday']` or `on: [1, 15]` limits it to days of the week or
  * month. `every('15m', …)` fires at intervals. The time zone defaults to UTC. After missed occurrences, the timer fires
- * once.
+ * once. Add `keep: true` if the instance may set the schedule again while it runs.
  */
-export function every(
-  when: string,
-  sends: Send | readonly Send[] | Again,
-  {
-    name,
-    ...days
-  }: { readonly name: string; readonly timeZone?: string; readonly on?: readonly (Weekday | number)[] },
-): After {
+export function every(when: string, sends: Send | readonly Send[] | Again, options: ScheduleOptions): After {
+  const { name, keep = false } = options
   checkTimerName(name)
-  return { ...timer('every', { delayMs: 0 }, sends, { name }), every: parseSchedule(when, days) }
+  if (typeof keep !== 'boolean') throw invalid('every: keep', keep, 'true or false')
+  const action = { ...timer('every', { delayMs: 0 }, sends, options), every: parseSchedule(when, options) }
+  return keep ? { ...action, keep } : action
 }
 
-const dated = (atMs: number, { late }: DatedTimerOptions): Pick<After, 'delayMs' | 'moment'> => ({
-  delayMs: 0,
-  moment: { atMs, lateMs: late === undefined ? 0 : parseDelay(late) },
-})
+type Due = Pick<After, 'delayMs' | 'moment' | 'hasLateLimit'>
+
+function dated(kind: 'after' | 'at', atMs: number, { late, skipAfter }: DatedTimerOptions): Due {
+  if (late !== undefined && late !== 'forever' && Number.isNaN(durationMs(late)))
+    throw invalid(`${kind}: late`, late, 'a delay such as "1h", or "forever"')
+  const lateMs =
+    late === undefined ? parseSkipAfter(kind, skipAfter) : late === 'forever' ? Infinity : parseDelay(late)
+  if (lateMs === undefined) return { delayMs: 0, moment: { atMs, lateMs: 0 } }
+  return { delayMs: 0, moment: { atMs, lateMs }, hasLateLimit: true }
+}
+
+function parseSkipAfter(kind: 'after' | 'at' | 'every', skipAfter: unknown): number | undefined {
+  if (skipAfter === undefined) return undefined
+  if (durationMs(skipAfter) >= skipAfterMsMin) return parseDelay(skipAfter)
+  throw invalid(`${kind}: skipAfter`, skipAfter, 'a delay of a second or more, such as "10m"')
+}
 
 function timer(
   kind: 'after' | 'at' | 'every',
-  due: Pick<After, 'delayMs' | 'moment'>,
+  when: Due,
   sends: Send | readonly Send[] | Again,
-  { name }: TimerOptions,
+  { name, skipAfter }: TimerOptions,
 ): After {
+  const skipAfterMs = parseSkipAfter(kind, skipAfter)
+  const due = skipAfterMs === undefined ? when : { ...when, skipAfterMs }
   if (!Array.isArray(sends) && (sends as Again | undefined)?.type === 'again') {
     checkTimerName(name)
     return { type: 'after', ...due, name: name ?? null, sends: [], again: true }
