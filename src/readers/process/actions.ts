@@ -9,6 +9,7 @@ import type { EventEnvelope } from '../../core/event.ts'
 import { showValue } from '../../core/format.ts'
 import { checkAggregateKey, checkName } from '../../core/names.ts'
 import { isSystemType, systemPrefix } from '../../core/system-types.ts'
+import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
 import { checkMoment, statesOffset } from '../../time/moment.ts'
 import { parseSchedule, type Schedule, type ScheduleDay } from './schedule.ts'
 import { checkTimeZone, toUtc } from './time-zone.ts'
@@ -93,11 +94,12 @@ export function send(
     throw invalid('send: aggregate type', type, `one that does not begin with ${systemPrefix}`)
   }
   checkName('send: command type', command?.type)
-  return {
+  const action: Send = {
     type: 'send',
     aggregate: { type, id },
     command: { type: command.type, data: command.data ?? {} },
   }
+  return noteDroppedFields(action, findUnknownFields(command, commandFields, 'send()'))
 }
 
 /**
@@ -150,6 +152,13 @@ export interface ScheduleOptions extends TimerOptions {
   readonly keep?: boolean
 }
 
+// The functions record any other field on their action, and `action-fields.ts` reports it from there.
+const commandFields: FieldNames<Command> = { type: true, data: true }
+const timerFields: FieldNames<TimerOptions> = { name: true, skipAfter: true }
+const datedFields: FieldNames<DatedTimerOptions> = { ...timerFields, late: true }
+const atFields: FieldNames<AtOptions> = { ...datedFields, timeZone: true }
+const scheduleFields: FieldNames<ScheduleOptions> = { ...timerFields, timeZone: true, on: true, keep: true }
+
 /**
  * Sends commands after a delay: `after('15m', send(…), { name: 'payment' })`. The timer is stored with the process
  * state. The delay starts when the process receives the event or, with `since: event`, when the event happened.
@@ -160,9 +169,17 @@ export function after(
   options: TimerOptions | (DatedTimerOptions & { readonly since: Pick<EventEnvelope, 'time'> }) = {},
 ): After {
   const delayMs = parseDelay(delay)
-  if (!('since' in options)) return timer('after', { delayMs }, sends, options)
+  if (!('since' in options)) {
+    // `late` has no effect here, so the message must say why it is unknown.
+    const within = 'late' in options ? 'after() without since' : 'after()'
+    return noteDroppedFields(
+      timer('after', { delayMs }, sends, options),
+      findUnknownFields(options, { ...timerFields, since: true }, within),
+    )
+  }
   const sinceMs = checkMoment('after: since', options.since?.time, 'an event')
-  return timer('after', dated('after', sinceMs + delayMs, options), sends, options)
+  const action = timer('after', dated('after', sinceMs + delayMs, options), sends, options)
+  return noteDroppedFields(action, findUnknownFields(options, { ...datedFields, since: true }, 'after()'))
 }
 
 /**
@@ -175,6 +192,10 @@ export function at(
   sends: Send | readonly Send[] | Again,
   options: AtOptions = {},
 ): After {
+  return noteDroppedFields(timerAt(moment, sends, options), findUnknownFields(options, atFields, 'at()'))
+}
+
+function timerAt(moment: string | Date, sends: Send | readonly Send[] | Again, options: AtOptions): After {
   const text = moment instanceof Date && !Number.isNaN(moment.getTime()) ? moment.toISOString() : moment
   const atMs = checkMoment('at: the date', text, 'a valid Date, or a text such as 2026-12-24T18:00:00Z')
   const { timeZone } = options
@@ -195,7 +216,10 @@ export function every(when: string, sends: Send | readonly Send[] | Again, optio
   checkTimerName(name)
   if (typeof keep !== 'boolean') throw invalid('every: keep', keep, 'true or false')
   const action = { ...timer('every', { delayMs: 0 }, sends, options), every: parseSchedule(when, options) }
-  return keep ? { ...action, keep } : action
+  return noteDroppedFields(
+    keep ? { ...action, keep } : action,
+    findUnknownFields(options, scheduleFields, 'every()'),
+  )
 }
 
 type Due = Pick<After, 'delayMs' | 'moment' | 'hasLateLimit'>
