@@ -1,0 +1,20 @@
+// Captures the process warnings about unknown fields.
+import type { Test } from 'tap'
+
+/** Returns the list to which the warnings are added until the test ends. */
+export function captureFieldWarnings(t: Test): readonly string[] {
+  const warnings: string[] = []
+  const original = process.emitWarning
+  process.emitWarning = (...input: unknown[]): void => {
+    const [text, options] = input as [string, { readonly code?: string } | undefined]
+    if (options?.code === 'GLYN_UNKNOWN_FIELD') warnings.push(text)
+    else Reflect.apply(original, process, input)
+  }
+  t.teardown(() => {
+    process.emitWarning = original
+  })
+  return warnings
+}
+
+/** Hides an object's type from the compiler, as if a JavaScript program had written it. */
+export const untyped = (value: object): never => value as never
