@@ -13,8 +13,8 @@ export default defineProcess<object, { type: 'Booked'; data: { at: string } }>({
     const visit = event.aggregate.id
     const dayBefore = new Date(Date.parse(event.data.at) - dayMs)
     return [
-      at(dayBefore, send('visit', visit, { type: 'Remind' }), { name: 'reminder' }),
-      after('2h', send('visit', visit, { type: 'Confirm' }), { since: event, late: '1h' }),
+      at(dayBefore, send('visit', visit, { type: 'Remind' }), { name: 'reminder', late: '0s' }),
+      after('2h', send('visit', visit, { type: 'Confirm' }), { since: event, late: 'forever' }),
     ]
   },
 })

@@ -20,6 +20,7 @@ const documents = [
   'docs/reactions.md',
   'docs/stores.md',
   'docs/testing.md',
+  'docs/timers.md',
   'docs/tutorial.md',
 ]
 

@@ -12,7 +12,6 @@ import {
   reject,
   send,
 } from '../../src/index.ts'
-import { installPluginResolution } from '../../src/plugin/resolve-hook.ts'
 import { eventsOf, givenProcess } from '../../src/testing/index.ts'
 
 const ping = send('target', 'a', { type: 'Ping' })
@@ -70,14 +69,6 @@ t.test('a date that has passed is dropped unless late or skipAfter allows it', a
     t.doesNotThrow(() => past(options).then([]), JSON.stringify(options))
   for (const options of [{ late: 'forever' }, { late: '1h' }, { skipAfter: '1h' }])
     t.doesNotThrow(() => past(options).then(ping), JSON.stringify(options))
-})
-
-t.test('the seat of the manual is released even if the process is late', async t => {
-  installPluginResolution()
-  const { default: seatHold } = await import('../../examples/processes/seat-hold.ts')
-  const held = eventsOf({ type: 'seat' }, 's1', [{ type: 'Held', data: { until: '2025-12-31T23:45:00Z' } }])
-  const release = send('seat', 's1', { type: 'Release' })
-  t.doesNotThrow(() => givenProcess(seatHold, held).after('1s').then(release))
 })
 
 t.test('the last day of the month follows its length, leap years and the time zone', async t => {

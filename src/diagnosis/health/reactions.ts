@@ -145,7 +145,7 @@ export const reactionsCheck: HealthCheck<StatusSources> = {
 export const timersCheck: HealthCheck<StatusSources> = {
   name: 'timers',
   holds: 'Each timer of a process fires when it is due',
-  promisedIn: ['reactions.md'],
+  promisedIn: ['reactions.md', 'timers.md'],
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: 30_000 + healthCheckIntervalMs,
