@@ -920,5 +920,5 @@ t.test('a log is a line for each record: short on a terminal, whole for programs
   t.strictSame(others, [''])
   const io = createMemoryIo('/', { isTTY: true, env: { NO_COLOR: '1' } })
   createStderrLog(io, { level: 'info' }).error({ err: new Error('no disk'), peer: 'a' }, 'it failed')
-  t.match(io.err(), /ERROR: it failed peer=a\nError: no disk\n {4}at /)
+  t.match(io.err(), /ERROR: it failed peer=a\n {4}Error: no disk\n {4}at /)
 })
