@@ -122,7 +122,17 @@ export {
   type UpcastChain,
   type Upcasts,
 } from './core/aggregate.ts'
-export type { CodeOf, CommandOf, EnvelopesOf, EventOf, OutcomeOf, StateOf } from './core/aggregate-types.ts'
+export type {
+  CodeOf,
+  CommandNamed,
+  CommandOf,
+  EitherFormOf,
+  EnvelopesOf,
+  EventOf,
+  OutcomeOf,
+  StateOf,
+  SystemTypeOf,
+} from './core/aggregate-types.ts'
 export type {
   AggregateGroup,
   AggregateKey,
@@ -133,16 +143,19 @@ export type {
   Unless,
 } from './core/command.ts'
 export { type ErrorBody, type ErrorCode, GlynError, isGlynError } from './core/errors.ts'
-export type { DomainEvent, EnvelopeOf, EventBatch, EventEnvelope } from './core/event.ts'
+export type { DomainEvent, EnvelopeOf, EventBatch, EventEnvelope, ReceivedEvent } from './core/event.ts'
 export type {
   AggregatesFilter,
+  DeliveredType,
   EventFilter,
   FilteredEvents,
   FilteredType,
   ForgottenEvent,
+  ReaderEvents,
   RemovedEvent,
   SubscriptionFilter,
 } from './core/event-filter.ts'
+export type { JsonForm } from './core/json-form.ts'
 export type { Log, LogFields } from './core/log.ts'
 export type { Accepted, Outcome, Rejected } from './core/outcome.ts'
 export type { Position } from './core/position.ts'
@@ -203,6 +216,7 @@ export {
   type ProcessReaction,
   type ProcessRejection,
 } from './readers/process/define-process.ts'
+export type { RejectionOf } from './readers/process/process-types.ts'
 export type { Schedule, ScheduleDay, Weekday } from './readers/process/schedule.ts'
 export type { DroppedTimers, TimerWarnings } from './readers/process/timer-notices.ts'
 export {

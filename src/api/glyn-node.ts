@@ -1,11 +1,12 @@
 // The node that the library returns. Every call that takes a name also takes a definition, which gives it exact types.
 
 import type { AnyAggregate } from '../core/aggregate.ts'
-import type { CommandOf, EnvelopesOf, EventOf, OutcomeOf, StateOf } from '../core/aggregate-types.ts'
+import type { CommandNamed, CommandOf, EnvelopesOf, OutcomeOf, StateOf } from '../core/aggregate-types.ts'
 import type { Command } from '../core/command.ts'
 import type { EnvelopeOf, EventEnvelope } from '../core/event.ts'
 import type {
   AggregatesFilter,
+  DeliveredType,
   EventFilter,
   FilteredType,
   ForgottenEvent,
@@ -56,13 +57,15 @@ export interface QueryOptions extends ReadOptions {
 /** Selects events by aggregate definition, and optionally by aggregate id and event type. */
 export interface DefinitionFilter<
   Definition extends AnyAggregate,
-  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+  Type extends FilteredType<Definition> = DeliveredType<Definition>,
 > extends AggregatesFilter<Definition, Type>,
     Omit<SubscriptionFilter, keyof EventFilter> {}
 
 // The compiler reports errors against the last overload. That overload therefore accepts definitions too, so that
 // errors refer to the aggregate's commands.
-type CommandTo<Target> = Target extends AnyAggregate ? CommandOf<Target> : Command
+type CommandTo<Target, Type extends string> = Target extends AnyAggregate
+  ? CommandNamed<Target, Type>
+  : Command<Type>
 type OutcomeTo<Target> = Target extends AnyAggregate ? OutcomeOf<Target> : Outcome
 type QuestionTo<Target> = Target extends AnyQuery ? QuestionOf<Target> : string
 type ParametersTo<Target, Question> = Target extends AnyQuery
@@ -85,10 +88,10 @@ export interface TypedCalls {
     options?: ExecuteOptions,
   ): Promise<OutcomeOf<Definition>>
   /** The same, by the name of the aggregate type. */
-  execute<Target extends AnyAggregate | string>(
+  execute<Target extends AnyAggregate | string, Type extends string = string>(
     aggregate: Target,
     id: string,
-    command: CommandTo<Target>,
+    command: CommandTo<Target, Type>,
     options?: ExecuteOptions,
   ): Promise<OutcomeTo<Target>>
 
@@ -135,7 +138,7 @@ export interface TypedCalls {
    */
   subscribe<
     Definition extends AnyAggregate,
-    Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+    Type extends FilteredType<Definition> = DeliveredType<Definition>,
   >(
     options: SubscribeOptions & { readonly filter: DefinitionFilter<Definition, Type> },
   ): Subscription<

@@ -4,7 +4,8 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { checkEventSchemas, checkSynchronous, describeValue } from './check-definition.ts'
 import type { Command, CommandContext } from './command.ts'
 import { GlynError } from './errors.ts'
-import type { DomainEvent } from './event.ts'
+import type { DomainEvent, ReceivedEvent } from './event.ts'
+import type { JsonForm, UnlessJson } from './json-form.ts'
 import { checkRetentions, type Retention } from './retention.ts'
 import { isSystemType, systemPrefix } from './system-types.ts'
 import {
@@ -45,6 +46,7 @@ export type Decision<Event, Code extends string = string> = Event | readonly Eve
 /**
  * The definition of an aggregate type. `Cmd` is what `handle` receives and `Sent` is what a caller sends. They differ
  * if a schema transforms its input, for example with a default. `Code` is the union of the rejection codes.
+ * `System` has the types of the events that glyn-node adds because of `ends`, `carry` and `subject`, if they are known.
  */
 export interface Aggregate<
   State,
@@ -52,6 +54,7 @@ export interface Aggregate<
   Event extends DomainEvent = DomainEvent,
   Code extends string = string,
   Sent extends Command = Cmd,
+  System extends string = string,
 > {
   /** The type name: up to 128 letters, digits, `_`, `.` and `-`, starting with a letter. */
   readonly type: string
@@ -62,8 +65,11 @@ export interface Aggregate<
    * a context.
    */
   handle(state: State, command: Cmd, context?: CommandContext): Decision<Event, Code>
-  /** Returns the state after an event. It must be pure and must not mutate `state`. */
-  apply(state: State, event: Event): State
+  /**
+   * Returns the state after an event. It must be pure and must not mutate `state`. The event's data has passed through
+   * JSON, so a `Date` arrives as a string.
+   */
+  apply(state: State, event: ReceivedEvent<Event>): State
   /** The number of events between snapshots, a positive integer. If omitted, no snapshots are taken. */
   readonly snapshotEvery?: number
   /**
@@ -91,13 +97,13 @@ export interface Aggregate<
    */
   readonly eventSchemas?: { readonly [Type in Event['type']]?: StandardSchemaV1 }
   /** Carries types for the compiler. It does not exist at run time. */
-  readonly '~types'?: { readonly sent: Sent } | undefined
+  readonly '~types'?: { readonly sent: Sent; readonly event: Event; readonly system: System } | undefined
   /**
    * Returns the data subject of an event, for crypto-shredding: the data is encrypted with the subject's key and can be
    * erased by destroying that key. Return undefined to store the data unencrypted. The function must be pure. A subject
    * has 1 to 256 bytes and should be a pseudonym, such as `customer-4711`.
    */
-  subject?(event: Event, aggregateId: string): string | undefined
+  subject?(event: ReceivedEvent<Event>, aggregateId: string): string | undefined
   /** Replaces `apply` for an event whose data was erased. It must be pure. If omitted, such events are skipped. */
   forgotten?(state: State, eventType: Event['type']): State
   /**
@@ -163,21 +169,22 @@ interface Inferred<
   Upcasters extends Upcasts,
   Claim extends string,
   Grouped extends boolean,
-> extends Pick<
-    Aggregate<State, Cmd, Known, Code>,
-    'type' | 'snapshotEvery' | 'subject' | 'forgotten' | 'claimsOnce'
-  > {
+  Listed extends string,
+  Retained extends string,
+  Subject extends string | undefined,
+> extends Pick<Aggregate<State, Cmd, Known, Code>, 'type' | 'snapshotEvery' | 'forgotten' | 'claimsOnce'> {
   readonly grouped?: Grouped
   readonly emptyState: State
   handle(state: State, command: Cmd, context: CommandContext): One | readonly Many[] | Rejection<Code>
   apply(state: State, event: Known): State
   readonly upcast?: Upcasters
   claims?(state: State, aggregateId: string): readonly Claim[]
-  /** These are plain strings, because literal types would override the event types inferred from `handle`. */
-  readonly events?: readonly string[]
+  subject?(event: Known, aggregateId: string): Subject
+  /** The names have type parameters of their own, so that they do not override the types inferred from `handle`. */
+  readonly events?: readonly Listed[]
   readonly eventSchemas?: { readonly [type: string]: StandardSchemaV1 }
-  readonly ends?: Retention
-  readonly carry?: Retention
+  readonly ends?: Retention<Retained>
+  readonly carry?: Retention<Retained>
 }
 
 /**
@@ -188,6 +195,29 @@ type CodeWith<Code extends string, Claim, Grouped> =
   | Code
   | ([Claim] extends [never] ? never : 'claimed')
   | (Grouped extends true ? string & {} : never)
+
+/** The types of the events that glyn-node adds. Each parameter is `never` if its fields are omitted. */
+type SystemTypes<Retained, Subject> =
+  | ([Retained] extends [never] ? never : 'glyn.Removed')
+  | ([Subject] extends [never] ? never : 'glyn.Forgotten')
+
+/**
+ * Catches a misspelt name in `events`: the list lacks a known type and has an unknown one. An unknown type alone is
+ * valid, because the history may contain events that are no longer written.
+ */
+type Lists<Known extends DomainEvent, Listed> = [Exclude<Listed, Known['type']>] extends [never]
+  ? unknown
+  : [Exclude<Known['type'], Listed | `glyn.${string}`>] extends [never]
+    ? unknown
+    : { readonly events: readonly Known['type'][] }
+
+/** Without a schema that converts it, `handle` receives a command in its JSON form, and must declare that. */
+type Receives<Cmd, Call> = UnlessJson<
+  Cmd,
+  Call,
+  | { readonly commands: object }
+  | { readonly handle: (state: never, command: JsonForm<Cmd>, context: never) => unknown }
+>
 
 /** The event types that have an upcaster chain and were not renamed or split. It is `never` if nothing was inferred. */
 type Chained<Upcasters extends Upcasts> = string extends keyof Upcasters
@@ -213,10 +243,17 @@ type Upcasting<Known extends DomainEvent, Upcasters extends Upcasts> = [Known] e
 /** Excludes arrays, which the compiler also infers for `One` if `handle` returns only lists. */
 type Alone<One> = Exclude<One, readonly unknown[]>
 
-/** Requires that `apply` accepts every event that `handle` returns. */
-type Applies<State, Yielded, Known> = [Yielded] extends [Known]
+/** Requires that `apply` accepts every event that `handle` returns, in the form in which it arrives. */
+type Applies<State, Yielded, Known> = [JsonForm<Yielded>] extends [Known]
   ? unknown
-  : { readonly apply: (state: State, event: Yielded) => State }
+  : { readonly apply: (state: State, event: JsonForm<Yielded>) => State }
+
+/** The events as `handle` writes them, unless `apply` knows more events than those. */
+type Written<Yielded, Known extends DomainEvent> = [Yielded] extends [Known]
+  ? Known
+  : [Known] extends [JsonForm<Yielded>]
+    ? Extract<Yielded, DomainEvent>
+    : Known
 
 /**
  * Catches a `switch` in `apply` that misses an event and so returns undefined. An undefined state is allowed only if
@@ -236,6 +273,28 @@ type Whole<State> = unknown extends State
  */
 type Found<Event extends DomainEvent> = [Event] extends [infer Same extends DomainEvent] ? Same : never
 
+/** Always `unknown`. It lets an annotation of `apply` decide the event types, which `ReceivedEvent` would obscure. */
+type InfersFromApply<State, Event, Call> = [Call] extends [never]
+  ? { apply(state: State, event: Event): State }
+  : unknown
+
+/** The shape of a definition whose types are passed as type arguments. */
+type Declared<
+  State,
+  Cmd extends Command,
+  Event extends DomainEvent,
+  Code extends string,
+  Upcasters extends Upcasts,
+> = Omit<Aggregate<State, Cmd, Event, Code>, 'handle'> & {
+  handle(state: State, command: Cmd, context: CommandContext): Decision<Event, Code>
+} & { readonly upcast?: Upcasters } & Upcasting<Event, Upcasters> &
+  InfersFromApply<State, Event, Upcasters> &
+  Receives<Cmd, Upcasters> &
+  Whole<State>
+
+type WithRetention = { readonly ends: object } | { readonly carry: object }
+type WithSubject = { readonly subject: object }
+
 /**
  * Validates an aggregate definition and returns it with inferred types:
  * - Commands come from the schemas in `commands`, or else from the second parameter of `handle`.
@@ -253,23 +312,41 @@ export function defineAggregate<
   Kind extends string,
   One extends DomainEvent<Type> | readonly unknown[] = never,
   Many extends DomainEvent<Kind> = never,
-  Known extends DomainEvent = Alone<One> | Many,
+  Known extends DomainEvent = ReceivedEvent<Alone<One> | Many>,
   Code extends string = never,
   const Upcasters extends Upcasts = Upcasts,
   Claim extends string = never,
   Grouped extends boolean = false,
+  Listed extends string = never,
+  Retained extends string = never,
+  Subject extends string | undefined = never,
 >(
-  definition: Inferred<State, CheckedCommand<Schemas>, One, Many, Known, Code, Upcasters, Claim, Grouped> & {
+  definition: Inferred<
+    State,
+    CheckedCommand<Schemas>,
+    One,
+    Many,
+    Known,
+    Code,
+    Upcasters,
+    Claim,
+    Grouped,
+    Listed,
+    Retained,
+    Subject
+  > & {
     readonly commands: Schemas
   } & Upcasting<Known, Upcasters> &
     Applies<State, Alone<One> | Many, Known> &
+    Lists<Known, Listed> &
     Whole<State>,
 ): Aggregate<
   State,
   CheckedCommand<Schemas>,
-  Found<Known>,
+  Found<Written<Alone<One> | Many, Known>>,
   CodeWith<Code, Claim, Grouped>,
-  SentCommand<Schemas>
+  SentCommand<Schemas>,
+  SystemTypes<Retained, Subject>
 >
 export function defineAggregate<
   State,
@@ -278,18 +355,44 @@ export function defineAggregate<
   Kind extends string,
   One extends DomainEvent<Type> | readonly unknown[] = never,
   Many extends DomainEvent<Kind> = never,
-  Known extends DomainEvent = Alone<One> | Many,
+  Known extends DomainEvent = ReceivedEvent<Alone<One> | Many>,
   Code extends string = never,
   const Upcasters extends Upcasts = Upcasts,
   Claim extends string = never,
   Grouped extends boolean = false,
+  Listed extends string = never,
+  Retained extends string = never,
+  Subject extends string | undefined = never,
 >(
-  definition: Inferred<State, Cmd, One, Many, Known, Code, Upcasters, Claim, Grouped> &
+  definition: Inferred<
+    State,
+    Cmd,
+    One,
+    Many,
+    Known,
+    Code,
+    Upcasters,
+    Claim,
+    Grouped,
+    Listed,
+    Retained,
+    Subject
+  > &
     Pick<Aggregate<State, Cmd>, 'commands'> &
+    Receives<Cmd, Grouped> &
     Upcasting<Known, Upcasters> &
     Applies<State, Alone<One> | Many, Known> &
+    Lists<Known, Listed> &
     Whole<State>,
-): Aggregate<State, Cmd, Found<Known>, CodeWith<Code, Claim, Grouped>>
+): Aggregate<
+  State,
+  Cmd,
+  Found<Written<Alone<One> | Many, Known>>,
+  CodeWith<Code, Claim, Grouped>,
+  Cmd,
+  SystemTypes<Retained, Subject>
+>
+// With type arguments the compiler infers nothing, so overloads detect `ends`, `carry` and `subject`.
 export function defineAggregate<
   State,
   Cmd extends Command = Command,
@@ -297,11 +400,33 @@ export function defineAggregate<
   Code extends string = string,
   const Upcasters extends Upcasts = Upcasts,
 >(
-  definition: Omit<Aggregate<State, Cmd, Event, Code>, 'handle'> & {
-    handle(state: State, command: Cmd, context: CommandContext): Decision<Event, Code>
-  } & { readonly upcast?: Upcasters } & Upcasting<Event, Upcasters> &
-    Whole<State>,
-): Aggregate<State, Cmd, Event, Code>
+  definition: Declared<State, Cmd, Event, Code, Upcasters> & WithRetention & WithSubject,
+): Aggregate<State, Cmd, Event, Code, Cmd, 'glyn.Removed' | 'glyn.Forgotten'>
+export function defineAggregate<
+  State,
+  Cmd extends Command = Command,
+  Event extends DomainEvent = DomainEvent,
+  Code extends string = string,
+  const Upcasters extends Upcasts = Upcasts,
+>(
+  definition: Declared<State, Cmd, Event, Code, Upcasters> & WithRetention,
+): Aggregate<State, Cmd, Event, Code, Cmd, 'glyn.Removed'>
+export function defineAggregate<
+  State,
+  Cmd extends Command = Command,
+  Event extends DomainEvent = DomainEvent,
+  Code extends string = string,
+  const Upcasters extends Upcasts = Upcasts,
+>(
+  definition: Declared<State, Cmd, Event, Code, Upcasters> & WithSubject,
+): Aggregate<State, Cmd, Event, Code, Cmd, 'glyn.Forgotten'>
+export function defineAggregate<
+  State,
+  Cmd extends Command = Command,
+  Event extends DomainEvent = DomainEvent,
+  Code extends string = string,
+  const Upcasters extends Upcasts = Upcasts,
+>(definition: Declared<State, Cmd, Event, Code, Upcasters>): Aggregate<State, Cmd, Event, Code>
 export function defineAggregate(definition: AnyAggregate): AnyAggregate {
   checkAggregate(definition)
   return definition

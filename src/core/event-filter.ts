@@ -1,7 +1,7 @@
 // Filters that select the events a reader receives.
 
 import type { AnyAggregate } from './aggregate.ts'
-import type { EventOf } from './aggregate-types.ts'
+import type { EventOf, SystemTypeOf } from './aggregate-types.ts'
 import { GlynError } from './errors.ts'
 import type { EventEnvelope } from './event.ts'
 import { showValue } from './format.ts'
@@ -19,7 +19,7 @@ export interface EventFilter {
  */
 export interface AggregatesFilter<
   Definition extends AnyAggregate,
-  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+  Type extends FilteredType<Definition> = DeliveredType<Definition>,
 > {
   /** At least one definition. Only its `type` is used at run time. */
   readonly aggregates: readonly Definition[]
@@ -51,11 +51,23 @@ export type FilteredType<Definition extends AnyAggregate> =
   | ForgottenEvent['type']
   | RemovedEvent['type']
 
+/** The event types that a reader receives if its {@link AggregatesFilter} lists none. */
+export type DeliveredType<Definition extends AnyAggregate> =
+  | EventOf<Definition>['type']
+  | SystemTypeOf<Definition>
+
 /** The events that pass an {@link AggregatesFilter}. */
 export type FilteredEvents<Definition extends AnyAggregate, Type extends string> = Extract<
   EventOf<Definition> | ForgottenEvent | RemovedEvent,
   { readonly type: Type }
 >
+
+/** The events of a reader: those that pass its filter, and `glyn.Removed` if it sets `handlesRemoved`. */
+export type ReaderEvents<
+  Definition extends AnyAggregate,
+  Type extends string,
+  HandlesRemoved extends boolean,
+> = FilteredEvents<Definition, Type | (HandlesRemoved extends true ? RemovedEvent['type'] : never)>
 
 /**
  * Converts a reader's filter by definitions into the stored form, by names. Returns the same object if there is nothing

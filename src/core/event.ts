@@ -1,5 +1,6 @@
 // Types for events, as domain code writes them and as readers receive them.
 import type { AggregateKey, Metadata } from './command.ts'
+import type { IfChanged, JsonForm } from './json-form.ts'
 import type { Position } from './position.ts'
 
 /** An event in domain code. `version` is its schema version and defaults to the newest one of its upcaster chain. */
@@ -31,8 +32,18 @@ export interface EventEnvelope<Event extends DomainEvent = DomainEvent> {
   readonly key?: string
 }
 
-/** A union with one envelope per event type, so that `switch (event.type)` narrows `event.data`. */
-export type EnvelopeOf<Event extends DomainEvent> = Event extends DomainEvent ? EventEnvelope<Event> : never
+/** An event as `apply` and readers receive it: its data is in its {@link JsonForm}, so a `Date` is a string. */
+export type ReceivedEvent<Event extends DomainEvent> =
+  // `Same` keeps this type covariant in `Event`, so that every definition is assignable to `AnyHandler` and the like.
+  Event extends infer Same ? IfChanged<Same, Extract<JsonForm<Same>, DomainEvent>, Event> : never
+
+/**
+ * A union with one envelope per event type, so that `switch (event.type)` narrows `event.data`. The data is in its
+ * {@link JsonForm}.
+ */
+export type EnvelopeOf<Event extends DomainEvent> = Event extends DomainEvent
+  ? EventEnvelope<ReceivedEvent<Event>>
+  : never
 
 /** A batch of events from a stream. Readers on one node share these objects and must not mutate them. */
 export interface EventBatch<Envelope extends EventEnvelope = EventEnvelope> {

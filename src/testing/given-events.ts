@@ -2,7 +2,7 @@
 
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
-import type { EventOf } from '../core/aggregate-types.ts'
+import type { EitherFormOf, EventOf } from '../core/aggregate-types.ts'
 import type { AggregateKey, Metadata } from '../core/command.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
@@ -60,7 +60,7 @@ export interface GivenEvents<Definition extends AnyQuery> {
 export function eventsOf<Definition extends AnyAggregate>(
   aggregate: Definition,
   id: string,
-  events: readonly EventOf<Definition>[],
+  events: readonly EitherFormOf<Definition>[],
 ): readonly QueryEvent[] {
   return events.map(event => ({ ...event, aggregate: { type: aggregate.type, id } }))
 }

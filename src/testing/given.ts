@@ -3,7 +3,7 @@
 import { AssertionError } from 'node:assert'
 import { type AnyAggregate, checkAggregate, type Rejection } from '../core/aggregate.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
-import type { CodeOf, CommandOf, EventOf, StateOf } from '../core/aggregate-types.ts'
+import type { CodeOf, CommandOf, EitherFormOf, StateOf } from '../core/aggregate-types.ts'
 import { invariant } from '../core/assert.ts'
 import { claimed, claimedTwice, isAmong, newClaims } from '../core/claims.ts'
 import {
@@ -40,7 +40,7 @@ export interface FormerEvent<Type extends string = string> {
 }
 
 /** A past event in its stored form. `version` defaults to the current version. */
-export type GivenEvent<Definition extends AnyAggregate> = EventOf<Definition> | FormerEvent
+export type GivenEvent<Definition extends AnyAggregate> = EitherFormOf<Definition> | FormerEvent
 
 /** The command context that `handle` receives. Omitted fields get defaults. */
 export interface GivenContext {
@@ -86,7 +86,7 @@ export interface When<Definition extends AnyAggregate> {
   thenIn<Other extends AnyAggregate>(
     aggregate: Other,
     id: string,
-    expected: EventOf<Other> | readonly EventOf<Other>[],
+    expected: EitherFormOf<Other> | readonly EitherFormOf<Other>[],
   ): this
   /** Asserts a rejection with this code and any message. */
   thenRejected(code: CodeOf<Definition>): Given<Definition>
@@ -101,8 +101,8 @@ export interface When<Definition extends AnyAggregate> {
 
 /** The expected outcome of a command: events or a rejection. */
 export type Expected<Definition extends AnyAggregate> =
-  | EventOf<Definition>
-  | readonly EventOf<Definition>[]
+  | EitherFormOf<Definition>
+  | readonly EitherFormOf<Definition>[]
   | Rejection<CodeOf<Definition>>
 
 /**

@@ -17,7 +17,7 @@ const account = defineAggregate({
   handle: () => ({ type: 'Opened', data: {} }),
   apply: state => state + 1,
 })
-const order = defineAggregate({ ...account, type: 'order', events: ['Placed'], upcast: {} })
+const order = defineAggregate({ ...account, type: 'order', events: ['Placed'], upcast: {}, handle: () => [] })
 const stored: EventKind = {
   aggregateType: 'customer',
   eventType: 'Moved',
@@ -68,7 +68,13 @@ t.test('a former name is known, with the one of now', async t => {
     'Moved>Closed,Opened Printed>',
   )
   t.equal(oddOf({ aggregateTypes: ['order'], eventTypes: ['Begun'] }), 'Begun', 'of another aggregate')
-  const visit = defineAggregate({ ...account, type: 'visit', events: ['Begun'], upcast: {} })
+  const visit = defineAggregate({
+    ...account,
+    type: 'visit',
+    events: ['Begun'],
+    upcast: {},
+    handle: () => [],
+  })
   const more = new Map([...aggregates, ['visit', { definition: visit }]])
   const query = { kind: 'query', name: 'q', filter: { eventTypes: ['Begun'] } } as const
   t.same(

@@ -1,13 +1,13 @@
 // Defines and validates handlers, which run side effects of events once per cluster. Both forms of a handler are
 // normalised to one.
 import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { EventOf } from '../../core/aggregate-types.ts'
 import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
 import {
   type AggregatesFilter,
+  type DeliveredType,
   type EitherFilter,
-  type FilteredEvents,
   type FilteredType,
+  type ReaderEvents,
   withNamedFilter,
 } from '../../core/event-filter.ts'
 import {
@@ -51,6 +51,11 @@ export interface HandlerDefinition<Event extends DomainEvent = DomainEvent> {
   /** A new version starts again according to `startFrom`, with the same idempotency keys. Defaults to 1. */
   readonly version?: number
   readonly filter?: EventFilter
+  /**
+   * Declares that the handler handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds the event to
+   * the inferred event types, and `glyn-node delete` no longer warns. It does not change which events pass `filter`.
+   */
+  readonly handlesRemoved?: boolean
   /**
    * Called for each event in partition order, one at a time per partition. Partitions run concurrently. Delivery is at
    * least once: a crash or leader change before the checkpoint repeats the call.
@@ -96,24 +101,28 @@ export type NormalHandler = Required<Omit<AnyHandler, 'filter'>> & { readonly fi
  */
 export function defineHandler<
   Definition extends AnyAggregate,
-  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+  Type extends FilteredType<Definition> = DeliveredType<Definition>,
+  HandlesRemoved extends boolean = false,
 >(
-  definition: Omit<HandlerDefinition<FilteredEvents<Definition, Type>>, 'filter'> & {
+  definition: Omit<HandlerDefinition<ReaderEvents<Definition, Type, HandlesRemoved>>, 'filter'> & {
     readonly filter: AggregatesFilter<Definition, Type>
+    readonly handlesRemoved?: HandlesRemoved
   },
-): HandlerDefinition<FilteredEvents<Definition, NoInfer<Type>>>
+): HandlerDefinition<ReaderEvents<Definition, NoInfer<Type>, NoInfer<HandlesRemoved>>>
 export function defineHandler<Event extends DomainEvent = DomainEvent>(
   definition: HandlerDefinition<Event>,
 ): HandlerDefinition<Event>
 // This overload allows nothing new. The compiler uses the last overload to explain a mistake.
 export function defineHandler<
   Definition extends AnyAggregate,
-  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+  Type extends FilteredType<Definition> = DeliveredType<Definition>,
+  HandlesRemoved extends boolean = false,
 >(
-  definition: Omit<HandlerDefinition<FilteredEvents<Definition, Type>>, 'filter'> & {
+  definition: Omit<HandlerDefinition<ReaderEvents<Definition, Type, HandlesRemoved>>, 'filter'> & {
     readonly filter?: EitherFilter<Definition, Type>
+    readonly handlesRemoved?: HandlesRemoved
   },
-): HandlerDefinition<FilteredEvents<Definition, NoInfer<Type>>>
+): HandlerDefinition<ReaderEvents<Definition, NoInfer<Type>, NoInfer<HandlesRemoved>>>
 export function defineHandler(input: object): AnyHandler {
   const definition = withNamedFilter(input)
   checkHandler(definition)
@@ -145,6 +154,7 @@ const normal = ({
   startFrom = 'now',
   backfill = [],
   timeoutMs = timeoutMsDefault,
+  handlesRemoved = false,
 }: AnyHandler): NormalHandler => ({
   name,
   formerly,
@@ -156,6 +166,7 @@ const normal = ({
   startFrom,
   backfill,
   timeoutMs,
+  handlesRemoved,
 })
 
 const timeoutMsDefault = 30_000
@@ -172,6 +183,9 @@ function checkHandler(value: unknown): asserts value is AnyHandler {
     throw invalidField('handler', 'version', version, 'a positive whole number')
   checkFormerly('handler', formerly, name)
   checkFilter('handler', filter)
+  const { handlesRemoved } = value as Record<string, unknown>
+  if (handlesRemoved !== undefined && typeof handlesRemoved !== 'boolean')
+    throw invalidField('handler', 'handlesRemoved', handlesRemoved, 'true or false')
   checkStartFrom('handler', startFrom)
   checkBackfill('handler', backfill)
   if (typeof handle !== 'function')

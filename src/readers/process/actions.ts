@@ -1,7 +1,7 @@
 // The actions that a process manager can take in response to an input: send commands, set or cancel timers, and end.
 
 import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { CommandOf } from '../../core/aggregate-types.ts'
+import type { CommandNamed } from '../../core/aggregate-types.ts'
 import type { AggregateKey, Command } from '../../core/command.ts'
 import { durationMs, parseDelay } from '../../core/delay.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -73,15 +73,15 @@ const timerNamePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/
 
 /**
  * Sends a command exactly once, despite restarts and leader changes: `send(member, 'ann', { type: 'Remind', data: { … }
- * })`. With an aggregate definition, the compiler checks the command. With a type name, any command is allowed and
- * `data` defaults to `{}`.
+ * })`. With an aggregate definition, the compiler checks the command. With a type name, any command is allowed.
+ * `data` defaults to `{}`, so it may be omitted if the command has no required fields.
  */
-export function send<Target extends AnyAggregate | string>(
+export function send<Target extends AnyAggregate | string, Type extends string = string>(
   aggregate: Target,
   id: string,
   command: Target extends AnyAggregate
-    ? CommandOf<Target>
-    : { readonly type: string; readonly data?: unknown },
+    ? CommandNamed<Target, Type>
+    : { readonly type: Type; readonly data?: unknown },
 ): Send
 export function send(
   aggregate: AnyAggregate | string,

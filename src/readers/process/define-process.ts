@@ -1,15 +1,15 @@
 // Defines and validates process managers, which keep state per correlation id, receive events and send commands.
 import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { EventOf } from '../../core/aggregate-types.ts'
 import { checkSynchronous } from '../../core/check-definition.ts'
 import type { AggregateKey, Command } from '../../core/command.ts'
 import { durationMs } from '../../core/delay.ts'
 import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
 import {
   type AggregatesFilter,
+  type DeliveredType,
   type EitherFilter,
-  type FilteredEvents,
   type FilteredType,
+  type ReaderEvents,
   withNamedFilter,
 } from '../../core/event-filter.ts'
 import { keepForAllowed } from '../../core/retention.ts'
@@ -24,6 +24,7 @@ import {
   invalidField,
 } from '../reactions/check-options.ts'
 import type { ProcessAction } from './actions.ts'
+import type { JsonState } from './process-types.ts'
 
 /** A command of the process that its aggregate refused. */
 export interface ProcessRejection {
@@ -59,6 +60,11 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
   readonly formerly?: string
   readonly filter?: EventFilter
   /**
+   * Declares that the process handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds the event to
+   * the inferred event types, and `glyn-node delete` no longer warns. It does not change which events pass `filter`.
+   */
+  readonly handlesRemoved?: boolean
+  /**
    * Returns the id of the event's instance, or null for none. It must be pure. Every correlated event adds a log entry.
    */
   correlate(event: EnvelopeOf<Event>): string | null
@@ -82,7 +88,7 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
   readonly keepFor?: string
   /**
    * Reacts to the rejection of a command that this instance sent. It must be pure. If omitted, the command is listed by
-   * `glyn-node processes refused`.
+   * `glyn-node processes refused`. To type the commands and codes, declare the parameter as `RejectionOf<typeof stock>`.
    */
   rejected?(state: State, rejection: ProcessRejection): ProcessReaction<State>
   /**
@@ -113,25 +119,29 @@ export type AnyProcess = ProcessDefinition<unknown>
 export function defineProcess<
   State,
   Definition extends AnyAggregate,
-  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+  Type extends FilteredType<Definition> = DeliveredType<Definition>,
+  HandlesRemoved extends boolean = false,
 >(
-  definition: Omit<ProcessDefinition<State, FilteredEvents<Definition, Type>>, 'filter'> & {
+  definition: Omit<ProcessDefinition<State, ReaderEvents<Definition, Type, HandlesRemoved>>, 'filter'> & {
     readonly filter: AggregatesFilter<Definition, Type>
-  },
-): ProcessDefinition<State, FilteredEvents<Definition, NoInfer<Type>>>
-export function defineProcess<State, Event extends DomainEvent = DomainEvent>(
-  definition: ProcessDefinition<State, Event>,
+    readonly handlesRemoved?: HandlesRemoved
+  } & JsonState<State, HandlesRemoved>,
+): ProcessDefinition<State, ReaderEvents<Definition, NoInfer<Type>, NoInfer<HandlesRemoved>>>
+export function defineProcess<State, Event extends DomainEvent = DomainEvent, Call = unknown>(
+  definition: ProcessDefinition<State, Event> & JsonState<State, Call>,
 ): ProcessDefinition<State, Event>
 // This overload allows nothing new. The compiler uses the last overload to explain a mistake.
 export function defineProcess<
   State,
   Definition extends AnyAggregate,
-  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+  Type extends FilteredType<Definition> = DeliveredType<Definition>,
+  HandlesRemoved extends boolean = false,
 >(
-  definition: Omit<ProcessDefinition<State, FilteredEvents<Definition, Type>>, 'filter'> & {
+  definition: Omit<ProcessDefinition<State, ReaderEvents<Definition, Type, HandlesRemoved>>, 'filter'> & {
     readonly filter?: EitherFilter<Definition, Type>
-  },
-): ProcessDefinition<State, FilteredEvents<Definition, NoInfer<Type>>>
+    readonly handlesRemoved?: HandlesRemoved
+  } & JsonState<State, HandlesRemoved>,
+): ProcessDefinition<State, ReaderEvents<Definition, NoInfer<Type>, NoInfer<HandlesRemoved>>>
 export function defineProcess(input: object): AnyProcess {
   const definition = withNamedFilter(input)
   checkProcess(definition)
@@ -149,6 +159,7 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
     name,
     formerly,
     filter,
+    handlesRemoved,
     correlate,
     react,
     restartOn,
@@ -162,6 +173,8 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
   checkReactionName('process', name)
   checkFormerly('process', formerly, name)
   checkFilter('process', filter)
+  if (handlesRemoved !== undefined && typeof handlesRemoved !== 'boolean')
+    complain('handlesRemoved', handlesRemoved, 'true or false')
   checkStartFrom('process', startFrom)
   checkBackfill('process', backfill)
   if (onError !== undefined && onError !== 'park' && onError !== 'retry')

@@ -2,16 +2,16 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { EventOf } from '../../core/aggregate-types.ts'
 import { describeValue, isAsync } from '../../core/check-definition.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { DomainEvent } from '../../core/event.ts'
 import {
   type AggregatesFilter,
+  type DeliveredType,
   type EitherFilter,
   type EventFilter,
-  type FilteredEvents,
   type FilteredType,
+  type ReaderEvents,
   withNamedFilter,
 } from '../../core/event-filter.ts'
 import type { UnknownField } from '../../core/unknown-fields.ts'
@@ -42,48 +42,73 @@ export const defineAnswer = <Schema extends StandardSchemaV1, Result>(
 export function defineQuery<
   Definition extends AnyAggregate,
   Answers extends QueryAnswers,
-  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+  Type extends FilteredType<Definition> = DeliveredType<Definition>,
+  HandlesRemoved extends boolean = false,
+  Result = void,
 >(
-  definition: Omit<QueryDefinition<FilteredEvents<Definition, Type>, Answers>, 'filter'> & {
+  definition: Omit<
+    QueryDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, Answers, Result & Synchronous<Result>>,
+    'filter'
+  > & {
     readonly filter: AggregatesFilter<Definition, Type>
+    readonly handlesRemoved?: HandlesRemoved
   },
-): QueryDefinition<FilteredEvents<Definition, NoInfer<Type>>, KnownAnswers<Answers>>
+): QueryDefinition<ReaderEvents<Definition, NoInfer<Type>, NoInfer<HandlesRemoved>>, KnownAnswers<Answers>>
 export function defineQuery<
   Definition extends AnyAggregate,
   Answers extends AnyAnswers,
-  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+  Type extends FilteredType<Definition> = DeliveredType<Definition>,
+  HandlesRemoved extends boolean = false,
+  Result = void,
 >(
-  definition: Omit<QueryDefinition<FilteredEvents<Definition, Type>, Answers>, 'filter'> & {
+  definition: Omit<
+    QueryDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, Answers, Result & Synchronous<Result>>,
+    'filter'
+  > & {
     readonly filter: AggregatesFilter<Definition, Type>
+    readonly handlesRemoved?: HandlesRemoved
   },
-): QueryDefinition<FilteredEvents<Definition, NoInfer<Type>>, KnownAnswers<Answers>>
-export function defineQuery<Event extends DomainEvent, Answers extends QueryAnswers>(
-  definition: QueryDefinition<Event, Answers>,
+): QueryDefinition<ReaderEvents<Definition, NoInfer<Type>, NoInfer<HandlesRemoved>>, KnownAnswers<Answers>>
+export function defineQuery<Event extends DomainEvent, Answers extends QueryAnswers, Result = void>(
+  definition: QueryDefinition<Event, Answers, Result & Synchronous<Result>>,
 ): QueryDefinition<Event, KnownAnswers<Answers>>
-export function defineQuery<Event extends DomainEvent, Answers extends AnyAnswers>(
-  definition: QueryDefinition<Event, Answers>,
+export function defineQuery<Event extends DomainEvent, Answers extends AnyAnswers, Result = void>(
+  definition: QueryDefinition<Event, Answers, Result & Synchronous<Result>>,
 ): QueryDefinition<Event, KnownAnswers<Answers>>
-export function defineQuery<Event extends DomainEvent = DomainEvent>(
-  definition: QueryDefinition<Event, QueryAnswers>,
+export function defineQuery<Event extends DomainEvent = DomainEvent, Result = void>(
+  definition: QueryDefinition<Event, QueryAnswers, Result & Synchronous<Result>>,
 ): QueryDefinition<Event>
-export function defineQuery<Event extends DomainEvent = DomainEvent>(
-  definition: QueryDefinition<Event>,
+export function defineQuery<Event extends DomainEvent = DomainEvent, Result = void>(
+  definition: QueryDefinition<Event, AnyAnswers, Result & Synchronous<Result>>,
 ): QueryDefinition<Event>
 // This overload accepts nothing new. It exists because the compiler reports a mistake against the last overload.
 export function defineQuery<
   Definition extends AnyAggregate,
   Answers extends AnyAnswers,
-  Type extends FilteredType<Definition> = EventOf<Definition>['type'],
+  Type extends FilteredType<Definition> = DeliveredType<Definition>,
+  HandlesRemoved extends boolean = false,
+  Result = void,
 >(
-  definition: Omit<QueryDefinition<FilteredEvents<Definition, Type>, Answers>, 'filter'> & {
+  definition: Omit<
+    QueryDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, Answers, Result & Synchronous<Result>>,
+    'filter'
+  > & {
     readonly filter?: EitherFilter<Definition, Type>
+    readonly handlesRemoved?: HandlesRemoved
   },
-): QueryDefinition<FilteredEvents<Definition, NoInfer<Type>>, KnownAnswers<Answers>>
+): QueryDefinition<ReaderEvents<Definition, NoInfer<Type>, NoInfer<HandlesRemoved>>, KnownAnswers<Answers>>
 export function defineQuery(input: object): AnyQuery {
   const definition = withNamedFilter(input)
   checkQuery(definition)
   return definition
 }
+
+/** Turns a promise into a compile error that explains itself. Any other result of `handle` is allowed. */
+type Synchronous<Result> = unknown extends Result
+  ? unknown
+  : Result extends PromiseLike<unknown>
+    ? 'handle must not be async, because it runs inside a transaction'
+    : unknown
 
 /** The inferred answers, or no answers if the compiler inferred no question names. */
 export type KnownAnswers<Answers extends AnyAnswers> = string extends keyof Answers ? NoAnswers : Answers
@@ -109,12 +134,14 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
   if (version !== undefined && !(Number.isSafeInteger(version) && (version as number) > 0)) {
     throw invalid('version', version, 'a positive integer')
   }
-  const { rebuildOn } = value as Record<string, unknown>
+  const { rebuildOn, handlesRemoved } = value as Record<string, unknown>
   if (rebuildOn !== undefined && rebuildOn !== 'code' && rebuildOn !== 'version')
     throw invalid('rebuildOn', rebuildOn, 'code, version')
   if (order !== undefined && order !== 'cluster') throw invalid('order', order, "'cluster', or nothing")
   if (needsEnded !== undefined && typeof needsEnded !== 'boolean')
     throw invalid('needsEnded', needsEnded, 'true or false')
+  if (handlesRemoved !== undefined && typeof handlesRemoved !== 'boolean')
+    throw invalid('handlesRemoved', handlesRemoved, 'true or false')
   if (typeof handle !== 'function')
     throw invalid('handle', handle, 'a function (aggregateId, events, { db })')
   if (isAsync(handle)) {
@@ -145,6 +172,7 @@ export interface QueryReads {
   /** See {@link QueryDefinition}. */
   readonly order?: 'cluster' | undefined
   readonly needsEnded?: boolean | undefined
+  readonly handlesRemoved?: boolean | undefined
   readonly questions: readonly QueryQuestion[]
   /** Only the query's thread sees the definition, so it finds these for `status`. */
   readonly unknownFields?: readonly UnknownField[]

@@ -30,11 +30,12 @@ export type QueryFunction<Event extends DomainEvent = DomainEvent> = {
 
 /**
  * The full form of a query (projection), which owns a read model. `Answers` describes its questions, and gives
- * `node.query(balance, 'get', …)` its parameter and result types.
+ * `node.query(balance, 'get', …)` its parameter and result types. `Result` is what `handle` returns, which is ignored.
  */
 export interface QueryDefinition<
   Event extends DomainEvent = DomainEvent,
   Answers extends AnyAnswers = AnyAnswers,
+  Result = void,
 > {
   /** Consists of lower-case letters, digits, `-` and `_`. It also names the database file. */
   readonly name: string
@@ -66,6 +67,11 @@ export interface QueryDefinition<
    * types that the query reads are removed.
    */
   readonly needsEnded?: boolean
+  /**
+   * Declares that the query handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds the event to
+   * the inferred event types, and `glyn-node delete` no longer warns. It does not change which events pass `filter`.
+   */
+  readonly handlesRemoved?: boolean
   /** Creates tables. Runs at every start, before any event. */
   init?(db: QueryDatabase): void
   /**
@@ -77,7 +83,7 @@ export interface QueryDefinition<
     aggregateId: string,
     events: readonly EnvelopeOf<Event>[],
     context: { readonly db: QueryDatabase },
-  ): void
+  ): Result
   /**
    * Handles a published message (see `NodeApi.publish`) in a separate transaction between event batches. Like `handle`,
    * it must be synchronous.
