@@ -1,0 +1,177 @@
+// Builds the read model of a query in a scratch database, with the code that a node uses for it.
+import { hash } from 'node:crypto'
+import type { Database } from 'better-sqlite3'
+import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
+import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import type { NormalQuery } from '../../readers/query/define-query.ts'
+import { callHandle } from '../../readers/query/thread/apply-batch.ts'
+import { checkInit } from '../../readers/query/thread/check-init.ts'
+import { isReadModelFailure, openReadModel, type ReadModel } from '../../readers/query/thread/read-model.ts'
+import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { type CheckContext, deliveredBy, withProgress } from './context.ts'
+import type { Release } from './release.ts'
+import { openScratchDatabase } from './scratch-database.ts'
+import { CodeStalled } from './user-code.ts'
+
+/** A build ends early after this many failures. */
+export const failuresMax = 1000
+
+/** The events of one command. */
+type Entry = readonly [StoredEvent, ...StoredEvent[]]
+
+export interface TableDigest {
+  readonly columns: string
+  readonly rows: number
+  /** Does not depend on the order of the rows. */
+  readonly content: bigint
+}
+
+export type Build =
+  | { readonly type: 'init-failed'; readonly error: unknown }
+  | {
+      readonly type: 'built'
+      readonly events: number
+      /** The errors of `handle`, by the id of the first event of the failed command. */
+      readonly failures: ReadonlyMap<string, unknown>
+      /** Empty unless digests were requested. */
+      readonly tables: ReadonlyMap<string, TableDigest>
+    }
+
+/** Throws `CodeStalled`, and the errors of a full scratch disk. */
+export async function buildReadModel(
+  context: CheckContext,
+  release: Release,
+  query: NormalQuery,
+  { wantsDigests }: { readonly wantsDigests: boolean },
+): Promise<Build> {
+  const identity = { name: query.name, version: query.version, contentHash: '', history: '' }
+  const { model } = openReadModel('scratch', identity, { connect: openScratchDatabase })
+  try {
+    try {
+      context.code.run(() => {
+        checkInit(db => query.definition?.init?.(db))
+        query.definition?.init?.(model.db)
+      })
+    } catch (error) {
+      if (error instanceof CodeStalled) throw error
+      return { type: 'init-failed', error }
+    }
+    const filled = await fill(context, release, query, model)
+    return { type: 'built', ...filled, tables: wantsDigests ? digestTables(model.db) : new Map() }
+  } finally {
+    // This allows closing although the query's code has left an iterator open.
+    model.db.unsafeMode(true)
+    model.close()
+  }
+}
+
+async function fill(
+  context: CheckContext,
+  release: Release,
+  query: NormalQuery,
+  model: ReadModel,
+): Promise<{ readonly events: number; readonly failures: ReadonlyMap<string, unknown> }> {
+  const { history, code } = context
+  const { db, transaction } = model
+  const { filter = {}, order } = query.definition ?? {}
+  const failures = new Map<string, unknown>()
+  /** The failed event of each aggregate whose later events wait behind it. */
+  const blocked = new Map<string, StoredEvent>()
+  let events = 0
+
+  function handle(entry: Entry): boolean {
+    if (blocked.size > 0 && blocked.has(aggregateNameOfRow(entry[0]))) return true
+    const delivered = entry.flatMap(row => deliveredBy(release, filter, row)).map(toEventEnvelope)
+    const [first] = delivered
+    if (first === undefined) return true
+    if (!db.inTransaction) transaction.begin()
+    transaction.beginGroup()
+    try {
+      callHandle({ query, model }, { aggregate: first.aggregate, events: delivered })
+      transaction.releaseGroup()
+      events += delivered.length
+    } catch (error) {
+      if (isReadModelFailure(error)) throw error
+      if (db.inTransaction) transaction.rollbackGroup()
+      failures.set(eventIdOf(entry[0]), error)
+      if (query.afterParked === 'hold') blocked.set(aggregateNameOfRow(entry[0]), entry[0])
+    }
+    return failures.size < failuresMax
+  }
+
+  async function handleAll(pages: Iterable<readonly StoredEvent[]>): Promise<void> {
+    const commit = (): void => void (db.inTransaction && transaction.commit())
+    await code.each(entriesIn(pages, commit), ([first]) => eventIdOf(first), handle)
+    commit()
+  }
+
+  const { aggregateTypes } = filter
+  await handleAll(
+    withProgress(
+      context,
+      `building ${query.name}`,
+      history.count(aggregateTypes),
+      history.inOrder(aggregateTypes, order),
+    ),
+  )
+  // A node retries a failed event while other partitions continue, and those may supply a row that it needs.
+  if (order === undefined && query.onError !== 'stop' && failures.size < failuresMax)
+    for (const [name, event] of [...blocked]) {
+      blocked.delete(name)
+      failures.delete(eventIdOf(event))
+      await handleAll(
+        history.ofAggregate({ type: event.aggregateType, id: event.aggregateId }, event.sequence),
+      )
+    }
+  return { events, failures }
+}
+
+/** Regroups pages so that the events of one command stay together, and calls `afterPage` between them. */
+function* entriesIn(
+  pages: Iterable<readonly StoredEvent[]>,
+  afterPage: () => void,
+): Generator<readonly Entry[]> {
+  let open: [StoredEvent, ...StoredEvent[]] | undefined
+  for (const page of pages) {
+    const entries: Entry[] = []
+    for (const row of page) {
+      if (open !== undefined && open[0].index === row.index && open[0].partition === row.partition)
+        open.push(row)
+      else {
+        if (open !== undefined) entries.push(open)
+        open = [row]
+      }
+    }
+    yield entries
+    afterPage()
+  }
+  if (open !== undefined) yield [open]
+}
+
+function digestTables(db: Database): ReadonlyMap<string, TableDigest> {
+  const names = db
+    .prepare<[], string>(
+      `select name from pragma_table_list where schema = 'main' and type in ('table', 'virtual')
+       and name not glob 'sqlite_*' and name not glob 'glyn_*' order by name`,
+    )
+    .pluck()
+    .all()
+  return new Map(
+    names.map(name => {
+      const select = db
+        .prepare(`select * from "${name.replaceAll('"', '""')}"`)
+        .raw()
+        .safeIntegers()
+      const columns = JSON.stringify(
+        select.columns().map(column => [column.name, column.type?.toLowerCase()]),
+      )
+      let [rows, content] = [0, 0n]
+      for (const row of select.iterate() as Iterable<readonly unknown[]>) {
+        const text = JSON.stringify(row.map(value => (typeof value === 'bigint' ? [String(value)] : value)))
+        content += hash('sha256', text, 'buffer').readBigUInt64BE()
+        rows += 1
+      }
+      return [name, { columns, rows, content }]
+    }),
+  )
+}

@@ -1,0 +1,230 @@
+// Replays every aggregate with the new and the old code, compares the states, and validates the upcast events.
+import { applyStored } from '../../aggregates/aggregate-code.ts'
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
+import { copyState } from '../../core/own-state.ts'
+import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { schemaIssues, validateSync } from '../../core/schema-issues.ts'
+import { isOwnEvent } from '../../core/system-types.ts'
+import { describeMisfit, misfitOf, upcastEvent } from '../../core/upcast.ts'
+import { createCodeWatch } from '../doctor/doctor-code.ts'
+import { type CheckContext, withProgress } from './context.ts'
+import { finding, formatCount, plural, type ReleaseFinding, type Subject, Tally } from './finding.ts'
+import { describeIssue, type Redaction, showBriefly } from './redaction.ts'
+import { type Definition, hasUnloaded } from './release.ts'
+import { stateDifference } from './state-difference.ts'
+
+/** Finds stored events that the new code does not know. It covers the whole history, even with a sample. */
+export function checkEventKinds({ next, old, history }: CheckContext): readonly ReleaseFinding[] {
+  const byType = Map.groupBy(history.kinds(), ({ aggregateType }) => aggregateType)
+  return [...byType].flatMap(([name, kinds]) => {
+    const subject: Subject = { kind: 'aggregate', name }
+    const aggregate = next.aggregates.get(name)?.definition
+    const before = old?.aggregates.get(name)?.definition
+    if (aggregate === undefined) {
+      if (hasUnloaded(next, 'aggregate')) return []
+      const events = plural(
+        kinds.reduce((sum, kind) => sum + kind.events, 0),
+        'event',
+      )
+      const text = `the history has ${events} of this type, and the new code does not define it`
+      // Events can be appended to a type that has no code.
+      if (old !== null && before === undefined)
+        return [finding('skipped', 'replay', subject, `${text}, nor does the old code`)]
+      return [
+        finding(
+          'failed',
+          'removed',
+          subject,
+          text,
+          'Keep its file. The type of an aggregate cannot be renamed.',
+        ),
+      ]
+    }
+    return kinds.flatMap(({ eventType: type, version, events }) => {
+      const misfit = misfitOf(aggregate, { type, version })
+      if (misfit === null) return []
+      const text = `the history has ${plural(events, 'event')} ${describeMisfit(aggregate, { type, version })}`
+      if (before !== undefined && misfitOf(before, { type, version }) !== null)
+        return [finding('warning', 'replay', subject, `${text}; the old code cannot read them either`)]
+      const remedy =
+        misfit === 'unknown-type'
+          ? `Keep ${type} in \`events\`, or declare its new name: upcast: { ${type}: { to: '…' } }.`
+          : `Keep the upcast steps of ${type}.`
+      return [finding('failed', 'replay', subject, text, remedy)]
+    })
+  })
+}
+
+/** The replay of one aggregate with one version of the code. It ends at the first failure. */
+class Replay {
+  state: unknown
+  failure: { readonly event: StoredEvent; readonly error: unknown } | null = null
+  readonly #aggregate: AnyAggregate
+  readonly #apply: typeof applyStored
+
+  constructor(aggregate: AnyAggregate, apply: typeof applyStored) {
+    this.#aggregate = aggregate
+    this.#apply = apply
+    this.state = copyState(aggregate.emptyState, true)
+  }
+
+  add(event: StoredEvent): void {
+    if (this.failure !== null) return
+    try {
+      this.state = this.#apply(this.#aggregate, this.state, event)
+    } catch (error) {
+      this.failure = { event, error }
+    }
+  }
+}
+
+export async function checkAggregate(
+  context: CheckContext,
+  loaded: Definition<AnyAggregate>,
+): Promise<readonly ReleaseFinding[]> {
+  const { history, redaction } = context
+  const { name: type, definition: aggregate } = loaded
+  const before = context.old?.aggregates.get(type)?.definition
+  const watch = createCodeWatch()
+  const [throws, threwBefore, differs, invalid, invalidBefore] = [
+    new Tally(),
+    new Tally(),
+    new Tally(),
+    new Tally(),
+    new Tally(),
+  ]
+  const counts = { aggregates: 0, events: 0, unreadable: 0 }
+  let current: { readonly id: string; readonly next: Replay; readonly old: Replay | undefined } | undefined
+
+  function conclude(): void {
+    if (current === undefined) return
+    const { id, next, old } = current
+    counts.aggregates += 1
+    if (next.failure !== null) {
+      const { event, error } = next.failure
+      // `checkEventKinds` reports events that the code does not know.
+      if (misfitOf(aggregate, event) !== null) counts.unreadable += 1
+      else
+        (old?.failure == null ? throws : threwBefore).add(
+          () => `${eventIdOf(event)} (${event.type} v${event.version}): ${redaction.error(error)}`,
+        )
+    } else if (old?.failure === null) {
+      const found = stateDifference(old.state, next.state, redaction.isInCode)
+      if (found === null) return
+      differs.add(() => {
+        const field = found.path.length === 0 ? '' : ` in the field ${redaction.path(found.path)}`
+        const values = redaction.detail(
+          () => `${showBriefly(found.before)} becomes ${showBriefly(found.after)}`,
+        )
+        return `${aggregateName({ type, id })}${field}${values}`
+      })
+    }
+  }
+
+  const pages = withProgress(context, `replaying ${type}`, history.count([type]), history.byAggregate(type))
+  await context.code.each(pages, eventIdOf, event => {
+    if (current?.id !== event.aggregateId) {
+      conclude()
+      current = {
+        id: event.aggregateId,
+        next: new Replay(aggregate, watch.apply),
+        old: before && new Replay(before, applyStored),
+      }
+    }
+    counts.events += 1
+    current.next.add(event)
+    current.old?.add(event)
+    const issue = schemaIssueOf(aggregate, event, redaction)
+    if (issue === null) return
+    const isNew = before === undefined || schemaIssueOf(before, event, redaction) === null
+    ;(isNew ? invalid : invalidBefore).add(
+      () => `${eventIdOf(event)} (${event.type} v${event.version}) in ${issue}`,
+    )
+  })
+  context.code.run(conclude)
+
+  const ofAll = ({ count }: Tally, total: number): string => `${formatCount(count)} of ${formatCount(total)}`
+  const replayText = (tally: Tally): string =>
+    `${ofAll(tally, counts.aggregates)} aggregates cannot be replayed, for example at ${tally.example}`
+  const schemaText = (tally: Tally): string =>
+    `${ofAll(tally, counts.events)} events do not match eventSchemas, for example ${tally.example}`
+  const findings: ReleaseFinding[] = []
+  if (throws.count > 0)
+    findings.push(
+      finding(
+        'failed',
+        'replay',
+        loaded,
+        replayText(throws),
+        'Add an upcast step that converts the old events, or correct `apply`.',
+      ),
+    )
+  if (threwBefore.count > 0)
+    findings.push(
+      finding('warning', 'replay', loaded, `${replayText(threwBefore)}; the old code fails at them too`),
+    )
+  if (differs.count > 0) {
+    const text = `${ofAll(differs, counts.aggregates)} states differ, for example ${differs.example}`
+    findings.push(
+      finding(
+        'failed',
+        'state',
+        loaded,
+        text,
+        'The new code must derive the same state from the stored events.',
+      ),
+    )
+  }
+  if (invalid.count > 0)
+    findings.push(
+      finding(
+        'failed',
+        'schema',
+        loaded,
+        schemaText(invalid),
+        'Add an upcast step that converts the old events.',
+      ),
+    )
+  if (invalidBefore.count > 0)
+    findings.push(
+      finding('warning', 'schema', loaded, `${schemaText(invalidBefore)}; the old schemas refuse them too`),
+    )
+  for (const { state, text, remedy } of watch.checks())
+    if (state !== 'ok') findings.push(finding(state, 'replay', loaded, text.replace(`${type}: `, ''), remedy))
+  if (findings.length > 0 || counts.unreadable > 0) return findings
+  if (counts.events === 0 && history.kinds().some(kind => kind.aggregateType === type))
+    return [finding('skipped', 'replay', loaded, 'none of its events is in the checked part of the history')]
+  const replayed = `replayed ${plural(counts.aggregates, 'aggregate')} with ${plural(counts.events, 'event')}`
+  return [
+    finding('ok', 'replay', loaded, before === undefined ? replayed : `${replayed}, and no state differs`),
+  ]
+}
+
+/** Names the first field of the upcast event that its schema refuses, or returns null. */
+function schemaIssueOf(
+  aggregate: AnyAggregate,
+  { type, version, data }: StoredEvent,
+  redaction: Redaction,
+): string | null {
+  const { eventSchemas } = aggregate
+  if (eventSchemas === undefined || isOwnEvent(type)) return null
+  let events: ReturnType<typeof upcastEvent>
+  try {
+    events = upcastEvent(aggregate, { type, version, data: JSON.parse(data) as unknown })
+  } catch {
+    // The replay reports an event that cannot be upcast.
+    return null
+  }
+  for (const event of events) {
+    const schema = Object.hasOwn(eventSchemas, event.type) ? eventSchemas[event.type] : undefined
+    if (schema === undefined) continue
+    try {
+      const [issue] = schemaIssues(validateSync(schema, event.data, 'the schema').issues ?? []).issues
+      if (issue !== undefined) return describeIssue(redaction, issue)
+    } catch (error) {
+      return `a schema that throws: ${redaction.error(error)}`
+    }
+  }
+  return null
+}

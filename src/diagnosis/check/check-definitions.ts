@@ -1,0 +1,101 @@
+// The checks that call no application code: files that do not load, unknown fields, filters, and removed readers.
+import { type UnknownFieldReport, unknownFieldsOf } from '../../api/unknown-fields.ts'
+import { capitalized } from '../../core/format.ts'
+import { inEnglish } from '../../core/upcast-chains.ts'
+import { findFilterNameIssues } from '../filter-names.ts'
+import type { CheckContext } from './context.ts'
+import { finding, type ReleaseFinding, type Subject } from './finding.ts'
+import { definitionsOf, hasUnloaded, type Reader, type Release, readersOf } from './release.ts'
+
+export function checkFiles(next: Release, old: Release | null): readonly ReleaseFinding[] {
+  const failures = next.unloaded.map(({ file, message }) =>
+    finding(
+      'failed',
+      'load',
+      { kind: 'file', name: file },
+      `does not load: ${message}`,
+      'Correct the file. If it needs packages or environment variables, provide them here too.',
+    ),
+  )
+  const uncompared = (old?.unloaded ?? []).map(({ file, message }) =>
+    finding(
+      'skipped',
+      'load',
+      { kind: 'file', name: file },
+      `the comparison with the old version, which does not load: ${message}`,
+    ),
+  )
+  const unknownFields = definitionsOf(next).flatMap(one =>
+    unknownFieldsOf(one.kind, one.exported).map(report => unknownField(one, report)),
+  )
+  return [...failures, ...unknownFields, ...uncompared]
+}
+
+export const unknownField = (subject: Subject, { what, todo }: UnknownFieldReport): ReleaseFinding =>
+  finding(
+    'failed',
+    'fields',
+    subject,
+    what.replace(`${subject.kind} ${subject.name}: `, ''),
+    capitalized(todo),
+  )
+
+export function checkFilters({ next, history }: CheckContext): readonly ReleaseFinding[] {
+  if (hasUnloaded(next, 'aggregate')) return []
+  return readersOf(next).flatMap(reader =>
+    findFilterNameIssues([reader], { aggregates: next.aggregates, kinds: () => history.kinds() }).flatMap(
+      ({ unknown, former }) => [
+        ...unknown.map(({ name, nearest }) =>
+          finding(
+            'failed',
+            'filter',
+            reader,
+            `its filter names ${name}, which no aggregate and no stored event has`,
+            nearest === null ? 'Correct the name.' : `Did you mean ${nearest}?`,
+          ),
+        ),
+        ...former.map(([before, now]) =>
+          finding('warning', 'filter', reader, `its filter names ${before}, which is now ${inEnglish(now)}`),
+        ),
+      ],
+    ),
+  )
+}
+
+/** What is lost if a reader is renamed without `formerly`. */
+const losses: Readonly<Record<Reader['kind'], string>> = {
+  query: 'its read model is abandoned, and requests under this name fail',
+  handler: 'its checkpoint and its parked events are orphaned',
+  process: 'its instances are orphaned, and their timers never fire',
+}
+
+/** Finds readers that exist now and are missing from the new code. */
+export function checkRemovedReaders({ next, old, history }: CheckContext): readonly ReleaseFinding[] {
+  const labelOf = ({ kind, storedName }: Reader): string => `${kind} ${storedName}`
+  const existing = old === null ? history.checkpoints.owners() : new Set(readersOf(old).map(labelOf))
+  const readers = readersOf(next)
+  return [...existing].flatMap(label => {
+    const [kind, name] = label.split(' ') as [Reader['kind'], string]
+    if (hasUnloaded(next, kind) || readers.some(reader => labelOf(reader) === label)) return []
+    const subject: Subject = { kind, name }
+    const added = readers
+      .filter(reader => reader.kind === kind && !existing.has(labelOf(reader)))
+      .map(reader => reader.name)
+    const text = `the new code does not define it, so ${losses[kind]}`
+    if (added.length > 0)
+      return [
+        finding(
+          'failed',
+          'removed',
+          subject,
+          text,
+          `If it was renamed to ${added.join(' or ')}, add \`formerly: '${name}'\` there.`,
+        ),
+      ]
+    const remedy =
+      kind === 'query'
+        ? null
+        : 'After the rollout, hand its state over or drop it with `glyn-node left-behind`.'
+    return [finding('warning', 'removed', subject, text, remedy)]
+  })
+}

@@ -1,0 +1,122 @@
+// Finds features that the cluster's format version (its level) does not allow yet.
+import { commandLevels, levelForClaims, levelForCuts, levelForRemovals } from '../../cluster/cluster-state.ts'
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import { levelNeededBy } from '../../readers/process/action-level.ts'
+import type { ProcessAction } from '../../readers/process/actions.ts'
+import type { NormalQuery } from '../../readers/query/define-query.ts'
+import type { CheckContext } from './context.ts'
+import { finding, type ReleaseFinding, type Subject } from './finding.ts'
+import type { Definition } from './release.ts'
+
+export interface Feature {
+  readonly name: string
+  readonly level: number
+}
+
+type Features<Value> = readonly (Feature & { readonly isUsed: (value: Value) => boolean })[]
+
+const ofAggregates: Features<AnyAggregate> = [
+  { name: '`claims`', level: levelForClaims, isUsed: ({ claims }) => claims !== undefined },
+  { name: '`grouped`', level: commandLevels['group-type'], isUsed: ({ grouped }) => grouped === true },
+  { name: '`ends`', level: levelForRemovals, isUsed: ({ ends }) => ends !== undefined },
+  { name: '`carry`', level: levelForRemovals, isUsed: ({ carry }) => carry !== undefined },
+]
+
+const ofQueries: Features<NormalQuery> = [
+  {
+    name: "`order: 'cluster'`",
+    level: levelForCuts,
+    isUsed: ({ definition }) => definition?.order !== undefined,
+  },
+]
+
+const usedBy = <Value>(features: Features<Value>, value: Value | undefined): readonly Feature[] =>
+  value === undefined ? [] : features.filter(({ isUsed }) => isUsed(value))
+
+export function featureOfAction(action: ProcessAction): Feature | null {
+  const needed = levelNeededBy(action)
+  return needed && { name: `\`${needed.feature}\``, level: needed.level }
+}
+
+export function checkFeatures(
+  { facts: { level } }: CheckContext,
+  subject: Subject,
+  used: readonly Feature[],
+  usedBefore: readonly Feature[],
+): readonly ReleaseFinding[] {
+  return used.flatMap(feature => {
+    const isNew = !usedBefore.some(({ name }) => name === feature.name)
+    const needs = `${feature.name} needs cluster level ${feature.level}`
+    if (level === null)
+      return isNew
+        ? [
+            finding(
+              'skipped',
+              'level',
+              subject,
+              `${needs}, and this source does not show the level`,
+              'Compare it with `glyn-node status`.',
+            ),
+          ]
+        : []
+    if (level >= feature.level) return []
+    const remedy =
+      'Upgrade glyn-node on all members first, and wait until `glyn-node status` shows the higher level.'
+    return [
+      finding(
+        isNew ? 'failed' : 'warning',
+        'level',
+        subject,
+        `${needs}, and the cluster is at level ${level}`,
+        remedy,
+      ),
+    ]
+  })
+}
+
+export function checkAggregateFeatures(
+  context: CheckContext,
+  loaded: Definition<AnyAggregate>,
+): readonly ReleaseFinding[] {
+  const { name, definition } = loaded
+  const before = context.old?.aggregates.get(name)?.definition
+  const findings = checkFeatures(
+    context,
+    loaded,
+    usedBy(ofAggregates, definition),
+    usedBy(ofAggregates, before),
+  )
+  const { cluster } = context.facts
+  // A subscription to a shared store does not show which types are grouped.
+  const wasGrouped =
+    cluster.store === 'shared' ? (before ?? definition).grouped : cluster.groupedTypes?.[name]
+  if (
+    definition.grouped !== true ||
+    wasGrouped === true ||
+    !context.history.kinds().some(kind => kind.aggregateType === name)
+  )
+    return findings
+  const text = 'is declared with `grouped: true`, but already has events that are not grouped'
+  return [
+    ...findings,
+    finding('failed', 'replay', loaded, text, 'Remove `grouped`, or use a new aggregate type.'),
+  ]
+}
+
+export function checkQueryFeatures(
+  context: CheckContext,
+  query: Definition<NormalQuery>,
+): readonly ReleaseFinding[] {
+  if (context.facts.cluster.store === 'shared' && query.definition.definition?.order !== undefined)
+    return [
+      finding(
+        'failed',
+        'query',
+        query,
+        "`order: 'cluster'` is not available on a shared store",
+        'Remove `order`.',
+      ),
+    ]
+  const before = context.old?.queries.get(query.storedName)?.definition
+  return checkFeatures(context, query, usedBy(ofQueries, query.definition), usedBy(ofQueries, before))
+}

@@ -1,0 +1,121 @@
+// Checks what the new code of a process manager decides: that it does not throw, and that both releases accept its commands.
+import { reportUnknownFields } from '../../api/unknown-fields.ts'
+import { createSeenFields, type UnknownField } from '../../core/unknown-fields.ts'
+import { findActionFields } from '../../readers/process/action-fields.ts'
+import type { ProcessAction } from '../../readers/process/actions.ts'
+import type { AnyProcess } from '../../readers/process/define-process.ts'
+import type { Reacted } from '../../readers/process/process-aggregate.ts'
+import { unknownField } from './check-definitions.ts'
+import { checkFeatures, type Feature, featureOfAction } from './check-level.ts'
+import { commandRollback, namedNewCommands } from './check-rollback.ts'
+import { refusalOf } from './command-refusal.ts'
+import type { CheckContext } from './context.ts'
+import { finding, plural, type ReleaseFinding } from './finding.ts'
+import type { Definition, Release } from './release.ts'
+import { runProcess } from './run-process.ts'
+
+/** What one version of a process manager did with the history. The maps of commands are keyed by `<aggregate type> <command type>`. */
+interface Run {
+  readonly failures: ReadonlyMap<string, unknown>
+  /** The commands that its own release refuses. */
+  readonly refused: ReadonlyMap<string, string>
+  /** The commands that only the old release refuses. */
+  readonly refusedByOld: ReadonlyMap<string, string>
+  readonly features: readonly Feature[]
+  /** The unknown fields of its actions. */
+  readonly unknownFields: readonly UnknownField[]
+}
+
+/** Returns a process manager that behaves like this one, and shows the actions of each reaction to `inspect`. */
+function watchActions(process: AnyProcess, inspect: (actions: readonly ProcessAction[]) => void): AnyProcess {
+  function react(...input: Parameters<AnyProcess['react']>): unknown {
+    const reaction: unknown = process.react(...input)
+    const actions = Array.isArray(reaction) ? reaction : (reaction as { readonly do?: unknown } | null)?.do
+    // The process aggregate refuses an invalid reaction with a clearer message.
+    if (Array.isArray(actions))
+      inspect(actions.filter(action => typeof action === 'object' && action !== null))
+    return reaction
+  }
+  return Object.create(process, { react: { value: react } }) as AnyProcess
+}
+
+async function run(context: CheckContext, release: Release, process: AnyProcess): Promise<Run> {
+  const { old, redaction } = context
+  const [refused, refusedByOld] = [new Map<string, string>(), new Map<string, string>()]
+  const features = new Map<string, Feature>()
+  const seen = createSeenFields()
+  const watched = watchActions(process, actions => {
+    seen.add(process.name, findActionFields(actions))
+    for (const feature of actions.map(featureOfAction))
+      if (feature !== null) features.set(feature.name, feature)
+  })
+  const failures = await runProcess(context, release, watched, (step: Reacted, event) => {
+    for (const sent of [step, ...(step.timers ?? [])].flatMap(({ sends = [] }) => sends)) {
+      const key = `${sent.aggregate.type} ${sent.command.type}`
+      if (refused.has(key)) continue
+      const refusal = refusalOf(release, sent, redaction)
+      if (refusal !== null)
+        refused.set(key, `at ${event.id}, it sends the command ${sent.command.type}, ${refusal}`)
+      else if (old !== null && old !== release && !refusedByOld.has(key)) {
+        const oldRefusal = refusalOf(old, sent, redaction)
+        if (oldRefusal !== null) refusedByOld.set(key, `${sent.command.type}, ${oldRefusal}`)
+      }
+    }
+  })
+  return {
+    failures,
+    refused,
+    refusedByOld,
+    features: [...features.values()],
+    unknownFields: seen.of(process.name),
+  }
+}
+
+export async function checkProcess(
+  context: CheckContext,
+  process: Definition<AnyProcess>,
+): Promise<readonly ReleaseFinding[]> {
+  const { next, old, redaction, facts } = context
+  const before = old?.processes.get(process.storedName)
+  const now = await run(context, next, process.definition)
+  const hasDoubts =
+    now.failures.size + now.refused.size > 0 || now.features.some(({ level }) => level > (facts.level ?? 0))
+  // The run differs from what happened in the cluster, so a fault counts only if the old code does not show it too.
+  const earlier =
+    hasDoubts && old !== null && before !== undefined ? await run(context, old, before.definition) : null
+
+  // The name of a field is data if the code spreads an event into an action.
+  const fields = now.unknownFields.map(field => ({ ...field, name: redaction.path([field.name]) }))
+  const findings = reportUnknownFields(`process ${process.name}`, fields).map(one =>
+    unknownField(process, one),
+  )
+  const fresh = [...now.failures].filter(([id]) => earlier?.failures.has(id) !== true)
+  const shown = fresh.length > 0 ? fresh : [...now.failures]
+  const [first] = shown
+  if (first !== undefined) {
+    const more = shown.length === 1 ? '' : ` and at least ${plural(shown.length - 1, 'more event')}`
+    const text = `throws at ${first[0]}${more}: ${redaction.error(first[1])}`
+    const { startFrom, backfill } = process.definition
+    const skipsHistory =
+      old !== null && before === undefined && startFrom !== 'beginning' && backfill === undefined
+    if (fresh.length === 0)
+      findings.push(finding('warning', 'process', process, `${text}; the old code throws there too`))
+    else if (skipsHistory)
+      findings.push(
+        finding('warning', 'process', process, `${text}; it is new, and will receive only new events`),
+      )
+    else findings.push(finding('failed', 'process', process, text, 'Correct `correlate` or `react`.'))
+  }
+  for (const [key, text] of now.refused)
+    findings.push(
+      earlier?.refused.has(key) === true
+        ? finding('warning', 'commands', process, `${text}; so does the old code`)
+        : finding('failed', 'commands', process, text, 'Correct the command or its schema.'),
+    )
+  const unknownToOld = new Map([...namedNewCommands(context, process), ...now.refusedByOld])
+  return [
+    ...findings,
+    ...[...unknownToOld.values()].map(command => commandRollback(process, command)),
+    ...checkFeatures(context, process, now.features, earlier?.features ?? []),
+  ]
+}

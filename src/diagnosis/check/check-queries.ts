@@ -1,0 +1,157 @@
+// Builds each read model with the new code, and predicts whether the nodes will rebuild it.
+import { messageOf } from '../../core/errors.ts'
+import { passesSinceRenamed } from '../../core/event-filter.ts'
+import type { NormalQuery } from '../../readers/query/define-query.ts'
+import { fingerprintOf, whyRebuilt } from '../../readers/query/rebuild-rule.ts'
+import { type Build, buildReadModel, failuresMax, type TableDigest } from './build-read-model.ts'
+import type { CheckContext } from './context.ts'
+import { finding, plural, type ReleaseFinding } from './finding.ts'
+import { type Definition, hasUnloaded } from './release.ts'
+
+type Query = Definition<NormalQuery>
+type Built = Extract<Build, { readonly type: 'built' }>
+
+export async function checkQuery(context: CheckContext, query: Query): Promise<readonly ReleaseFinding[]> {
+  const { next, old } = context
+  const before = old?.queries.get(query.storedName)
+  const why =
+    before &&
+    whyRebuilt(fingerprintOf(before.definition, before.parts), fingerprintOf(query.definition, query.parts))
+  const isKept = why === null
+  const rebuild =
+    old === null || isKept || (before === undefined && hasUnloaded(old, 'query'))
+      ? []
+      : [rebuildNotice(context, query, why)]
+  if (query.definition.form === 'function')
+    return [
+      ...rebuild,
+      finding('skipped', 'query', query, 'a function query is never called, because it has side effects'),
+    ]
+
+  const mayDiffer =
+    before !== undefined && isKept && (before.hash !== query.hash || hasChangedUpcasts(context, query))
+  const buildOld = async (): Promise<Built | null> => {
+    if (old === null || before?.definition.form !== 'definition') return null
+    const build = await buildReadModel(context, old, before.definition, { wantsDigests: mayDiffer })
+    return build.type === 'built' ? build : null
+  }
+  const build = await buildReadModel(context, next, query.definition, { wantsDigests: mayDiffer })
+  if (build.type === 'init-failed')
+    return [finding('failed', 'init', query, `init throws: ${messageOf(build.error)}`, 'Correct `init`.')]
+  if (build.failures.size > 0)
+    return [describeFailures(context, query, { build, old: await buildOld(), isKept }), ...rebuild]
+  if (build.events === 0 && context.isPartial)
+    return [
+      finding('skipped', 'query', query, 'none of its events is in the checked part of the history'),
+      ...rebuild,
+    ]
+  const tables = mayDiffer ? await compareTables(query, build, buildOld) : []
+  if (tables.length > 0) return tables
+  return [finding('ok', 'query', query, `built from ${plural(build.events, 'event')}`), ...rebuild]
+}
+
+function rebuildNotice(
+  { history, next }: CheckContext,
+  query: Query,
+  why: string | null | undefined,
+): ReleaseFinding {
+  const filter = query.definition.definition?.filter ?? {}
+  const count = history
+    .kinds()
+    .filter(({ aggregateType, eventType: type }) =>
+      passesSinceRenamed(filter, { aggregateType, type }, next.renamed),
+    )
+    .reduce((sum, kind) => sum + kind.events, 0)
+  const events = plural(count, 'event')
+  const what =
+    query.definition.form === 'function'
+      ? `will be called with the whole history (${events})`
+      : `will be ${why === undefined ? 'built' : 'rebuilt'} (${events})`
+  return finding('warning', 'rebuild', query, `${what}, because ${why ?? 'it is new'}`)
+}
+
+/** A query receives upcast events, so an aggregate can change its tables even if the query does not import that aggregate. */
+function hasChangedUpcasts({ next, old }: CheckContext, query: Query): boolean {
+  const types = query.definition.definition?.filter?.aggregateTypes ?? [...next.aggregates.keys()]
+  return types.some(type => {
+    const versions = [next.aggregates.get(type), old?.aggregates.get(type)]
+    return (
+      versions[0]?.hash !== versions[1]?.hash && versions.some(one => one?.definition.upcast !== undefined)
+    )
+  })
+}
+
+function describeFailures(
+  { redaction, isPartial }: CheckContext,
+  query: Query,
+  { build, old, isKept }: { readonly build: Built; readonly old: Built | null; readonly isKept: boolean },
+): ReleaseFinding {
+  const all = [...build.failures]
+  const fresh = all.filter(([id]) => old?.failures.has(id) !== true)
+  const shown = fresh.length > 0 ? fresh : all
+  const [id, error] = shown[0] ?? []
+  const isCutShort = all.length >= failuresMax
+  const more =
+    shown.length === 1 ? '' : ` and ${isCutShort ? 'at least ' : ''}${plural(shown.length - 1, 'more event')}`
+  const text = `throws at ${id}${more}: ${redaction.error(error)}`
+  const remedy = 'Correct `handle`, or add an upcast step that converts the old events.'
+  if (fresh.length > 0) {
+    const caveat = isPartial ? ' If the query needs events that were left out, check the whole history.' : ''
+    return finding('failed', 'query', query, text, `${remedy}${caveat}`)
+  }
+  const known = `${text}; the old code throws there too`
+  if (isPartial)
+    return finding('skipped', 'query', query, `${known}, perhaps for lack of the events that were left out`)
+  // A rebuild would stall at this event, even though the existing read model may be past it.
+  if (!isKept && query.definition.onError !== 'park') return finding('failed', 'query', query, known, remedy)
+  return isCutShort
+    ? finding('skipped', 'query', query, `${known}, and the later events were not tried`)
+    : finding('warning', 'query', query, known)
+}
+
+async function compareTables(
+  query: Query,
+  build: Built,
+  buildOld: () => Promise<Built | null>,
+): Promise<readonly ReleaseFinding[]> {
+  const old = await buildOld()
+  if (old === null)
+    return [
+      finding(
+        'skipped',
+        'tables',
+        query,
+        'its tables were not compared, because the old code cannot build them',
+      ),
+    ]
+  const changed = [...build.tables.keys()].filter(
+    name => !isSameTable(old.tables.get(name), build.tables.get(name)),
+  )
+  if (changed.length === 0) return []
+  // A table that holds the current time or random values differs in every build, so only its shape can be compared.
+  const again = await buildOld()
+  const certain = changed.filter(name => {
+    const [first, next] = [old.tables.get(name), build.tables.get(name)]
+    return isSameTable(first, again?.tables.get(name)) || first?.columns !== next?.columns
+  })
+  if (certain.length === 0)
+    return [
+      finding(
+        'skipped',
+        'tables',
+        query,
+        `the table ${changed.join(', ')} was not compared, because it differs in every build`,
+      ),
+    ]
+  const text = `builds different contents or columns in the table ${certain.join(', ')}, but will not be rebuilt`
+  const remedy = `Raise its version to ${query.definition.version + 1}. Otherwise existing and new nodes give different answers.`
+  return [
+    finding(query.definition.rebuildOn === 'version' ? 'failed' : 'warning', 'tables', query, text, remedy),
+  ]
+}
+
+/** `init` also creates a new table in an existing read model, so a new table that stays empty is no difference. */
+const isSameTable = (old: TableDigest | undefined, next: TableDigest | undefined): boolean =>
+  old === undefined
+    ? (next?.rows ?? 0) === 0
+    : old.columns === next?.columns && old.rows === next.rows && old.content === next.content

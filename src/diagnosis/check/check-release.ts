@@ -1,0 +1,138 @@
+// Implements `check`, which tests new application code against a real history before it is deployed.
+import { GlynError } from '../../core/errors.ts'
+import { checkAggregate, checkEventKinds } from './check-aggregates.ts'
+import { checkFiles, checkFilters, checkRemovedReaders } from './check-definitions.ts'
+import { checkAggregateFeatures, checkQueryFeatures } from './check-level.ts'
+import { checkProcess } from './check-processes.ts'
+import { checkQuery } from './check-queries.ts'
+import { checkNewEvents, commandRollback, namedNewCommands } from './check-rollback.ts'
+import { checkWaiting } from './check-waiting.ts'
+import type { CheckContext } from './context.ts'
+import { finding, type ReleaseFinding, type Subject, wholeHistory } from './finding.ts'
+import { definitionsOf, loadRelease, type Release } from './release.ts'
+import { muteUserCode, unlessStalled } from './user-code.ts'
+import { type HistoryOptions, withHistory } from './with-history.ts'
+
+export interface CheckOptions extends HistoryOptions {
+  /** The config directory of the new code. */
+  readonly config: string
+  /** The config directory of the code that runs now. */
+  readonly against: string | null
+  /** The failures that are intended, each as `<check>` or `<check>:<name>`. */
+  readonly accept?: readonly string[] | undefined
+}
+
+export interface CheckReport {
+  /** The number of application events in the history that was read. */
+  readonly events: number
+  readonly findings: readonly ReleaseFinding[]
+}
+
+const wholeRelease: Subject = { kind: 'release', name: '' }
+
+/** Throws if the history cannot be opened, or if the scratch disk is full. Faults of the application are findings. */
+export async function checkRelease(options: CheckOptions): Promise<CheckReport> {
+  const unmute = muteUserCode()
+  try {
+    const next = await loadRelease(options.config)
+    const old = options.against === null ? null : await loadRelease(options.against)
+    if (isEmpty(next)) throw noDefinitions(options.config)
+    if (old !== null && isEmpty(old)) throw noDefinitions(options.against)
+    return await withHistory({ ...options, next, old }, async (context, gaps) => {
+      const events = context.history.kinds().reduce((sum, kind) => sum + kind.events, 0)
+      const findings = [...(await runChecks(context)), ...gaps, ...(events === 0 ? [noEvents] : [])]
+      return { events, findings: withAccepted(findings, options.accept ?? []) }
+    })
+  } finally {
+    unmute()
+  }
+}
+
+const noEvents = finding(
+  'skipped',
+  'history',
+  wholeHistory,
+  'it has no events, so no code was tried',
+  'Check that you named the right source.',
+)
+
+const isEmpty = (release: Release): boolean => definitionsOf(release).length + release.unloaded.length === 0
+
+const noDefinitions = (directory: string | null): GlynError =>
+  new GlynError(
+    'INVALID_ARGUMENT',
+    `${directory} has no application code. Name the directory that contains aggregates/, queries/, handlers/ or processes/.`,
+  )
+
+async function runChecks(context: CheckContext): Promise<readonly ReleaseFinding[]> {
+  const { next, old, facts } = context
+  const findings = [...checkFiles(next, old), ...checkEventKinds(context)]
+
+  async function add(...input: Parameters<typeof unlessStalled>): Promise<void> {
+    findings.push(...(await unlessStalled(...input)))
+  }
+
+  for (const aggregate of next.aggregates.values()) {
+    await add('replay', aggregate, () => checkAggregate(context, aggregate))
+    findings.push(...checkNewEvents(context, aggregate), ...checkAggregateFeatures(context, aggregate))
+  }
+  for (const query of next.queries.values()) {
+    await add('query', query, () => checkQuery(context, query))
+    findings.push(...checkQueryFeatures(context, query))
+  }
+  for (const process of next.processes.values()) {
+    if (facts.cluster.store === 'shared')
+      findings.push(
+        finding(
+          'skipped',
+          'commands',
+          process,
+          'its waiting timers and pending commands, which a cluster on a shared store does not export',
+        ),
+      )
+    else await add('process', process, () => checkWaiting(context, process))
+    await add('process', process, () => checkProcess(context, process))
+  }
+  for (const handler of next.handlers.values())
+    findings.push(
+      ...[...namedNewCommands(context, handler).values()].map(command => commandRollback(handler, command)),
+    )
+  findings.push(...checkFilters(context), ...checkRemovedReaders(context))
+  if (old === null) {
+    const text = 'whether states change, which queries are rebuilt, and whether a rollback is safe'
+    findings.push(
+      finding(
+        'skipped',
+        'rollback',
+        wholeRelease,
+        text,
+        'Name the config directory of the running code with --against.',
+      ),
+    )
+  }
+  return findings
+}
+
+function withAccepted(
+  findings: readonly ReleaseFinding[],
+  accepted: readonly string[],
+): readonly ReleaseFinding[] {
+  const isNamedBy = (value: string, { accept, check }: ReleaseFinding): boolean =>
+    accept !== null && (value === accept || value === check)
+  const unused = accepted.filter(value => !findings.some(one => isNamedBy(value, one)))
+  return [
+    ...findings.map(
+      (one): ReleaseFinding =>
+        accepted.some(value => isNamedBy(value, one)) ? { ...one, state: 'accepted' } : one,
+    ),
+    ...unused.map(value =>
+      finding(
+        'warning',
+        'accept',
+        wholeRelease,
+        `--accept ${value} matches no failure`,
+        'Remove it, so that it does not hide a later mistake.',
+      ),
+    ),
+  ]
+}

@@ -1,0 +1,54 @@
+// What all parts of the check work with.
+import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { upcastRow } from '../../core/upcast.ts'
+import type { HistoryFacts } from './read-history.ts'
+import type { Redaction } from './redaction.ts'
+import type { Release } from './release.ts'
+import type { ScratchHistory } from './scratch-history.ts'
+import type { UserCode } from './user-code.ts'
+
+/** `done` and `total` count log entries or events. */
+export type ReportProgress = (phase: string, done: number, total: number) => void
+
+export interface CheckContext {
+  /** The code that is about to be deployed. */
+  readonly next: Release
+  /** The code that runs now, or null if it was not named. */
+  readonly old: Release | null
+  readonly history: ScratchHistory
+  readonly facts: HistoryFacts
+  /** True if events are missing from `history`, so that a reader may fail only for lack of them. */
+  readonly isPartial: boolean
+  readonly code: UserCode
+  readonly redaction: Redaction
+  readonly onProgress: ReportProgress
+}
+
+/** Returns what a reader of this release receives for a stored event: nothing, the upcast event, or its parts. */
+export function deliveredBy(release: Release, filter: EventFilter, row: StoredEvent): readonly StoredEvent[] {
+  const aggregate = release.aggregates.get(row.aggregateType)?.definition
+  let rows: readonly StoredEvent[] = [row]
+  try {
+    if (aggregate !== undefined) rows = upcastRow(aggregate, row)
+  } catch {
+    // A node delivers such an event as it is stored. The replay of the aggregate reports the error.
+  }
+  return rows.filter(one => passesSinceRenamed(filter, one, release.renamed))
+}
+
+/** Reports the progress after each page. */
+export function* withProgress<Item>(
+  { onProgress }: Pick<CheckContext, 'onProgress'>,
+  phase: string,
+  total: number,
+  pages: Iterable<readonly Item[]>,
+): Generator<readonly Item[]> {
+  let done = 0
+  onProgress(phase, done, total)
+  for (const page of pages) {
+    yield page
+    done += page.length
+    onProgress(phase, done, total)
+  }
+}

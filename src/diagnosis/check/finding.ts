@@ -1,0 +1,71 @@
+// The findings that `check` reports, and a counter for faults that occur many times.
+
+/** The checks whose failures `--accept` can accept, because they may be intended. */
+export const acceptableChecks = [
+  'state',
+  'schema',
+  'tables',
+  'commands',
+  'process',
+  'rollback',
+  'removed',
+  'filter',
+  'level',
+] as const
+
+export type CheckName =
+  | (typeof acceptableChecks)[number]
+  | 'load'
+  | 'fields'
+  | 'history'
+  | 'replay'
+  | 'init'
+  | 'query'
+  | 'rebuild'
+  | 'accept'
+
+export interface Subject {
+  readonly kind: 'aggregate' | 'query' | 'handler' | 'process' | 'file' | 'history' | 'release'
+  /** Empty for the history and the release. */
+  readonly name: string
+}
+
+export interface ReleaseFinding extends Subject {
+  readonly check: CheckName
+  /** `skipped` means that this part could not be checked. `accepted` is a failure that `--accept` names. */
+  readonly state: 'ok' | 'warning' | 'failed' | 'accepted' | 'skipped'
+  readonly text: string
+  /** The suggested fix, or null if no action is needed. */
+  readonly remedy: string | null
+  /** The value of `--accept` that accepts this failure, or null if there is none. */
+  readonly accept: string | null
+}
+
+export function finding(
+  state: ReleaseFinding['state'],
+  check: CheckName,
+  { kind, name }: Subject,
+  text: string,
+  remedy: string | null = null,
+): ReleaseFinding {
+  const isAcceptable = state === 'failed' && acceptableChecks.some(one => one === check)
+  return { check, state, kind, name, text, remedy, accept: isAcceptable ? `${check}:${name}` : null }
+}
+
+export const wholeHistory: Subject = { kind: 'history', name: '' }
+
+export const formatCount = (count: number): string => count.toLocaleString('en-US')
+
+export const plural = (count: number, noun: string): string =>
+  `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`
+
+/** Counts the occurrences of a fault, and keeps the first one as an example. */
+export class Tally {
+  count = 0
+  example = ''
+
+  add(describe: () => string): void {
+    if (this.count === 0) this.example = describe()
+    this.count += 1
+  }
+}

@@ -1,0 +1,102 @@
+// Runs a process manager over the history, to learn which commands its code sends. Its functions are pure, and nothing
+// is sent. Timers do not fire, and no command is rejected.
+import type { CommandContext } from '../../core/command.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import { copyState } from '../../core/own-state.ts'
+import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import type { AnyProcess } from '../../readers/process/define-process.ts'
+import {
+  applyStep,
+  type InstanceState,
+  processAggregate,
+  type Reacted,
+} from '../../readers/process/process-aggregate.ts'
+import { instanceOf } from '../../readers/process/process-reactions.ts'
+import { mayReactTo } from '../../readers/reactions/reaction.ts'
+import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { failuresMax } from './build-read-model.ts'
+import { type CheckContext, deliveredBy, withProgress } from './context.ts'
+import type { Release } from './release.ts'
+import { openScratchDatabase, pagesOf } from './scratch-database.ts'
+
+/** Calls `onStep` for each decision. Returns the first errors of `correlate` and `react`, by event id. */
+export async function runProcess(
+  context: CheckContext,
+  release: Release,
+  process: AnyProcess,
+  onStep: (step: Reacted, event: EventEnvelope) => void,
+): Promise<ReadonlyMap<string, unknown>> {
+  const { history, code } = context
+  const { filter = {}, name } = process
+  const failures = new Map<string, unknown>()
+  const fail = (id: string, error: unknown): void =>
+    void (failures.size < failuresMax && failures.set(id, error))
+  // Sorting the inputs by instance keeps only one state in memory.
+  const db = openScratchDatabase()
+  try {
+    db.exec('pragma journal_mode = off; create table inputs (instance, event); begin')
+    const insert = db.prepare('insert into inputs values (?, ?)')
+    let inputs = 0
+    const correlate = (row: StoredEvent): undefined => {
+      if (!mayReactTo(row)) return
+      for (const event of deliveredBy(release, filter, row).map(toEventEnvelope)) {
+        let instance: string | null = null
+        try {
+          instance = instanceOf(process, event)
+        } catch (error) {
+          fail(event.id, error)
+        }
+        if (instance !== null) inputs += insert.run(instance, JSON.stringify(event)).changes
+      }
+    }
+    const { aggregateTypes } = filter
+    await code.each(
+      withProgress(
+        context,
+        `correlating ${name}`,
+        history.count(aggregateTypes),
+        history.inOrder(aggregateTypes),
+      ),
+      eventIdOf,
+      correlate,
+    )
+
+    const aggregate = processAggregate(process)
+    let current: { readonly id: string; instance: InstanceState | null } | undefined
+    const react = ({ id, event }: { readonly id: string; readonly event: EventEnvelope }): undefined => {
+      if (current?.id !== id)
+        current = { id, instance: copyState(aggregate.emptyState, true) as InstanceState }
+      // A node parks the failed event, and the later ones wait behind it.
+      if (current.instance === null) return
+      let step: { readonly type: string; readonly data?: Reacted }
+      try {
+        const command = { type: 'React', data: { event } }
+        step = aggregate.handle(current.instance, command, {
+          time: event.time,
+        } as CommandContext) as typeof step
+        if (step.data === undefined) return
+        // A node stores the step as JSON, and continues with what it has stored.
+        step = JSON.parse(JSON.stringify(step)) as typeof step
+      } catch (error) {
+        fail(event.id, error)
+        current.instance = null
+        return
+      }
+      const data = step.data as Reacted
+      current.instance = applyStep(current.instance, { type: step.type, data })
+      onStep(data, event)
+    }
+    const sorted = pagesOf(
+      db.prepare('select instance, event from inputs order by instance, rowid'),
+      [],
+      ([id, event]: readonly [string, string]) => ({
+        id,
+        event: JSON.parse(event) as EventEnvelope,
+      }),
+    )
+    await code.each(withProgress(context, `running ${name}`, inputs, sorted), ({ event }) => event.id, react)
+    return failures
+  } finally {
+    db.close()
+  }
+}

@@ -1,0 +1,110 @@
+// Runs application code with a deadline, and discards what it prints, because that may be the data of events.
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { setImmediate as turn } from 'node:timers/promises'
+import { createContext, Script } from 'node:vm'
+import { type CheckName, finding, type ReleaseFinding, type Subject } from './finding.ts'
+
+/** Three times what a node allows a query for one batch, because CI machines are slow. */
+export const stallMsDefault = 30_000
+/** The deadline starts again after this much work, and signals and progress get their turn. */
+const sliceMs = 50
+
+/** Application code did not return within the deadline. */
+export class CodeStalled extends Error {}
+
+/** Runs one check, and turns {@link CodeStalled} into its failure. */
+export async function unlessStalled(
+  check: CheckName,
+  subject: Subject,
+  run: () => Promise<readonly ReleaseFinding[]>,
+): Promise<readonly ReleaseFinding[]> {
+  try {
+    return await run()
+  } catch (error) {
+    if (!(error instanceof CodeStalled)) throw error
+    return [finding('failed', check, subject, error.message, 'Look for an endless loop.')]
+  }
+}
+
+const insideUserCode = new AsyncLocalStorage<true>()
+
+/** Marks work as application code, including the callbacks that it schedules. */
+export const asUserCode = <Result>(work: () => Result): Result => insideUserCode.run(true, work)
+
+/** Discards the output of application code until the returned function is called. */
+export function muteUserCode(): () => void {
+  const restorers = [process.stdout, process.stderr].map(stream => {
+    const { write } = stream
+    stream.write = (...values: unknown[]): boolean => {
+      if (insideUserCode.getStore() === undefined) return Reflect.apply(write, stream, values) as boolean
+      const done = values.at(-1)
+      if (typeof done === 'function') queueMicrotask(() => done())
+      return true
+    }
+    return () => {
+      stream.write = write
+    }
+  })
+  return () => {
+    for (const restore of restorers) restore()
+  }
+}
+
+export interface UserCode {
+  /** Runs synchronous work. Throws {@link CodeStalled}. */
+  run(work: () => void): void
+  /**
+   * Visits all items, or those up to the first for which `visit` returns false. Reading a page does not count towards
+   * the deadline. Throws {@link CodeStalled}, which names the item, and the reason of the signal.
+   */
+  each<Item>(
+    pages: Iterable<readonly Item[]>,
+    nameOf: (item: Item) => string,
+    visit: (item: Item) => boolean | undefined,
+  ): Promise<void>
+}
+
+export function createUserCode({
+  signal,
+  stallMs,
+}: {
+  readonly signal: AbortSignal
+  readonly stallMs: number
+}): UserCode {
+  // The timeout of a script is the only way to interrupt an endless loop on the same thread.
+  const script = new Script('work()')
+  const context = createContext({})
+
+  function run(work: () => void, where = (): string => ''): void {
+    context['work'] = work
+    try {
+      asUserCode(() => script.runInContext(context, { timeout: stallMs, displayErrors: false }))
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException | null)?.code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
+      throw new CodeStalled(`does not return within ${stallMs / 1000} s${where()}`)
+    }
+  }
+
+  return {
+    run,
+    async each(pages, nameOf, visit) {
+      for (const page of pages) {
+        let next = 0
+        let isStopped = false
+        const slice = (): void => {
+          const untilMs = performance.now() + sliceMs
+          do {
+            isStopped = visit(page[next] as (typeof page)[number]) === false
+            next += 1
+          } while (next < page.length && !isStopped && performance.now() < untilMs)
+        }
+        while (next < page.length) {
+          run(slice, () => ` at ${nameOf(page[next] as (typeof page)[number])}`)
+          await turn()
+          signal.throwIfAborted()
+          if (isStopped) return
+        }
+      }
+    },
+  }
+}

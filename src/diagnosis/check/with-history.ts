@@ -1,0 +1,86 @@
+// Copies a history into a scratch database, and prepares the context in which checks run against it.
+import { GlynError } from '../../core/errors.ts'
+import { isReadModelFailure } from '../../readers/query/thread/read-model.ts'
+import type { CheckContext, ReportProgress } from './context.ts'
+import { decryptHistory, type OpenKeys } from './decrypt-history.ts'
+import { finding, plural, type ReleaseFinding, wholeHistory } from './finding.ts'
+import type { ReadHistory } from './read-history.ts'
+import { createRedaction } from './redaction.ts'
+import { definitionsOf, sourceOf } from './release.ts'
+import { ScratchHistory } from './scratch-history.ts'
+import { createSpaceGuard, type DiskOf, spaceAdvice } from './scratch-space.ts'
+import { createUserCode, stallMsDefault } from './user-code.ts'
+
+export interface HistoryOptions {
+  readonly readHistory: ReadHistory
+  readonly openKeys?: OpenKeys | undefined
+  /** The percentage of aggregates to check. Defaults to 100. */
+  readonly samplePercent?: number | undefined
+  readonly showsValues?: boolean | undefined
+  /** How long one call of application code may take. */
+  readonly stallMs?: number | undefined
+  /** Replaces the measurement of the scratch disk. */
+  readonly diskOf?: DiskOf | undefined
+  readonly signal: AbortSignal
+  readonly onProgress?: ReportProgress | undefined
+}
+
+/**
+ * Calls `work` with one finding for each part of the history that is missing, and then removes the scratch database.
+ * Throws if the history cannot be opened, or if the scratch disk is full.
+ */
+export async function withHistory<Result>(
+  options: HistoryOptions & Pick<CheckContext, 'next' | 'old'>,
+  work: (context: CheckContext, gaps: readonly ReleaseFinding[]) => Promise<Result>,
+): Promise<Result> {
+  const { next, old, signal, samplePercent = 100 } = options
+  const assertSpace = createSpaceGuard(options.diskOf)
+  const onProgress: ReportProgress = (phase, done, total) => {
+    assertSpace()
+    options.onProgress?.(phase, done, total)
+  }
+  const history = new ScratchHistory(samplePercent)
+  let keys: Awaited<ReturnType<OpenKeys>> = null
+  try {
+    const facts = await options.readHistory({
+      into: history,
+      signal,
+      onProgress: (done, total) => onProgress('reading the history', done, total),
+    })
+    onProgress('sorting the history', 0, history.count())
+    history.index(facts.cluster.cuts ?? null)
+    const gaps = [...facts.gaps]
+    const incomplete = gaps.length === 0 ? 0 : history.dropAfterGaps()
+    if (incomplete > 0)
+      gaps.push(gap(`the events of ${plural(incomplete, 'aggregate')} that follow a missing event`))
+    if (history.encryptedTypes().length > 0) {
+      onProgress('decrypting the history', 0, history.count())
+      keys = (await options.openKeys?.(facts.cluster.clusterId, signal)) ?? null
+      gaps.push(...(await decryptHistory(history, { keys, facts, signal })))
+    }
+    if (samplePercent < 100) gaps.push(gap(`the aggregates outside of the sample of ${samplePercent} %`))
+
+    const parts = [next, old ?? next].flatMap(definitionsOf).flatMap(definition => definition.parts)
+    const sources = [...new Map(parts.map(part => [part.hash, part])).values()].map(sourceOf)
+    const context: CheckContext = {
+      next,
+      old,
+      history,
+      facts,
+      isPartial: gaps.length > 0,
+      code: createUserCode({ signal, stallMs: options.stallMs ?? stallMsDefault }),
+      redaction: createRedaction(sources, { showsValues: options.showsValues === true }),
+      onProgress,
+    }
+    return await work(context, gaps)
+  } catch (error) {
+    if (!isReadModelFailure(error)) throw error
+    const text = `A scratch database failed: ${(error as Error).message}. ${spaceAdvice}`
+    throw new GlynError('EVENT_STORE_ERROR', text, { cause: error })
+  } finally {
+    history.close()
+    await keys?.close()
+  }
+}
+
+const gap = (text: string): ReleaseFinding => finding('skipped', 'history', wholeHistory, text)
