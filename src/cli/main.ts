@@ -173,6 +173,11 @@ const commands: readonly { readonly name: string; readonly summary: string; read
     load: async context => (await import('./commands/explain.ts')).createExplainCommand(context),
   },
   {
+    name: 'check',
+    summary: 'test new code against the real history before you deploy it',
+    load: async context => (await import('./commands/check.ts')).createCheckCommand(context),
+  },
+  {
     name: 'doctor',
     summary: 'check an installation: files, history, disk, keys, members',
     load: async context => (await import('./commands/doctor.ts')).createDoctorCommand(context),

@@ -10,6 +10,8 @@ const lineEveryMs = 5000
 export interface ReadProgress {
   onPhase(phase: string): void
   onProgress(header: BackupHeader, entries: number): void
+  /** Reports other work of known size, and starts a new phase if its name has changed. */
+  onCount(phase: string, done: number, total: number): void
   onDownload(bytes: number): void
   /** Prints a warning at once, such as a retry. */
   warn(message: string): void
@@ -46,12 +48,19 @@ export function createReadProgress(
     print(`${what}: ${parts.join(', ')}`, { progress: { phase, entries, downloadedBytes } })
   })
 
+  function onPhase(next: string): void {
+    bar.stop()
+    bar = createProgressBar(io, what)
+    phase = next
+    entries = null
+  }
+
   return {
-    onPhase(next) {
-      bar.stop()
-      bar = createProgressBar(io, what)
-      phase = next
-      entries = null
+    onPhase,
+    onCount(next, done, total) {
+      if (next !== phase) onPhase(next)
+      entries = { done, total }
+      bar.update(done, total, phase)
     },
     onProgress(header, done) {
       entries = { done, total: entriesIn(header) }

@@ -1,0 +1,207 @@
+// `check` tests new application code against a real history, before the code is deployed.
+import { createReadStream, existsSync, statSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { Command } from 'commander'
+import { controlSocketName } from '../../api/control-socket.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { type CheckOptions, type CheckReport, checkRelease } from '../../diagnosis/check/check-release.ts'
+import { keysOfCopy, keysOfDirectory } from '../../diagnosis/check/decrypt-history.ts'
+import { acceptableChecks, plural, type ReleaseFinding } from '../../diagnosis/check/finding.ts'
+import { fromBackup, fromDataDirectory, fromNode } from '../../diagnosis/check/read-history.ts'
+import { toFileError } from '../../platform/file-error.ts'
+import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
+import { asCalled } from '../as-called.ts'
+import { findPath } from '../clean-value.ts'
+import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
+import { createReadProgress, type ReadProgress } from '../read-progress.ts'
+import { showText } from '../show-value.ts'
+import { untilStopped } from '../stopping.ts'
+import { addTargetOptions, openControlClient, type TargetFlags } from '../target.ts'
+
+const examples = `
+Examples:
+  $ glyn-node check --config new/config --against old/config --url https://prod.example.org
+  $ glyn-node check --against old/config --data-dir /var/lib/glyn       whether or not its node runs
+  $ glyn-node check --against old/config --backup shop.backup
+  $ glyn-node check --against old/config --backup s3://backups/shop --keys s3://keys/shop --sample 5
+  $ glyn-node check --against old/config --accept state:order           the states of order are meant to change
+
+--config names the new code. The check imports the definitions in both directories, but never calls a handler or a function
+query, and it does not change the history. It exits with 1 if a check fails. See docs/check.md.`
+
+interface CheckFlags extends TargetFlags, ArchivedFlags {
+  readonly against?: string
+  readonly backup?: string
+  readonly keys?: string
+  readonly sample?: string
+  readonly accept?: readonly string[]
+  readonly showValues?: boolean
+  readonly strict?: boolean
+  readonly json?: boolean
+}
+
+type Source = Pick<CheckOptions, 'readHistory' | 'openKeys'> & { close?(): Promise<void> }
+
+export function createCheckCommand({ io, setExitCode }: CommandContext): Command {
+  const command = new Command('check')
+    .description('Tests new application code against the real history, before you deploy it.')
+    .option('--against <dir>', 'the config directory of the code that runs now')
+    .option('--backup <location>', 'read the history from this backup file or archive, instead of a node')
+    .option('--at <time>', 'with an archive: read up to this time (default: the newest restore point)')
+    .option('--cluster <id>', 'with an archive: the cluster to read, if it has several')
+    .option('--keys <location>', 'decrypt events with this key copy (see --keys-to)')
+    .option('--sample <percent>', 'check only this percentage of the aggregates')
+    .option('--accept <finding>', 'accept an intended change, such as state:order; can be repeated', collect)
+    .option('--show-values', 'print values from events and states, which may be personal data')
+    .option('--strict', 'also fail if a part could not be checked')
+    .option('--json', 'print the report as one JSON object')
+    .addHelpText('after', examples)
+  return addTargetOptions(command).action(async (flags: CheckFlags) => {
+    const options = {
+      config: directoryOf(io, '--config', flags.config ?? (io.env['GLYN_CONFIG'] || './config')),
+      against: flags.against === undefined ? null : directoryOf(io, '--against', flags.against),
+      samplePercent: parsePercent(flags.sample),
+      accept: flags.accept?.map(checkAccepted),
+      showsValues: flags.showValues,
+    }
+    const report = await untilStopped(io, 'the check is incomplete', async signal => {
+      const progress = createReadProgress(io, 'check', { isJson: flags.json })
+      let source: Source | undefined
+      try {
+        source = await (flags.backup === undefined
+          ? openNode(io, flags)
+          : openBackup(io, flags.backup, flags, progress))
+        const openKeys =
+          flags.keys === undefined ? source.openKeys : keysOfCopy(await openLocation(flags.keys, progress))
+        return await checkRelease({
+          ...options,
+          readHistory: source.readHistory,
+          openKeys,
+          signal,
+          onProgress: progress.onCount,
+        })
+      } finally {
+        progress.stop()
+        await source?.close?.()
+      }
+    })
+    const isComplete = countOf(report, 'skipped') === 0
+    const ok = countOf(report, 'failed') === 0 && (isComplete || flags.strict !== true)
+    if (!ok) setExitCode(1)
+    if (flags.json === true) await writeJson(io.stdout, { ok, isComplete, ...report })
+    else await writeLine(io.stdout, asCalled(io, formatReport(io, report, ok)))
+  })
+}
+
+const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]
+
+function directoryOf(io: Io, flag: string, input: string): string {
+  const path = resolve(io.cwd, findPath(input, io))
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) return path
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `${flag}: ${path} is not a directory. Name the config directory of the application.`,
+  )
+}
+
+function parsePercent(input: string | undefined): number {
+  const percent = Number(input?.replace(/%$/, '') ?? 100)
+  if (percent > 0 && percent <= 100) return percent
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `--sample is ${input}; allowed: a percentage above 0 and up to 100, such as 5`,
+  )
+}
+
+function checkAccepted(value: string): string {
+  if (acceptableChecks.some(check => value === check || value.startsWith(`${check}:`))) return value
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `--accept is ${value}; allowed: one of ${acceptableChecks.join(', ')}, optionally with a name, as in state:order`,
+  )
+}
+
+async function openBackup(
+  io: Io,
+  location: string,
+  flags: CheckFlags,
+  progress: ReadProgress,
+): Promise<Source> {
+  if (flags.url !== undefined || flags.dataDir !== undefined)
+    throw new GlynError('INVALID_ARGUMENT', 'Name only one history: --backup, --url or --data-dir.')
+  const path = resolve(io.cwd, location)
+  const openPoint = await openArchived(location, path, flags, progress)
+  async function* bytes(signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    if (openPoint !== null) return yield* (await openPoint({ signal }))()
+    try {
+      yield* location === '-' ? io.stdin : createReadStream(path)
+    } catch (error) {
+      throw toFileError(error, path)
+    }
+  }
+  return { readHistory: fromBackup(location, bytes) }
+}
+
+/** Reads from the running node, or from its data directory if it is not running. */
+async function openNode(io: Io, flags: CheckFlags): Promise<Source> {
+  if (flags.at !== undefined || flags.cluster !== undefined)
+    throw new GlynError('INVALID_ARGUMENT', '--at and --cluster need an archive. Name it with --backup.')
+  const client = await openControlClient(io, flags)
+  const directory = dirname(client.name)
+  const isLocal = client.name.endsWith(controlSocketName) && existsSync(join(directory, 'glyn.db'))
+  let isStopped = false
+  return {
+    async readHistory(reading) {
+      try {
+        return await fromNode(client.name, client)(reading)
+      } catch (error) {
+        if (!isLocal || !hasCode(error, 'NODE_NOT_RUNNING')) throw error
+        isStopped = true
+        return await fromDataDirectory(directory)(reading)
+      }
+    },
+    // A running node decrypts the events itself, and can ask other members for keys that it lacks.
+    openKeys: async (cluster, signal) =>
+      isStopped ? await keysOfDirectory(directory)(cluster, signal) : null,
+    close: () => client.close(),
+  }
+}
+
+const countOf = ({ findings }: CheckReport, state: ReleaseFinding['state']): number =>
+  findings.filter(one => one.state === state).length
+
+/** In the order of the report, which ends with what matters most. */
+const marks = {
+  ok: ['green', '✓', ''],
+  accepted: ['green', '✓', 'accepted: '],
+  skipped: ['yellow', '?', 'not checked: '],
+  warning: ['yellow', '!', ''],
+  failed: ['red', '✗', ''],
+} as const
+
+function formatReport(io: Io, report: CheckReport, ok: boolean): string {
+  const paint = createPaint(io, io.stdout)
+  const lines = Object.entries(marks).flatMap(([state, [style, mark, prefix]]) =>
+    report.findings
+      .filter(one => one.state === state)
+      .flatMap(({ kind, name, text, remedy, accept }) => {
+        const advice = [
+          ...(remedy?.split('\n') ?? []),
+          ...(accept === null ? [] : [`If this is intended, add --accept ${accept}`]),
+        ]
+        return [
+          `${paint(style, mark)} ${showText(`${kind}${name === '' ? '' : ` ${name}`}: ${prefix}${text}`)}`,
+          ...(state === 'accepted' ? [] : advice.map(line => `    ${showText(line)}`)),
+        ]
+      }),
+  )
+  const [failed, skipped] = [countOf(report, 'failed'), countOf(report, 'skipped')]
+  const unchecked = `${plural(skipped, 'part')} could not be checked.`
+  const verdict =
+    failed > 0
+      ? `${plural(failed, 'check')} failed.${skipped === 0 ? '' : ` ${unchecked}`}`
+      : skipped > 0
+        ? `No check failed, but ${unchecked}`
+        : `All checks passed against ${plural(report.events, 'event')}.`
+  return [...lines, '', paint(ok ? (skipped > 0 ? 'yellow' : 'green') : 'red', verdict)].join('\n')
+}
