@@ -17,7 +17,7 @@ export interface DoctorCheck {
 }
 
 export interface DoctorProgress {
-  /** The current phase: `replaying` or `verifying`. */
+  /** The current phase, such as `replaying` or `verifying`. */
   readonly what: string
   readonly done: number
   readonly total: number
@@ -27,7 +27,10 @@ export interface DoctorOptions {
   readonly dataDirectory: string
   /** Null when there is no config folder. */
   readonly configDirectory: string | null
-  /** Also replays every aggregate, and verifies the hash chains and the database file. Reads the whole history. */
+  /**
+   * Also replays every aggregate, builds every read model, checks the waiting timers, and verifies the hash chains and
+   * the database file. Reads the whole history.
+   */
   readonly deep: boolean
   readonly onProgress?: (progress: DoctorProgress) => void
 }

@@ -14,6 +14,7 @@ import { hasCode, isGlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { packageVersion } from '../../platform/version.ts'
 import { openStoreReader, type StoreReader } from '../../store/sqlite/open-store-reader.ts'
+import { checkApplication } from './doctor-application.ts'
 import { counted, type DoctorCheck, type DoctorOptions, notOk, ok, skipped, textOf } from './doctor-check.ts'
 import { checkConfig, checkDisk, checkNodeVersion, checkPermissions } from './doctor-files.ts'
 import { checkChains, checkClock, checkCoverage, checkReplay, type EndIndexes } from './doctor-history.ts'
@@ -66,11 +67,11 @@ async function checkStore(
     if (!options.deep)
       return [...checks, skipped('replay and hash chains', 'they take a while', 'glyn-node doctor --deep')]
     const ends = endsOf(store, input.running !== undefined)
-    return [
-      ...checks,
-      ...(await checkReplay(store, { bindings, options, ends })),
-      ...(await checkChains(store, { options, ends })),
-    ]
+    const replayed = await checkReplay(store, { bindings, options, ends })
+    const chains = await checkChains(store, { options, ends })
+    // Application code would be blamed for the damage of a database.
+    const isDamaged = chains.some(({ state }) => state === 'failed')
+    return [...checks, ...replayed, ...(isDamaged ? [] : await checkApplication(options)), ...chains]
   } catch (error) {
     // Any read of a corrupt database can throw.
     if (!hasCode(error, 'STORE_CORRUPT', 'EVENT_STORE_ERROR')) throw error
