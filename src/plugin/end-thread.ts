@@ -1,7 +1,8 @@
 // Terminates threads, but never inside native code that cannot tolerate it. Node-API calls fail in a terminated thread,
-// and an addon that does not expect this aborts the whole process. better-sqlite3 does so while it loads, and while it
-// builds the rows of `expand()`.
+// and an addon that does not expect this aborts the whole process. better-sqlite3 does so while it loads, while it
+// builds the rows of `expand()`, and while it reads a virtual table.
 import type { Worker } from 'node:worker_threads'
+import { guardSqlite, isSqliteAddon } from './guard-sqlite.ts'
 
 /** One integer with the two flags below, shared between a thread and its parent. */
 export type EndGuard = Int32Array
@@ -46,30 +47,56 @@ function waitAtExit(): void {
 
 // The following code runs inside the guarded thread.
 
-/** The guard of this thread. It is undefined inside `uninterrupted`, so that calls can be nested. */
 let own: EndGuard | undefined
+/** Whether this thread has set `inNativeCode`. It lets guarded sections nest. */
+let isGuarded = false
 
 /**
- * Guards the loading of every addon, including those that user code imports. Call it once, before any addon is loaded.
+ * Guards the loading of every addon, including those that user code imports, and every call of better-sqlite3. Call it
+ * once, before any addon is loaded.
  */
 export function useGuard(guard: EndGuard): void {
   own = guard
   const dlopen = process.dlopen.bind(process)
-  process.dlopen = (...values) => uninterrupted(() => dlopen(...values))
+  process.dlopen = (...values) => {
+    uninterrupted(() => dlopen(...values))
+    const { exports } = values[0] as { readonly exports?: unknown }
+    if (isSqliteAddon(exports)) guardSqlite(exports, { uninterrupted, interruptible })
+  }
 }
 
 /** Runs `work` without being terminated. If termination was already requested, `work` never starts. */
-export function uninterrupted<Result>(work: () => Result): Result {
-  const guard = own
-  if (guard === undefined) return work()
-  // Only `terminate` ends this wait.
-  while (Atomics.compareExchange(guard, 0, 0, inNativeCode) !== 0) Atomics.wait(guard, 0, ending)
-  own = undefined
+function uninterrupted<Result>(work: () => Result): Result {
+  if (own === undefined || isGuarded) return work()
+  enter(own)
   try {
     return work()
   } finally {
-    own = guard
-    Atomics.and(guard, 0, ending)
-    Atomics.notify(guard, 0)
+    leave(own)
   }
+}
+
+/**
+ * Allows termination during a callback from guarded code. If termination was requested, this never returns, so the
+ * native caller does not continue in a terminated thread.
+ */
+function interruptible<Result>(work: () => Result): Result {
+  if (own === undefined || !isGuarded) return work()
+  leave(own)
+  try {
+    return work()
+  } finally {
+    enter(own)
+  }
+}
+
+function enter(guard: EndGuard): void {
+  // Only `terminate` ends this wait.
+  while (Atomics.compareExchange(guard, 0, 0, inNativeCode) !== 0) Atomics.wait(guard, 0, ending)
+  isGuarded = true
+}
+
+function leave(guard: EndGuard): void {
+  isGuarded = false
+  if ((Atomics.and(guard, 0, ending) & ending) !== 0) Atomics.notify(guard, 0)
 }

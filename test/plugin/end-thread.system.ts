@@ -4,21 +4,17 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
+import { threadKinds } from './run-plugin.ts'
 
 const urlOf = (path: string) => JSON.stringify(new URL(`../../src/${path}`, import.meta.url).href)
 const sqlite = createRequire(import.meta.url).resolve('better-sqlite3')
 const addon = createRequire(sqlite)('./binding.js').getPrebuildPath()
 
-const kinds = {
-  query: { name: 'glyn-query', entry: 'readers/query/thread/query-worker', data: { kept: null } },
-  handler: { name: 'glyn-handler', entry: 'readers/handler/handler-worker', data: {} },
-}
-
 /**
  * The plugin calls `halt()`, which returns when `end` has been done to its thread, and `reach(n)` on its way. Resolves to the last such
  * number, and rejects when the process does not end well.
  */
-async function reached(t: Test, given: { kind: keyof typeof kinds; plugin: string; end?: string }) {
+async function reached(t: Test, given: { kind: keyof typeof threadKinds; plugin: string; end?: string }) {
   const directory = t.testdir({
     plugins: {
       'plugin.mjs': `
@@ -45,7 +41,7 @@ async function reached(t: Test, given: { kind: keyof typeof kinds; plugin: strin
       const tell = () => console.log(Atomics.load(shared, 1))
       const { files } = await listPluginFiles(process.argv[2])
       const limits = { loadMsMax: 60_000, memoryMbMax: 512 }
-      const thread = startThread({ ...${JSON.stringify(kinds[given.kind])}, plugin: files[0], limits }, {
+      const thread = startThread({ ...${JSON.stringify(threadKinds[given.kind])}, plugin: files[0], limits }, {
         onMessage(message) { throw new Error(JSON.stringify(message)) },
         onOutput() { ${given.end ?? 'thread.terminate(); goOn()'} },
         onExit: tell,
@@ -84,11 +80,10 @@ for (const read of ['get()', 'all()', 'iterate().next()']) {
   t.test(`an expanded row is made to its end: ${read}`, async t => {
     const plugin = `
       const { default: Sqlite } = await import(${JSON.stringify(sqlite)})
-      const { cachePrepare } = await import(${urlOf('readers/query/thread/cached-prepare.ts')})
       const db = new Sqlite(':memory:')
-      cachePrepare(db)
-      db.function('halt', () => { halt(); reach(1) })
-      db.prepare('select halt(), 2').expand().${read}`
+      // The addon calls this setter while it builds the row.
+      Object.defineProperty(Object.prototype, 'halting', { set() { halt(); reach(1) } })
+      db.prepare('select 1 as halting, 2').expand().${read}`
     t.equal(await reached(t, { kind: 'query', plugin }), 1)
   })
 }

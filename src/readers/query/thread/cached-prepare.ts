@@ -1,7 +1,6 @@
 // Caches prepared statements, because handlers prepare the same few statements for every aggregate.
 import type { Database, Statement } from 'better-sqlite3'
 import { LRUCache } from 'lru-cache'
-import { uninterrupted } from '../../../plugin/end-thread.ts'
 
 /** The maximum number of cached statements per read model. */
 const statementsMax = 200
@@ -22,7 +21,6 @@ export function cachePrepare(db: Database): void {
       Object.defineProperty(statement, name, {
         value: (...values: unknown[]) => {
           if (cache.peek(source) === statement) cache.delete(source)
-          if (name === 'expand') guardRows(statement)
           return change(...values)
         },
       })
@@ -39,20 +37,4 @@ export function cachePrepare(db: Database): void {
     cache.clear()
     return defaultSafeIntegers(toggle)
   }
-}
-
-/** The thread must not be terminated while an expanded row is being built. See end-thread.ts. */
-function guardRows(statement: Statement): void {
-  const { get, all, iterate } = Object.getPrototypeOf(statement) as Statement
-  const guarded: Pick<Statement, 'get' | 'all' | 'iterate'> = {
-    get: (...values) => uninterrupted(() => get.apply(statement, values)),
-    all: (...values) => uninterrupted(() => all.apply(statement, values)),
-    iterate(...values) {
-      const rows = iterate.apply(statement, values)
-      const next = rows.next.bind(rows)
-      return Object.defineProperty(rows, 'next', { value: () => uninterrupted(next) })
-    },
-  }
-  for (const [name, value] of Object.entries(guarded))
-    Object.defineProperty(statement, name, { value, configurable: true })
 }
