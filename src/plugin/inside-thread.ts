@@ -6,6 +6,7 @@ import { useGuard } from './end-thread.ts'
 import { checkDefinition, importPlugin, partsOfImported } from './import-plugin.ts'
 import { stemOf } from './plugin-files.ts'
 import { hashLinked, hashParts } from './plugin-parts.ts'
+import { collectOnRequest } from './release-memory.ts'
 import type { ThreadData } from './start-thread.ts'
 import { type OutputMessage, takeOutput } from './thread-output.ts'
 
@@ -29,8 +30,9 @@ export function insideThread<ToThread, FromThread, Data = object>(): InsideThrea
 } {
   if (parentPort === null) throw new InvariantError('this is the code of a thread')
   const port = parentPort
-  const { plugin, importTimeoutMs, types, guard, data } = workerData as ThreadData<Data>
+  const { plugin, importTimeoutMs, types, guard, collector, data } = workerData as ThreadData<Data>
   useGuard(guard)
+  collectOnRequest(collector)
   takeOutput(output => port.postMessage({ output } satisfies OutputMessage))
   return {
     data,

@@ -2,6 +2,7 @@
 // long history. That is a third of the memory of a small thread, and half of that of a node with a thousand partitions.
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import type { MessagePort } from 'node:worker_threads'
 import type { Cancel } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { realTimers, repeat } from '../time/waiting.ts'
@@ -16,6 +17,15 @@ const attemptsMax = 100
 /** Schedules a collection, which blocks this thread for about 50 ms. */
 export function releaseMemory(): void {
   setTimeout(collectGarbage, waitMs).unref()
+}
+
+/** Answers each message with this thread's heap statistics after a collection. See memory-limit.ts. */
+export function collectOnRequest(port: MessagePort): void {
+  port.on('message', () => {
+    collectGarbage()
+    port.postMessage(getHeapStatistics())
+  })
+  port.unref()
 }
 
 function collectGarbage(): void {

@@ -1,9 +1,9 @@
 // Starts a worker thread that isolates user code. All plugin threads are created here.
-import { Worker } from 'node:worker_threads'
+import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads'
 import { type entryPoints, entryPointUrl } from '../core/entry-points.ts'
 import { type EndGuard, endThread, startGuarded } from './end-thread.ts'
 import { type ErrorText, toErrorText } from './error-text.ts'
-import { limitMemory } from './memory-limit.ts'
+import { heapLimitMb, limitMemory } from './memory-limit.ts'
 import type { PluginFile } from './plugin-files.ts'
 import type { Output, OutputMessage } from './thread-output.ts'
 import { shareTypeStripper, type TypeStripper } from './type-stripper.ts'
@@ -40,6 +40,8 @@ export interface ThreadData<Data> {
   readonly importTimeoutMs: number
   readonly types: TypeStripper
   readonly guard: EndGuard
+  /** Receives requests to collect garbage. */
+  readonly collector: MessagePort
   readonly data: Data
 }
 
@@ -55,16 +57,17 @@ export function startThread<ToThread, FromThread, Data = object>(
   // The thread must not inherit the preloads of the process, because its memory and start time are limited.
   const { NODE_OPTIONS: _, ...env } = code.env ?? process.env
   const { types, release } = shareTypeStripper()
+  const { port1: hostPort, port2: collector } = new MessageChannel()
   let worker: Worker
   try {
     worker = startGuarded(
       guard =>
         new Worker(entryPointUrl(code.entry), {
-          workerData: { plugin, importTimeoutMs, types, guard, data } satisfies ThreadData<Data>,
-          transferList: [types.port],
+          workerData: { plugin, importTimeoutMs, types, guard, collector, data } satisfies ThreadData<Data>,
+          transferList: [types.port, collector],
           env,
           execArgv: [],
-          resourceLimits: { maxOldGenerationSizeMb: memoryMbMax },
+          resourceLimits: { maxOldGenerationSizeMb: heapLimitMb(memoryMbMax) },
           name: code.name,
           // The thread sends its output as messages, so these streams stay unread.
           stdout: true,
@@ -73,6 +76,7 @@ export function startThread<ToThread, FromThread, Data = object>(
     )
   } catch (error) {
     release()
+    hostPort.close()
     throw error
   }
   let crash: unknown
@@ -88,9 +92,13 @@ export function startThread<ToThread, FromThread, Data = object>(
   worker.on('error', error => {
     crash = error
   })
-  limitMemory(worker, memoryMbMax, error => {
-    crash = error
-    endThread(worker)
+  limitMemory(worker, {
+    mbMax: memoryMbMax,
+    collector: hostPort,
+    onOver(error) {
+      crash = error
+      endThread(worker)
+    },
   })
   worker.on('exit', code => {
     release()
