@@ -2,6 +2,7 @@
 // exits, and is kept while the process is suspended (SIGSTOP).
 import { randomInt } from 'node:crypto'
 import { join } from 'node:path'
+import { performance } from 'node:perf_hooks'
 import Database from 'better-sqlite3'
 import { GlynError, messageOf } from '../core/errors.ts'
 import { makeDirectory } from './make-directory.ts'
@@ -23,6 +24,12 @@ export interface DirectoryLock {
 const attemptsMax = 5
 /** How long to wait for the lock keeper of a killed node, which exits as soon as it notices. */
 const secondHolderMsMax = 3000
+
+/**
+ * The start of this process in microseconds, negated so that it cannot be mistaken for a process id. It is the same in
+ * every thread and in every copy of this module, and tells apart processes that have the same id in two containers.
+ */
+const processStart = -Math.round(performance.timeOrigin * 1000)
 
 /** Keeps the connections reachable. The garbage collector would otherwise close them and release their locks. */
 const heldHere = new Set<Database.Database>()
@@ -48,6 +55,7 @@ export function lockDirectory(directory: string): DirectoryLock {
       directory,
       path,
       holder: database === null ? null : readHolder(database),
+      isThisProcess: database !== null && isHeldByThisProcess(database),
     })
     database?.close()
     throw failure
@@ -74,15 +82,15 @@ function hold(database: Database.Database): string {
     database.exec('begin immediate')
     database.exec('create table if not exists holder (pid integer not null) strict; delete from holder')
     // Process ids repeat, especially across containers, so add a random token. Other releases read only the first row.
-    const token = -randomInt(1, 2 ** 47)
+    const values = [process.pid, -randomInt(1, 2 ** 47), processStart]
     const insert = database.prepare('insert into holder (pid) values (?)')
-    for (const value of [process.pid, token]) insert.run(value)
+    for (const value of values) insert.run(value)
     database.pragma(`busy_timeout = ${secondHolderMsMax}`)
     database.exec('commit')
     database.pragma('busy_timeout = 0')
     database.exec('begin immediate')
     const rows = readRows(database)
-    if (rows === [process.pid, token].join() || attempt === attemptsMax) return rows
+    if (rows === values.join() || attempt === attemptsMax) return rows
     database.exec('rollback')
   }
 }
@@ -127,16 +135,37 @@ function readHolder(database: Database.Database): number | null {
   }
 }
 
+function isHeldByThisProcess(database: Database.Database): boolean {
+  if (readHolder(database) !== process.pid) return false
+  try {
+    return database.prepare('select 1 from holder where pid = ?').get(processStart) !== undefined
+  } catch (error) {
+    // Another process is writing its rows at this moment.
+    if (error instanceof Database.SqliteError) return false
+    throw error
+  }
+}
+
 function explain(
   error: unknown,
-  context: { readonly directory: string; readonly path: string; readonly holder: number | null },
+  context: {
+    readonly directory: string
+    readonly path: string
+    readonly holder: number | null
+    readonly isThisProcess?: boolean
+  },
 ): GlynError {
-  const { directory, path, holder } = context
+  const { directory, path, holder, isThisProcess = false } = context
   const code = String((error as { code?: unknown } | null)?.code)
   const text = messageOf(error)
   if (isBusy(error)) {
-    const message = `data directory ${directory} is in use by ${describeHolder(holder)}; stop it, or use another --data-dir`
-    return new GlynError('ALREADY_RUNNING', message, { cause: error, details: { directory, pid: holder } })
+    const message = isThisProcess
+      ? `data directory ${directory} is in use by this same process (${holder}), which has already opened it. ` +
+        'Close the first node, or give each node its own dataDirectory. If a development server such as Next.js runs ' +
+        'your module again after each change, create the node once and keep it on globalThis: see docs/frameworks.md'
+      : `data directory ${directory} is in use by ${describeHolder(holder)}; stop it, or use another --data-dir`
+    const details = { directory, pid: holder, isThisProcess }
+    return new GlynError('ALREADY_RUNNING', message, { cause: error, details })
   }
   if (['SQLITE_NOTADB', 'SQLITE_CORRUPT'].some(prefix => code.startsWith(prefix))) {
     return new GlynError(
