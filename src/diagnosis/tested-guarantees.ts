@@ -45,6 +45,9 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     tests: [
       'test/readers/query/query-isolation.long.ts',
       'test/features/queries/poisonous-queries.system.ts',
+      'test/features/queries/large-answers.system.ts',
+      'test/plugin/guard-sqlite.system.ts',
+      'test/plugin/memory-limit.system.ts',
     ],
   },
   {
@@ -90,6 +93,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
         'monitoring.md',
         'stores.md',
         'custom-store.md',
+        'frameworks.md',
         'first-years.md',
         'settings.md',
         'dashboard.md',
@@ -100,6 +104,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
       'test/repository/readme.system.ts',
       'test/repository/library-document.long.ts',
       'test/repository/first-years-document.system.ts',
+      'test/repository/frameworks-document.system.ts',
       'test/repository/settings-page.test.ts',
       'test/testing/document.test.ts',
       'test/edge/prometheus.edge.ts',
