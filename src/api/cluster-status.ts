@@ -37,6 +37,11 @@ export interface MemberStatus {
    * copy. `archive-alone`: it offloads without one. Null if that is not known. Releases before 0.5.0 leave it out.
    */
   readonly oldEvents?: 'kept' | 'offloaded' | 'archive-alone' | null | undefined
+  /**
+   * A short hash of its aggregates, queries, handlers and process managers. The same files give the same version in any
+   * directory. Null if the member is unreachable, starting or runs a release before 0.5.0. Those releases leave it out.
+   */
+  readonly codeVersion?: string | null | undefined
   /** The highest level that its release understands, see `cluster.level` of {@link NodeStatus}. */
   readonly level: number
   /** How far its clock is ahead of this node's clock. Null if unknown, and for members of older releases. */

@@ -75,7 +75,7 @@ export interface UnresponsiveMember {
   readonly why: 'silent' | 'older' | 'starting'
 }
 
-/** The handlers, process managers and archive of a member, which should be the same on all members. */
+/** The code, handlers, process managers and archive of a member, which should be the same on all members. */
 export interface MemberWorkload {
   readonly peerId: string
   readonly name: string
@@ -83,6 +83,18 @@ export interface MemberWorkload {
   readonly runs: readonly string[] | null
   /** Null if the member has no archive. Older releases omit this field. */
   readonly archive?: ArchiveState | null
+  /** Null until the member's files have loaded. Releases before 0.5.0 omit this field. */
+  readonly code?: MemberCode | null
+}
+
+/** The application code of a member. */
+export interface MemberCode {
+  /** See `codeVersion` of a member in `status`. */
+  readonly version: string
+  /** A hash for each definition, under names such as `aggregate order`. */
+  readonly definitions: Readonly<Record<string, string>>
+  /** The time since the member last started, changed its code or was building a query. */
+  readonly settledForMs: number
 }
 
 /** The sources that the checks of several features read. Each feature picks the ones that it needs. */

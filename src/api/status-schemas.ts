@@ -173,6 +173,11 @@ export const nodeStatus = schemaOf<NodeStatus>()(
           .describe(
             'Whether it keeps all events, or leaves old ones to the archive. Null if that is not known.',
           ),
+        codeVersion: z
+          .string()
+          .nullable()
+          .optional()
+          .describe('A short hash of the application code that it runs. Null if that is not known.'),
         level: count().describe('The highest level that its release understands.'),
         clockOffsetMs: z
           .number()

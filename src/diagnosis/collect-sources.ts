@@ -5,7 +5,7 @@ import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import type { ArchiveState } from '../api/archive-status.ts'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
-import type { MemberWorkload } from '../api/health-check.ts'
+import type { MemberCode, MemberWorkload } from '../api/health-check.ts'
 import type { ClusterState } from '../cluster/cluster-state.ts'
 import type { Contacts } from '../cluster/contacts.ts'
 import type { MemberContacts } from '../cluster/member-contacts.ts'
@@ -75,6 +75,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly heldUp: () => NonNullable<StatusSources['blockedRemovals']>
   /** Returns null if this node has no archive. */
   readonly archive: () => ArchiveState | null
+  readonly ownCode: () => MemberCode | null
   /** Problems with the files that were loaded at startup. */
   readonly pluginProblems: readonly string[]
   /** Returns the unknown options that the application has passed to `createNode` and to the node's calls. */
@@ -177,14 +178,18 @@ export function createSourceCollector(
   })
 }
 
-/** Describes the reactions and the archive of this node, which members compare with their own. */
-export function ownWorkload({ reactions, archive }: SourceNeeds): Pick<MemberWorkload, 'runs' | 'archive'> {
+/** Describes the code, the reactions and the archive of this node, which members compare with their own. */
+export function ownWorkload({
+  reactions,
+  archive,
+  ownCode,
+}: SourceNeeds): Omit<MemberWorkload, 'peerId' | 'name'> {
   const all = reactions.status()
   // The name in a file that has not loaded is unknown.
   const isIncomplete = all.some(({ state }) => state === 'loading' || state === 'failed')
   // During a rolling rename, members run the same reaction under both names, so the original name identifies it.
   const runs = isIncomplete ? null : all.map(({ kind, name, formerly = name }) => `${kind} ${formerly}`)
-  return { runs, archive: archive() }
+  return { runs, archive: archive(), code: ownCode() }
 }
 
 function slowDiskOf({ slowDisks, clock }: SourceNeeds): StatusSources['slowDisk'] {

@@ -18,6 +18,7 @@ import { queriesCheck } from '../features/queries/index.ts'
 import { endsAllowedCheck, endsCheck } from '../features/retention/index.ts'
 import { sharedStoreCheck } from '../features/shared-store/index.ts'
 import { aggregatesCheck, filesCheck, filtersCheck, historyCheck } from './health/application-code.ts'
+import { sameCodeCheck } from './health/code-versions.ts'
 import { diskSpaceCheck, diskSpeedCheck, ownStoreCheck } from './health/disks.ts'
 import {
   addressesCheck,
@@ -57,6 +58,7 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   causesCheck,
   timersCheck,
   definitionsCheck,
+  sameCodeCheck,
   processCommandsCheck,
   consumersCheck,
   filtersCheck,

@@ -5,6 +5,7 @@ import type { NodeApi } from '../api/node-api.ts'
 import type { Timings } from '../core/timings.ts'
 import type { Reactions } from '../readers/reactions/reactions.ts'
 import { createActivity } from './activity.ts'
+import { type CodeVersionNeeds, trackCodeVersion } from './code-version.ts'
 import { describeDefinitions } from './definitions.ts'
 import { createFlow } from './flow.ts'
 import { consumersTimeoutMs } from './health-monitor.ts'
@@ -18,7 +19,8 @@ export { createCallCounts } from './call-counts.ts'
 export { coverageProblems, uncoveredKinds } from './history-coverage.ts'
 export { watchReadiness } from './readiness.ts'
 
-export type DiagnosisNeeds = StatusNeeds &
+export type DiagnosisNeeds = Omit<StatusNeeds, 'ownCode'> &
+  CodeVersionNeeds &
   NodeInspectionNeeds &
   SharedInspectionNeeds &
   Omit<StoryNeeds, 'explain' | 'types'> & {
@@ -35,7 +37,7 @@ export type DiagnosisApi = StatusApi &
 export function startDiagnosis(needs: DiagnosisNeeds): DiagnosisApi {
   const { store, gate, host, reactions, aggregates, counts } = needs
   const queries = needs.queries.host
-  const status = createStatusApi(needs)
+  const status = createStatusApi({ ...needs, ownCode: trackCodeVersion(needs) })
   const timings = { command: host.timings, query: needs.questionTimings, handler: reactions.timings }
   const { speed, traffic } = createSpeed({
     ...needs,

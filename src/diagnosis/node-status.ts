@@ -43,7 +43,9 @@ export const memberStatuses = memoize((sources: StatusSources): readonly MemberS
       link.includes(peerId) ? link.filter(other => other !== peerId) : [],
     )
     const is = { peerId, name, state, role, addresses, ...seen, noContactWith }
-    return { ...is, zone, isMissing, oldEvents: oldEventsOf(node, sources), level, clockOffsetMs, leads }
+    const codeVersion = sources.running.find(member => member.peerId === peerId)?.code?.version ?? null
+    const oldEvents = oldEventsOf(node, sources)
+    return { ...is, zone, isMissing, oldEvents, codeVersion, level, clockOffsetMs, leads }
   })
 })
 

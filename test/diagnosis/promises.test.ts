@@ -54,6 +54,14 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
       { peerId: 'peer-b', name: 'b', runs: [] },
     ],
   },
+  'same-code': {
+    running: ['a', 'b'].map(name => ({
+      peerId: `peer-${name}`,
+      name,
+      runs: [],
+      code: { version: name, definitions: { 'aggregate order': name }, settledForMs: 3_600_000 },
+    })),
+  },
   'process-commands': { reactions: [reaction({ kind: 'process', refused: 1 })] },
   consumers: { consumers: [consumer({ lag: 1, silentSeconds: 301 })] },
   backups: {
