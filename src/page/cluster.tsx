@@ -106,6 +106,7 @@ function Members(props: {
         <tr>
           <th scope="col">Node</th>
           <th scope="col">State</th>
+          <th scope="col">Code</th>
           <th scope="col" class="number">
             Partitions it leads
           </th>
@@ -126,6 +127,7 @@ function Members(props: {
                 isOlder: member.level < newest,
               })}
             </td>
+            <td>{member.codeVersion == null ? 'unknown' : <code>{member.codeVersion}</code>}</td>
             <td class="number">
               <meter
                 min={0}
