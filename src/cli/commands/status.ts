@@ -166,13 +166,14 @@ function formatMembers(io: Io, status: NodeStatus, names: ReadonlyMap<string, st
   const removed = status.members.length - present.length
   const table = formatTable(
     io,
-    ['member', 'peer id', 'state', 'role', 'leads', 'addresses'],
+    ['member', 'peer id', 'state', 'role', 'leads', 'code', 'addresses'],
     present.map(member => [
       `${names.get(member.peerId) ?? ''}${member.peerId === status.node.peerId ? ' (this)' : ''}`,
       member.peerId,
       member.reachable ? member.state : paint('red', `${member.state}, not reachable`),
       member.role,
       String(countLed(member.peerId)),
+      member.codeVersion ?? 'unknown',
       member.addresses,
     ]),
   )
