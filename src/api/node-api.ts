@@ -198,13 +198,18 @@ export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggre
   readonly consumers: ConsumersApi
   /**
    * Asks a query on the responding node. With the position token `after`, waits until the query has processed that
-   * command, and throws QUERY_LAGGING on timeout.
+   * command, and throws QUERY_LAGGING on timeout. It also waits for a read model that is being built, unless `partial` is
+   * set. With `failover`, which clients set because they retry on other nodes, that wait is short.
    */
   query(
     name: string,
     question: string,
     parameters: Readonly<Record<string, unknown>>,
-    options?: ReadOptions & { readonly after?: string },
+    options?: ReadOptions & {
+      readonly after?: string
+      readonly partial?: boolean
+      readonly failover?: boolean
+    },
   ): Promise<unknown>
   /**
    * Broadcasts a message to every query with `onMessage` on every reachable node. The message is not stored, is

@@ -190,6 +190,25 @@ export const after: readonly Parameter[] = [
   },
 ]
 
+// The following options are headers, because every other name in the query string belongs to the user's question.
+
+export const partial: Parameter = {
+  name: 'Glyn-Partial',
+  in: 'header',
+  sameAs: 'partial',
+  description: 'Accepts an answer from a read model that is still being built, instead of waiting for it.',
+  schema: { type: 'boolean' },
+}
+
+export const failover: Parameter = {
+  name: 'Glyn-Failover',
+  in: 'header',
+  sameAs: 'failover',
+  description:
+    'For callers that retry on another node: if the read model is being built, the request fails with QUERY_LAGGING after 250 ms instead of at its deadline.',
+  schema: { type: 'boolean' },
+}
+
 /** Builds the retry and drop operations for an owner of dead letters. `id` defaults to the method name. */
 export const handlingDeadLetters =
   ({

@@ -1,5 +1,7 @@
 // The API for managing queries (projections), shared by the library, HTTP and the CLI.
 
+import { GlynError } from '../core/errors.ts'
+import { showValue } from '../core/format.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { SqlAnswer } from '../readers/query/sql/sql-limits.ts'
 import type { ParkedList, ParkedOutcome, ParkedSelection } from '../readers/query/thread/parked-operations.ts'
@@ -85,4 +87,12 @@ export interface SqlOptions {
   readonly signal?: AbortSignal
   /** A position token that the query must reach before the statement runs. */
   readonly after?: string
+  /** Runs the statement even if the read model is still being built. By default the call waits for the build. */
+  readonly partial?: boolean
+}
+
+/** Validates the option `partial`, which defaults to false. Throws INVALID_ARGUMENT. */
+export function checkPartial(partial: unknown = false): boolean {
+  if (typeof partial === 'boolean') return partial
+  throw new GlynError('INVALID_ARGUMENT', `partial is ${showValue(partial)}; allowed: true, false`)
 }

@@ -1,7 +1,15 @@
 // The HTTP routes of queries.
 import { z } from 'zod'
 import { aggregateKey } from './event-schemas.ts'
-import { after, handlingDeadLetters, limit, type Operation, timeoutMs } from './operation.ts'
+import {
+  after,
+  failover,
+  handlingDeadLetters,
+  limit,
+  type Operation,
+  partial,
+  timeoutMs,
+} from './operation.ts'
 import type { ParkedList, ParkedOutcome, SqlAnswer } from './queries-api.ts'
 import { queryStatus } from './query-schemas.ts'
 import { count, named, schemaOf, time } from './schema-of.ts'
@@ -104,6 +112,8 @@ export const queryOperations = {
       },
       ...after,
       timeoutMs,
+      partial,
+      failover,
     ],
     answers: { 200: { json: answer } },
     errors: [...errorsOfQueries, 'UNKNOWN_QUESTION', 'QUERY_LAGGING'],
@@ -113,7 +123,7 @@ export const queryOperations = {
     group: 'queries',
     right: 'query',
     summary: 'Asks a query; the parameters of the question are the body',
-    parameters: [...after, timeoutMs],
+    parameters: [...after, timeoutMs, partial, failover],
     body: { json: parameters },
     isBodyOptional: true,
     answers: { 200: { json: answer } },
@@ -128,7 +138,7 @@ export const queryOperations = {
     group: 'queries',
     right: 'sql',
     summary: 'Runs one select on its read model',
-    parameters: [...after, timeoutMs],
+    parameters: [...after, timeoutMs, partial],
     body: {
       json: named(
         'SqlSelect',

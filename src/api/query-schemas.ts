@@ -46,9 +46,17 @@ export const queryStatus = schemaOf<QueryStatus>()(
         ratePerSecond: z.number(),
         progress,
         lastError,
+        hasTooManyParked: z
+          .literal(true)
+          .exactOptional()
+          .describe('It has parked more entries than the serving version, and waits for an operator.'),
       })
       .nullable()
       .describe('The next version, while it is built beside the one that answers.'),
+    incomplete: z
+      .object({ progress, reason: z.string(), forMs: count() })
+      .exactOptional()
+      .describe('Present while the query has no complete read model to answer from.'),
     positions: z.record(z.string(), count()).describe('The last index that it has seen, by partition.'),
     file: z.string().nullable(),
     lastError,

@@ -33,3 +33,6 @@ export function archiveWaitOf(
   if (state !== 'retrying' && !(state === 'running' && isFetchFailing && isRecent)) return null
   return { what: `${name} is waiting for the archive`, because: lastError.message, todo: archiveWaitAdvice }
 }
+
+/** Part of each note about a read model that is being built. `status` recognizes those notes by it. */
+export const buildAdvice = '`glyn-node queries --watch` shows the progress'

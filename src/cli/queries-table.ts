@@ -28,7 +28,8 @@ export function formatProgress({ done, total }: { readonly done: number; readonl
 
 function ownRow(io: Io, query: QueryStatus): string[] {
   const { name, version, state, lag, lagSeconds, ratePerSecond, parked, progress, lastError } = query
-  const bar = progress === null ? '' : ` ${formatProgress(progress)}`
+  const shown = query.incomplete?.progress ?? progress
+  const bar = shown === null ? '' : ` ${formatProgress(shown)}`
   return [
     name,
     String(version),
@@ -45,7 +46,8 @@ function buildRow(io: Io, query: QueryStatus): string[][] {
   const { building } = query
   if (building === null) return []
   const { version, state, progress, ratePerSecond, lastError } = building
-  const what = state === 'catching-up' || state === 'running' || state === 'loading' ? 'building' : state
+  const isHealthy = state === 'catching-up' || state === 'running' || state === 'loading'
+  const what = building.hasTooManyParked === true ? 'blocked' : isHealthy ? 'building' : state
   return [
     [
       '  next',

@@ -44,6 +44,8 @@ function createSend(
   const pathArguments = [...path.matchAll(/:\w+/g)].length
   const count = argumentsOf(path, operation)
   const isInQuery = (name: string): boolean => parameters.some(parameter => parameter.name === name)
+  const headerOf = (name: string): string | undefined =>
+    isInQuery(name) ? undefined : parameters.find(parameter => parameter.sameAs === name)?.name
 
   return async (...input) => {
     const args = input.slice(0, count)
@@ -56,6 +58,10 @@ function createSend(
     const inQuery = options
       .filter(([name]) => isInQuery(name))
       .map(([name, value]) => [name, String(value)] as const)
+    const inHeaders = options.flatMap(([name, value]) => {
+      const header = headerOf(name)
+      return header === undefined ? [] : [[header, String(value)] as const]
+    })
     const inPath = args.slice(0, pathArguments)
     const filledPath = path.replaceAll(/:\w+/g, () => encodeURIComponent(String(inPath.shift())))
     const inBody = args.slice(pathArguments)
@@ -74,9 +80,10 @@ function createSend(
                   ? inBody[0]
                   : Object.fromEntries([
                       ...call.bodyArguments.map((name, index) => [name, inBody[index]]),
-                      ...options.filter(([name]) => !isInQuery(name)),
+                      ...options.filter(([name]) => !isInQuery(name) && headerOf(name) === undefined),
                     ]),
             }),
+        headers: Object.fromEntries(inHeaders),
         timeoutMs: timeoutMs + graceMs,
         signal,
         isRaw: described.isRaw,

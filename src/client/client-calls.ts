@@ -34,16 +34,22 @@ const legacyForms: Readonly<Partial<Record<MemberMethod, RequestForm>>> = {
   query: {
     name: 'client.query',
     jsonMethod: 'queryJson',
-    toBody: ({ args: [name, question, parameters], options: { after = null, timeoutMs } }) => ({
+    toBody: ({
+      args: [name, question, parameters],
+      options: { after = null, timeoutMs, partial, failover },
+    }) => ({
       name,
       question,
       parameters,
       after,
       timeoutMs,
+      // Members up to 0.4.0 ignore these two.
+      partial,
+      failover,
     }),
-    toCall: ({ name, question, parameters, after, timeoutMs }) => ({
+    toCall: ({ name, question, parameters, after, timeoutMs, partial, failover }) => ({
       args: [name, question, parameters],
-      options: { timeoutMs, ...(after === null ? {} : { after }) },
+      options: { timeoutMs, partial, failover, ...(after === null ? {} : { after }) },
     }),
   },
   publish: {

@@ -38,6 +38,7 @@ export interface HttpTarget {
 export interface HttpCall {
   readonly method: 'GET' | 'POST' | 'DELETE'
   readonly path: string
+  readonly headers?: Readonly<Record<string, string>>
   readonly body?: unknown
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
@@ -181,7 +182,8 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
   /** Explains a failed call, and fails over if another node might succeed. */
   const failed = (error: unknown, endpoint: Endpoint): unknown => {
     const found = explain(error, endpoint)
-    if (hasCode(found, 'NODE_NOT_RUNNING', 'UNAVAILABLE', 'SHUTTING_DOWN', 'TIMEOUT')) failOver(endpoint)
+    if (hasCode(found, 'NODE_NOT_RUNNING', 'UNAVAILABLE', 'SHUTTING_DOWN', 'TIMEOUT') || isBuilding(found))
+      failOver(endpoint)
     return found
   }
 
@@ -201,6 +203,7 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
           path: `${prefix}${call.path}`,
           headers: {
             ...authorization,
+            ...call.headers,
             ...(call.body === undefined ? {} : { 'content-type': 'application/json' }),
           },
           ...(call.body === undefined ? {} : { body: JSON.stringify(call.body) }),
@@ -266,6 +269,11 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     },
   }
 }
+
+/** Whether a question failed because the node is still building the read model. */
+const isBuilding = (error: unknown): boolean =>
+  hasCode(error, 'QUERY_LAGGING') &&
+  (error.details as { readonly building?: unknown } | undefined)?.building !== undefined
 
 /** Resolves the socket for each connection, because on some systems it changes when the node restarts. */
 const connectTo =

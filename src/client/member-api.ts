@@ -33,6 +33,8 @@ export function createMemberApi(
   for (const [method, { call, count, isRead }] of memberCalls) {
     const mayRetry = (error: GlynError): boolean =>
       !isClosed() && (call.isOnce === true ? hasCode(error, ...untouched) : error.retryable)
+    // A node that is still building the read model should refuse early, so that another node can be asked in time.
+    const retryOptions = method === 'query' ? { failover: true } : {}
     const ask = async (...input: readonly unknown[]) => {
       const args = Array.from({ length: count }, (_, index) => input[index])
       const { signal, ...options } = (input[count] ?? {}) as Options
@@ -40,7 +42,7 @@ export function createMemberApi(
       return await callRetrying(
         ({ timeoutMs, isRetry }, signal) =>
           send(
-            { method, args, options: { ...options, timeoutMs } },
+            { method, args, options: { ...options, ...retryOptions, timeoutMs } },
             { timeoutMs, signal, isRetry, mayRetry },
           ),
         { timeoutMs: wanted, signal, mayRetry, onSilence: isRead ? onSilence : undefined },

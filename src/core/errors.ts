@@ -85,7 +85,7 @@ export const errorTable = {
   QUERY_LAGGING: kind(
     true,
     4,
-    'The query, or the order of events, has not reached the position of `after` within the deadline.',
+    'The read model is still being built, or the query or the order of events has not reached the position of `after` within the deadline.',
   ),
   AGGREGATE_FAILED: kind(false, 1, 'The code of the aggregate threw.'),
   AGGREGATE_QUARANTINED: kind(

@@ -3,20 +3,19 @@
 // that it cannot.
 
 import type { Readiness } from '../api/node-api.ts'
-import { type ClusterState, members, replicaIdOfNode } from '../cluster/cluster-state.ts'
+import { members, replicaIdOfNode } from '../cluster/cluster-state.ts'
 import type { MemberContacts } from '../cluster/member-contacts.ts'
 import type { Membership } from '../cluster/membership.ts'
 import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import { isReadyBefore, rememberReady } from '../cluster/node-settings.ts'
 import { awaitedReplicas } from '../cluster/wanted-placement.ts'
-import type { Clock } from '../core/clock.ts'
-import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
 import type { RaftEngine } from '../replication/raft-engine.ts'
 import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
+import { createRolloutGate, type RolloutGateNeeds } from './rollout-gate.ts'
 
 const pollIntervalMs = 250
 /** An election takes a second or two, and should not make the node unready. */
@@ -27,12 +26,9 @@ export interface ReadinessWatch {
   stop(): void
 }
 
-export interface ReadinessNeeds {
-  readonly clock: Clock
-  readonly log: Log
+export interface ReadinessNeeds extends RolloutGateNeeds {
   readonly store: LocalStore
   readonly engine: Pick<RaftEngine, 'id' | 'status'>
-  readonly state: () => ClusterState
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly missingOf: (partition: number) => MissingReplicas | null
   readonly dataPartitions: () => readonly number[]
@@ -55,6 +51,7 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
   let wasReady = isReadyBefore(store)
   let lastServedAt = clock.now()
   let known = { revision: -1, areMostServed: false }
+  const rollout = createRolloutGate(needs, () => reason() === null)
 
   const isServed = (partition: number): boolean =>
     needs.table.leaderOf(partition).leader !== null && needs.missingOf(partition)?.hasMajority !== false
@@ -66,7 +63,7 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
       known = { revision, areMostServed: 2 * partitions.filter(isServed).length >= partitions.length }
     }
     if (known.areMostServed) lastServedAt = clock.now()
-    if (wasReady || reason() !== null) return
+    if (reason() !== null || wasReady) return
     wasReady = true
     rememberReady(store).catch((error: unknown) =>
       log.warn({ error: String(error) }, 'node: that it was ready could not be written down'),
@@ -80,7 +77,7 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
     if (needs.isStoreDown()) return 'it cannot write to the store that holds the events'
     if (clock.now() - lastServedAt >= leaderlessMsMax)
       return 'it reaches no majority of the replicas of most partitions'
-    return wasReady ? null : (missingReplicasReason() ?? laggingQueriesReason())
+    return (wasReady ? null : (missingReplicasReason() ?? laggingQueriesReason())) ?? rollout.reason()
   }
 
   // The endpoint needs no access token, so the reasons contain no names.

@@ -343,6 +343,7 @@ function serve(
   const { readiness, stop } = watchReadiness({
     ...context,
     queries: queries.status,
+    undeployedQueries: queries.host.undeployed,
     isStoreDown,
     unknownHeads,
   })

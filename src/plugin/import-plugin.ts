@@ -76,7 +76,7 @@ export function checkDefinition<Definition>(file: string, kind: string, check: (
 }
 
 /** Puts the content hash into the URL, because that is the only way to bypass Node's module cache. */
-function urlOf({ file, contentHash, generation }: PluginFile): string {
+export function urlOf({ file, contentHash, generation }: PluginFile): string {
   const url = pathToFileURL(file)
   url.searchParams.set(contentParameter, (generation ?? contentHash).slice(0, 16))
   return url.href

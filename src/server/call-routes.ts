@@ -3,7 +3,16 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { z } from 'zod'
 import { ndjson } from '../api/media-types.ts'
-import { after, type Call, callNode, type Operation, type Parameter, timeoutMs } from '../api/operation.ts'
+import {
+  after,
+  type Call,
+  callNode,
+  failover,
+  type Operation,
+  type Parameter,
+  partial,
+  timeoutMs,
+} from '../api/operation.ts'
 import { operations } from '../api/operations.ts'
 import { GlynError } from '../core/errors.ts'
 import { operationOf } from './access.ts'
@@ -172,8 +181,8 @@ function checkBody(body: unknown, schema: z.ZodType): Fields {
 
 // The GET form of a question, with its parameters in the URL.
 
-/** These names are not parameters of the question. */
-const ownParameters = [...after, timeoutMs]
+/** These are options of the call, not parameters of the question. */
+const ownParameters = [...after, timeoutMs, partial, failover]
 
 interface Question {
   Params: { readonly name: string; readonly question: string }
@@ -197,7 +206,7 @@ export function addQueryRoute(app: FastifyInstance, context: ServerContext): voi
  */
 function parametersOfQuestion(query: Question['Querystring']): Fields {
   const entries = Object.entries(query).flatMap(([name, value]): readonly (readonly [string, unknown])[] => {
-    if (ownParameters.some(own => own.name === name)) return []
+    if (ownParameters.some(own => own.in === undefined && own.name === name)) return []
     const object = name === 'parameters' ? parseObject(value) : null
     if (object !== null) return Object.entries(object)
     return [[/^parameters\[([^[\]]+)\]$/.exec(name)?.[1] ?? name, value]]

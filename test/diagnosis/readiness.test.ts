@@ -74,6 +74,8 @@ function watch(t: Test, store = createMemoryStore()) {
     unknownHeads: () => facts.unknownHeads,
     isServing: () => facts.isServing,
     isStoreDown: () => facts.isStoreAway,
+    members: { self: 'new', method: () => ({}) as never },
+    undeployedQueries: () => [],
   })
   t.teardown(stop)
   facts.isServing = true

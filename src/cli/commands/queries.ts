@@ -258,6 +258,13 @@ async function waitForBuild(
           `query ${name} was not built again: ${why}. The old read model goes on`,
         )
       }
+      if (query.building.hasTooManyParked === true) {
+        const todo = `The old read model keeps answering; see \`glyn-node queries parked ${name}\``
+        throw new GlynError(
+          'QUERY_FAILED',
+          `the rebuild of query ${name} does not take over: ${query.building.reason}. ${todo}`,
+        )
+      }
       report.show(query.building)
       await pause(systemClock, pollIntervalMs, stop.signal)
       stop.signal.throwIfAborted()

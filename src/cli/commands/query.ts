@@ -18,6 +18,7 @@ Examples:
 
 interface QueryFlags extends TargetFlags {
   readonly after?: string
+  readonly partial?: boolean
   readonly timeout: string
   readonly json?: boolean
 }
@@ -29,6 +30,7 @@ export function createQueryCommand({ io }: CommandContext): Command {
     .argument('<question>', 'one of its questions')
     .argument('[parameters...]', 'key=text, or key:=json')
     .option('--after <token>', 'wait until the query has seen this position')
+    .option('--partial', 'answer even if the read model is still being built, and so lacks events')
     .option('--timeout <duration>', 'how long to wait', '10s')
     .option('--json', 'the answer as JSON')
     .addHelpText('after', examples)
@@ -37,7 +39,11 @@ export function createQueryCommand({ io }: CommandContext): Command {
       const timeoutMs = parseDuration('--timeout', flags.timeout)
       const parameters = parsePairs(pairs)
       await withMemberClient(io, flags, async client => {
-        const options = { timeoutMs, ...(flags.after === undefined ? {} : { after: flags.after }) }
+        const options = {
+          timeoutMs,
+          ...(flags.partial === true ? { partial: true } : {}),
+          ...(flags.after === undefined ? {} : { after: flags.after }),
+        }
         const asked = [name, question, parameters, options] as const
         const json = await suggesting(
           { UNKNOWN_QUERY: name, UNKNOWN_QUESTION: question },

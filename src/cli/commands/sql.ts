@@ -23,6 +23,7 @@ interface SqlFlags extends TargetFlags {
   readonly limit: string
   readonly timeout: string
   readonly after?: string
+  readonly partial?: boolean
   readonly json?: boolean
   readonly csv?: boolean
 }
@@ -36,6 +37,7 @@ export function createSqlCommand({ io }: CommandContext): Command {
     .option('--limit <rows>', 'rows at most', String(sqlLimits.rowsDefault))
     .option('--timeout <duration>', 'the statement is ended after it', '10s')
     .option('--after <token>', 'wait until the query has seen this position')
+    .option('--partial', 'answer even if the read model is still being built, and so lacks events')
     .option('--json', 'one object: columns, rows, truncated')
     .option('--csv', 'comma-separated, with the names of the columns first')
     .addHelpText('after', examples)
@@ -48,7 +50,12 @@ export function createSqlCommand({ io }: CommandContext): Command {
       const timeoutMs = parseDuration('--timeout', flags.timeout)
       const parameters = parsePairs(pairs)
       await withControlClient(io, flags, async client => {
-        const options = { limit, timeoutMs, ...(flags.after === undefined ? {} : { after: flags.after }) }
+        const options = {
+          limit,
+          timeoutMs,
+          ...(flags.partial === true ? { partial: true } : {}),
+          ...(flags.after === undefined ? {} : { after: flags.after }),
+        }
         const answer = await suggesting(
           { UNKNOWN_QUERY: name },
           client.queries.sql(name, statement, parameters, options),

@@ -2,6 +2,8 @@
 import { Command } from 'commander'
 import { describeProblems } from '../../api/describe-problems.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
+import type { QueryStatus } from '../../api/queries-api.ts'
+import { buildAdvice } from '../../api/reader-health.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { levelOf } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
@@ -64,16 +66,31 @@ function formatStatus(io: Io, status: NodeStatus): string {
 
 const labels = { critical: 'problem:', warning: 'problem:', info: 'problem:', passing: 'wait:' } as const
 
+/** The builds of other members are known only from their notes. */
+function describeHealthy({ queries, notes = [] }: NodeStatus): string {
+  const partitions = 'Every partition has its replicas and a leader'
+  const isBuilding =
+    queries.some(query => buildProgressOf(query) !== undefined) ||
+    notes.some(note => note.includes(buildAdvice))
+  return isBuilding
+    ? `${partitions}. A read model is being built.`
+    : `${partitions}, and every query keeps up.`
+}
+
+const buildProgressOf = ({ building, incomplete }: QueryStatus) => (incomplete ?? building)?.progress
+
+function describeQueryState(query: QueryStatus): string {
+  const progress = buildProgressOf(query)
+  if (progress === undefined) return query.state
+  const percent = progress.total === 0 ? 0 : Math.floor((100 * progress.done) / progress.total)
+  return `${query.state}, ${query.incomplete === undefined ? 'next version' : 'incomplete'}: ${percent}% built`
+}
+
 /** Lists each problem with its remedy below it. */
 function formatProblems(io: Io, status: NodeStatus): string {
   const paint = createPaint(io, io.stdout)
   const descriptions = describeProblems(status, Date.now())
-  const fine =
-    descriptions.length > 0
-      ? []
-      : [
-          `${paint('green', 'No problems.')} Every partition has its replicas and a leader, and every query keeps up.`,
-        ]
+  const fine = descriptions.length > 0 ? [] : [`${paint('green', 'No problems.')} ${describeHealthy(status)}`]
   const problems = descriptions.flatMap(({ weight, who, what, todo }) => {
     const colour = weight === 'critical' ? 'red' : weight === 'passing' ? 'dim' : 'yellow'
     const label = paint(colour, labels[weight].padEnd(8))
@@ -188,7 +205,7 @@ function formatQueries(io: Io, { queries }: NodeStatus): string {
     queries.map(query => [
       query.name,
       String(query.version),
-      query.state === 'running' ? query.state : paint('yellow', query.state),
+      describeQueryState(query) === 'running' ? query.state : paint('yellow', describeQueryState(query)),
       String(query.lag),
       query.lastError === null ? '' : `${query.lastError.message} (${query.lastError.time})`,
     ]),

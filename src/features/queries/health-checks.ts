@@ -1,8 +1,16 @@
 // Checks that every query on this node runs, keeps up with the log, and has no parked entries.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
-import { describeReaderLag, entriesBehindMax, secondsBehindMax } from '../../api/reader-health.ts'
+import {
+  buildAdvice,
+  describeReaderLag,
+  entriesBehindMax,
+  secondsBehindMax,
+} from '../../api/reader-health.ts'
 import { describeQueryStall } from '../../readers/query/host/version-status.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
+
+/** A short history is built within this time, and the callers that wait for it notice no failure. */
+const incompleteMsMax = 5000
 
 export interface QueryHealthSources {
   readonly queries: readonly QueryStatus[]
@@ -10,6 +18,7 @@ export interface QueryHealthSources {
 
 const checkQueryHealth = ({ queries }: QueryHealthSources): Finding[] => [
   ...queries.flatMap(query => findQueryProblem(query) ?? []),
+  ...queries.flatMap(query => findBuild(query) ?? []),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []
     const behind = held === 0 ? '' : `, and ${held} are held back behind them`
@@ -23,10 +32,33 @@ const checkQueryHealth = ({ queries }: QueryHealthSources): Finding[] => [
   }),
 ]
 
+/** A build that makes progress needs no action. As a note it reaches the `status` of the other members, too. */
+function findBuild(query: QueryStatus): Finding | null {
+  const { name, building, incomplete } = query
+  if ((building === null && incomplete === undefined) || findQueryProblem(query) !== null) return null
+  return {
+    id: `${name} building`,
+    what: `query ${name} is being built on this node`,
+    todo: buildAdvice,
+    tone: 'note',
+  }
+}
+
 function findQueryProblem(query: QueryStatus): Finding | null {
-  const { name, state, lag, lagSeconds } = query
+  const { name, state, lag, lagSeconds, incomplete } = query
   const stall = describeQueryStall(query)
-  if (stall !== null) return { id: name, ...stall }
+  if (stall !== null) {
+    const what =
+      incomplete === undefined ? stall.what : `${stall.what}, and has no complete read model to answer from`
+    return { id: name, ...stall, what }
+  }
+  if (incomplete !== undefined && incomplete.forMs > incompleteMsMax)
+    return {
+      id: name,
+      what: `query ${name} does not answer on this node, because its read model is being built`,
+      because: incomplete.reason,
+      todo: `clients with several addresses ask another node; ${buildAdvice}`,
+    }
   if (state === 'running' && lagSeconds > secondsBehindMax)
     return {
       id: name,

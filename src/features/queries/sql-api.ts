@@ -1,7 +1,7 @@
 // Runs read-only SQL on the read models of this node.
 
 import { checkPositive } from '../../api/check-arguments.ts'
-import type { SqlApi } from '../../api/queries-api.ts'
+import { checkPartial, type SqlApi } from '../../api/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Positions } from '../../core/position.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
@@ -9,7 +9,7 @@ import { createSqlRunner } from '../../readers/query/sql/run-sql.ts'
 import { sqlLimits } from '../../readers/query/sql/sql-limits.ts'
 
 export function createSqlApi(
-  host: Pick<QueryHost, 'ask' | 'readModelOf'>,
+  host: Pick<QueryHost, 'ask' | 'readModelOf' | 'mayBeIncomplete'>,
   parseAfter: (token: string) => Positions,
 ): SqlApi {
   const run = createSqlRunner()
@@ -17,6 +17,7 @@ export function createSqlApi(
     async sql(name, text, parameters = {}, options = {}) {
       const { limit: rows = sqlLimits.rowsDefault, signal, after } = options
       const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? sqlLimits.timeoutMs)
+      const partial = checkPartial(options.partial)
       if (typeof text !== 'string')
         throw new GlynError('INVALID_ARGUMENT', 'sql: the statement is not a text')
       const path = host.readModelOf(name)
@@ -24,10 +25,11 @@ export function createSqlApi(
         const why = `query ${name} keeps its read model in memory, where SQL cannot reach it`
         throw new GlynError('INVALID_ARGUMENT', `${why}; give the node a data directory`)
       }
-      // The wait for the position token counts against the deadline.
+      // The wait for the position token and for a complete read model counts against the deadline.
       const until = performance.now() + timeoutMs
-      if (after !== undefined) {
-        await host.ask(name, 'seen', {}, { kind: 'seen', timeoutMs, signal, after: parseAfter(after) })
+      if (after !== undefined || (!partial && host.mayBeIncomplete(name))) {
+        const positions = after === undefined ? undefined : parseAfter(after)
+        await host.ask(name, 'seen', {}, { kind: 'seen', timeoutMs, signal, after: positions, partial })
       }
       const leftMs = Math.max(1, Math.ceil(until - performance.now()))
       return await run({ name, path, text, parameters, rows, timeoutMs: leftMs, signal })

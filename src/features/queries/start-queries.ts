@@ -2,8 +2,9 @@
 
 import { join } from 'node:path'
 import { checkPositive } from '../../api/check-arguments.ts'
-import type { QueriesApi } from '../../api/queries-api.ts'
+import { checkPartial, type QueriesApi } from '../../api/queries-api.ts'
 import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
 import type { DataDirectory } from '../../platform/data-directory.ts'
@@ -15,6 +16,7 @@ import type { QueryStatus } from '../../readers/query/query.ts'
 import { createQueryHost, type QueryHost } from '../../readers/query/query-host.ts'
 import type { ConnectReadModel } from '../../readers/query/thread/read-model.ts'
 import { watchQueries } from '../../readers/query/watch-queries.ts'
+import { type CurrentHeadsNeeds, createCurrentHeads } from './current-heads.ts'
 import { type EventSourceNeeds, eventSource } from './event-source.ts'
 
 const askTimeoutMs = 10_000
@@ -35,6 +37,8 @@ export interface NodeQueries {
       readonly timeoutMs?: number | undefined
       readonly signal?: AbortSignal | undefined
       readonly after?: ReadonlyMap<number, number>
+      readonly partial?: boolean | undefined
+      readonly failover?: boolean | undefined
     },
   ): Promise<Uint8Array>
   /** The number of questions that have no answer yet. */
@@ -43,7 +47,7 @@ export interface NodeQueries {
   close(): Promise<void>
 }
 
-export interface QueriesNeeds extends EventSourceNeeds {
+export interface QueriesNeeds extends EventSourceNeeds, Omit<CurrentHeadsNeeds, 'feed'> {
   readonly clock: Clock
   readonly log: Log
   readonly options: {
@@ -64,11 +68,15 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
   const { configDirectory, answerMbMax } = options
   const queryDirectory = configDirectory === null ? null : join(configDirectory, 'queries')
   const folder = queryDirectory === null ? undefined : await loadQueries(queryDirectory)
+  const closing = new AbortController()
   const host = createQueryHost({
     queries: [...(folder?.queries ?? []), ...(options.queries ?? [])],
     dataDirectory: readModels?.directory ?? directory.path,
     ...(readModels === undefined ? {} : { connect: readModels.connect }),
-    source: eventSource(needs, directory.databasePath),
+    source: {
+      ...eventSource(needs, directory.databasePath),
+      currentHeads: createCurrentHeads(needs, closing.signal),
+    },
     clock,
     log,
     history: needs.history,
@@ -96,8 +104,14 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
       pause: name => host.pause(name),
       resume: async name => host.resume(name),
     },
-    async ask(name, question, parameters, { timeoutMs = askTimeoutMs, signal, after }) {
-      const options = { timeoutMs: checkPositive('timeoutMs', timeoutMs), signal, after }
+    async ask(name, question, parameters, { timeoutMs = askTimeoutMs, signal, after, partial, failover }) {
+      const options = {
+        timeoutMs: checkPositive('timeoutMs', timeoutMs),
+        signal,
+        after,
+        partial: checkPartial(partial),
+        failover,
+      }
       waiting += 1
       try {
         return await host.askJson(name, question, parameters, options)
@@ -108,6 +122,7 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
     waiting: () => waiting,
     host,
     async close() {
+      closing.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping'))
       await watch?.close()
       await host.close()
     },

@@ -33,12 +33,13 @@ import { type BatchTracing, createQuerySupervisor } from './host/query-superviso
 import type { Disk } from './host/query-version.ts'
 import { createReadModelSweeper } from './host/read-model-sweeper.ts'
 import { type SpawnRunner, spawnInline, spawnInThread } from './host/spawn-runner.ts'
+import { openCodeStore } from './host/stored-code.ts'
 import type { QueryPlugin } from './load-queries.ts'
 import type { EventSource, QueryStatus } from './query.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
 import { hashFunctions } from './rebuild-rule.ts'
 import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
-import { listReadModels, readModelPaths } from './thread/read-model-files.ts'
+import { inspectReadModel, listReadModels, readModelPaths } from './thread/read-model-files.ts'
 
 /**
  * A query file, or a definition passed as an object or function. The latter runs on the main thread, without isolation.
@@ -71,8 +72,9 @@ export interface QueryHost {
    */
   start(): Promise<void>
   /**
-   * Throws UNKNOWN_QUERY, UNKNOWN_QUESTION, INVALID_ARGUMENT, QUERY_LAGGING (`after` was not reached in time), TIMEOUT,
-   * QUERY_FAILED (the answer threw, or the query is stopped), OVERLOADED, SHUTTING_DOWN, or the signal's reason.
+   * Throws UNKNOWN_QUERY, UNKNOWN_QUESTION, INVALID_ARGUMENT, QUERY_LAGGING (the read model is being built, or `after`
+   * was not reached in time), TIMEOUT, QUERY_FAILED (the answer threw, or the query is stopped), OVERLOADED,
+   * SHUTTING_DOWN, or the signal's reason.
    */
   ask(
     name: string,
@@ -90,6 +92,13 @@ export interface QueryHost {
   status(): readonly QueryStatus[]
   /** What each loaded query reads, sorted by name. `next` describes a version that is being built. */
   reads(): readonly ({ readonly name: string; readonly next?: QueryReads } & QueryReads)[]
+  /**
+   * The names of the queries whose current code does not answer yet: they are loading, their read model or new version is
+   * being built, or their file loaded in an earlier run and fails now. Paused queries are left out.
+   */
+  undeployed(): readonly string[]
+  /** Whether the file of `readModelOf` is, or may be about to become, an incomplete read model. Throws UNKNOWN_QUERY. */
+  mayBeIncomplete(name: string): boolean
   /** The failing partitions of all queries. */
   failing(): readonly ({ readonly name: string } & FailingPartition)[]
   /** See {@link QueryLifecycle.skipBackoff}. Throws UNKNOWN_QUERY. */
@@ -123,6 +132,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const realFolder = init.connect === undefined ? folder : null
   const limits: QueryLimits = { ...queryLimits, ...init.limits }
   const notes = openQueryNotes(realFolder)
+  const codeStore = realFolder === null ? null : openCodeStore({ folder: realFolder, history, log })
   const headHistory = createHeadHistory({ clock, heads: () => source.heads() })
   const lifecycles = new Set<QueryLifecycle>()
   const names = new NameClaims()
@@ -175,6 +185,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       name,
       file: plugin?.file ?? null,
       plugin,
+      codeStore,
       createVersion: (version, options) =>
         createQuerySupervisor({
           ...(version === null ? (inline ?? missingPlan()) : planOf(version)),
@@ -226,6 +237,8 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     return { name: query.name, file: null, contentHash: hashFunctions(query), spawn }
   }
 
+  const deleteUnusedCode = (): void => codeStore?.keepOnly([...lifecycles].flatMap(({ file }) => file ?? []))
+
   const end = async (lifecycle: QueryLifecycle): Promise<void> => {
     const own = names.of(lifecycle)
     const { name } = own ?? lifecycle
@@ -233,6 +246,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     names.stopWaiting(lifecycle)
     await lifecycle.close('its file is gone')
     names.release(lifecycle)
+    deleteUnusedCode()
     const file = lifecycle.file === null ? '' : basename(lifecycle.file)
     const kept =
       own === undefined ? '' : `; its read model is kept for ${Math.round(limits.graceMs / 3_600_000)} h`
@@ -288,6 +302,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     async start() {
       const begun = init.queries.map(begin)
       starting = new Set(begun)
+      deleteUnusedCode()
       const onAdvance = (): void => {
         headHistory.advance()
         for (const lifecycle of lifecycles) lifecycle.advance()
@@ -327,6 +342,14 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
             : [{ name: lifecycle.name, ...reads, ...(next === null ? {} : { next }) }]
         })
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
+    undeployed: () => [...lifecycles].filter(lifecycle => lifecycle.isUndeployed()).map(({ name }) => name),
+    mayBeIncomplete(name) {
+      const lifecycle = find(name)
+      const { state, incomplete } = lifecycle.status()
+      if (state !== 'failed' || realFolder === null) return state === 'loading' || incomplete !== undefined
+      // A query that does not load has not reported the mark of its read model.
+      return inspectReadModel(pathsOf(lifecycle).path)?.isBuilding === true
+    },
     failing: () =>
       [...lifecycles].flatMap(lifecycle =>
         lifecycle.failing().map(one => ({ ...one, name: lifecycle.name })),

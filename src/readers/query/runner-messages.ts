@@ -5,6 +5,7 @@ import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { QueryReads } from './define-query.ts'
+import type { BuildingMark } from './thread/building-mark.ts'
 import type { ParkedCounts, ParkedFailure } from './thread/parked-entries.ts'
 
 /** The head of a partition. `index` is committed, and the runner may read the log file directly up to `readable`. */
@@ -28,6 +29,8 @@ export type ToRunner =
       /** The hash of the linked parts of the code. */
       readonly linkedHash: string
       readonly history: string
+      /** The number of parked entries in the read model that this one is built alongside, or null if there is none. */
+      readonly parkedAlongside: number | null
       readonly localLog: { readonly path: string; readonly readerModule: string } | null
       readonly batchEventsMax: number
       /** Whether to report the traces that the events of each batch belong to. */
@@ -69,6 +72,13 @@ export type ToRunner =
       readonly question: string
       /** JSON text of an object. */
       readonly parameters: string
+      /** If true, the runner replies `answer-deferred` while the read model is marked as building. */
+      readonly needsComplete: boolean
+    }
+  /** Removes the building mark, unless the read model was replaced and has not reached these positions again. */
+  | {
+      readonly type: 'complete'
+      readonly positions: readonly (readonly [partition: number, index: number])[]
     }
   /** A published message for `onMessage`. */
   | {
@@ -104,6 +114,7 @@ export type FromRunner =
       readonly name: string
       readonly formerly: string
       readonly version: number
+      readonly rebuildOn: 'code' | 'version'
       readonly questions: readonly string[]
       readonly onError: 'retry' | 'park' | 'stop'
       readonly takesMessages: boolean
@@ -123,7 +134,11 @@ export type FromRunner =
       /** Whether a rebuild of the same version was in progress when the node exited, and should be resumed. */
       readonly hasNext: boolean
       readonly parked: ParkedCounts
+      /** Null if the read model is complete. */
+      readonly mark: BuildingMark | null
     }
+  /** The building mark could not be removed from the file. The read model counts as complete until it is reopened. */
+  | { readonly type: 'mark-failed'; readonly error: ErrorText }
   /** The runner is about to call the plugin's code, so the host starts a deadline. */
   | {
       readonly type: 'begin'
@@ -156,6 +171,8 @@ export type FromRunner =
       readonly timeMs: number | null
       /** Present if tracing is on and an event belongs to a trace. */
       readonly traces?: BatchTraces
+      /** Present if the entry was parked. The host must never see the new position with the old counts. */
+      readonly parked?: ParkedCounts
     }
   /** No batch is in progress, and none starts until `release`. */
   | { readonly type: 'held' }
@@ -183,6 +200,8 @@ export type FromRunner =
     }
   /** The answer as UTF-8 JSON. The main thread forwards it unparsed, so its size costs nothing there. */
   | { readonly type: 'answer'; readonly id: number; readonly json: Uint8Array<ArrayBuffer> }
+  /** The read model was replaced after the request was sent, so the request must wait again. */
+  | { readonly type: 'answer-deferred'; readonly id: number }
   | { readonly type: 'answer-failed'; readonly id: number; readonly error: ErrorBody }
 
 /** The runner's end of the message channel. */

@@ -34,6 +34,7 @@ function createQueries(count: number) {
       turns,
       isServing: true,
       claim: () => ({ path: ':memory:', nextPath: null }),
+      parkedAlongside: () => null,
       onChange: none,
       source,
       headHistory: createHeadHistory({ clock, heads: () => source.heads() }),
@@ -59,12 +60,20 @@ function createQueries(count: number) {
     if (thread === undefined) throw new Error(`${name} has no thread; there are ${[...threads.keys()]}`)
     const reads = { form: 'definition', filter: {}, questions: [] } as const
     const about = { name, version: 1, questions: ['get'], takesMessages: false, reads, code: null }
-    thread.onMessage({ type: 'loaded', formerly: name, ...about, onError: 'retry', attempts: 1 })
+    thread.onMessage({
+      type: 'loaded',
+      formerly: name,
+      ...about,
+      rebuildOn: 'code',
+      onError: 'retry',
+      attempts: 1,
+    })
     thread.onMessage({
       type: 'opened',
       positions: [],
       note: null,
       hasNext: false,
+      mark: null,
       parked: { failed: 0, held: 0 },
     })
     thread.onMessage({ type: 'idle' })

@@ -30,6 +30,7 @@ async function supervised(t: Test) {
     turns: null,
     isServing: true,
     claim: () => ({ path: ':memory:', nextPath: null }),
+    parkedAlongside: () => null,
     onChange() {},
     source,
     headHistory: createHeadHistory({ clock, heads: () => source.heads() }),
@@ -48,8 +49,15 @@ async function supervised(t: Test) {
   const open = (): void => {
     const reads = { form: 'definition', filter: {}, questions: [] } as const
     const about = { name: 'sum', version: 1, questions: [], takesMessages: false, reads, code: null }
-    say({ type: 'loaded', formerly: 'sum', ...about, onError: 'retry', attempts: 1 })
-    say({ type: 'opened', positions: [], note: null, hasNext: false, parked: { failed: 0, held: 0 } })
+    say({ type: 'loaded', formerly: 'sum', ...about, rebuildOn: 'code', onError: 'retry', attempts: 1 })
+    say({
+      type: 'opened',
+      positions: [],
+      note: null,
+      hasNext: false,
+      mark: null,
+      parked: { failed: 0, held: 0 },
+    })
     say({ type: 'idle' })
   }
   const commit = async (): Promise<number> => {

@@ -33,6 +33,7 @@ function version(
       isUpToDate: () => isUpToDate,
     } as never,
     thread: { phase: thread === 'running' ? 'open' : 'loading', state: thread } as const,
+    completion: { isBuilding: false, describe: () => null },
     holds: { has: () => isPaused },
     failures: { last: () => (failure === undefined ? null : failed(failure)) },
     lastError: { last: failed('what failed last'), remember: () => failed('') },

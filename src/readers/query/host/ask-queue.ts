@@ -3,7 +3,11 @@ import { closest } from 'fastest-levenshtein'
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Positions } from '../../../core/position.ts'
+import type { IncompleteReadModel } from '../query.ts'
 import type { AskKind } from '../runner-messages.ts'
+
+/** How long a request with `failover` waits for a read model that is being built. A short build ends within this time. */
+const failoverAfterMs = 250
 
 export interface AskOptions {
   /** Defaults to a question that the plugin answers. For other kinds, `question` is only a label for messages. */
@@ -12,6 +16,10 @@ export interface AskOptions {
   readonly signal?: AbortSignal | undefined
   /** The request is answered only after the query has reached these positions. */
   readonly after?: Positions | undefined
+  /** Accepts an answer from a read model that is still being built. */
+  readonly partial?: boolean | undefined
+  /** The caller retries, possibly on another node, so the request waits only briefly for a read model to be built. */
+  readonly failover?: boolean | undefined
 }
 
 export interface AskQueueInit {
@@ -24,7 +32,12 @@ export interface AskQueueInit {
     readonly kind: AskKind
     readonly question: string
     readonly parameters: string
+    readonly needsComplete: boolean
   }): void
+  /** Returns null unless the read model is being built. */
+  incomplete(): IncompleteReadModel | null
+  /** Whether the runner accepts operations on dead letters although the queue is not open. */
+  takesOperations(): boolean
   hasReached(partition: number, index: number): boolean
 }
 
@@ -47,6 +60,8 @@ export interface AskQueue {
   isWaitedFor(): boolean
   /** Records that the query has started to work on this request. */
   begin(id: number): void
+  /** Returns a sent request to the waiting ones. */
+  defer(id: number): void
   /** Describes the work of this request, for timeout messages. */
   workOf(id: number): string
   settle(id: number, result: { readonly json: Uint8Array } | { readonly error: Error }): void
@@ -72,6 +87,10 @@ export interface Ask {
   readonly question: string
   readonly parameters: string
   readonly after: Positions
+  /** Whether the request waits while the read model is being built. */
+  readonly needsComplete: boolean
+  /** Creates the error for a request that is waiting for the build. Returns null if the request is not. */
+  buildingError: (ask: Ask) => GlynError | null
   phase: 'waiting' | 'sent' | 'begun'
   settle(result: { readonly json: Uint8Array } | { readonly error: unknown }): void
 }
@@ -92,19 +111,29 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
   }
 
   const maybeSend = (): void => {
-    if (!isOpen) return
+    if (asks.size === 0) return
+    const isComplete = init.incomplete() === null
     for (const ask of asks.values()) {
-      if (ask.phase !== 'waiting') continue
+      if (ask.phase !== 'waiting' || !(isOpen || (isOperation(ask.kind) && init.takesOperations()))) continue
       if (ask.kind === 'question' && questions?.includes(ask.question) === false) {
         ask.settle({ error: unknownQuestion(name, ask.question, questions) })
-      } else if (firstUnreached(ask.after) === undefined) {
+      } else if ((isComplete || !ask.needsComplete) && firstUnreached(ask.after) === undefined) {
         ask.phase = 'sent'
         init.send(ask)
       }
     }
   }
 
+  const buildingError = (ask: Ask): GlynError | null => {
+    const incomplete = ask.phase === 'waiting' && ask.needsComplete ? init.incomplete() : null
+    if (incomplete === null) return null
+    const text = `the read model of query ${name} is still being built on this node: ${incomplete.reason}; the query is ${init.describe()}`
+    return new GlynError('QUERY_LAGGING', text, { details: { building: incomplete.progress } })
+  }
+
   const timeoutError = (ask: Ask, timeoutMs: number): GlynError => {
+    const building = buildingError(ask)
+    if (building !== null) return building
     const position = firstUnreached(ask.after)
     if (position !== undefined && ask.phase === 'waiting') {
       const text = `query ${name} has not seen ${position} within ${timeoutMs} ms; it is ${init.describe()}`
@@ -121,7 +150,11 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
   }
 
   return {
-    ask(question, parameters, { timeoutMs, signal, after = new Map(), kind = 'question' }) {
+    ask(
+      question,
+      parameters,
+      { timeoutMs, signal, after = new Map(), kind = 'question', partial, failover },
+    ) {
       return new Promise((resolve, reject) => {
         signal?.throwIfAborted()
         if (asks.size >= init.asksMax) {
@@ -133,6 +166,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
         lastId += 1
         const id = lastId
         let cancel: Cancel = () => {}
+        let cancelFailover: Cancel = () => {}
         const onAbort = (): void => ask.settle({ error: signal?.reason })
         const ask: Ask = {
           id,
@@ -142,11 +176,14 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
           question,
           parameters: toJson(parameters),
           after,
+          needsComplete: (kind === 'question' || kind === 'seen') && partial !== true,
+          buildingError,
           phase: 'waiting',
           settle(result) {
             if (!ask.owner.delete(ask.id)) return
             maybeAnswered()
             cancel()
+            cancelFailover()
             signal?.removeEventListener('abort', onAbort)
             if ('json' in result) resolve(result.json)
             else reject(result.error)
@@ -156,6 +193,14 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
         cancel = init.clock.after(timeoutMs, () => ask.settle({ error: ask.timeoutError(ask, timeoutMs) }))
         signal?.addEventListener('abort', onAbort)
         maybeSend()
+        // The check repeats, because the read model may not be open yet.
+        const maybeFailOver = (): void => {
+          const error = ask.buildingError(ask)
+          if (error !== null) ask.settle({ error })
+          else if (ask.phase === 'waiting') cancelFailover = init.clock.after(failoverAfterMs, maybeFailOver)
+        }
+        if (failover === true && ask.phase === 'waiting' && asks.has(id))
+          cancelFailover = init.clock.after(failoverAfterMs, maybeFailOver)
       })
     },
     setQuestions(newName, newQuestions) {
@@ -171,6 +216,12 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     begin(id) {
       const ask = asks.get(id)
       if (ask !== undefined) ask.phase = 'begun'
+    },
+    defer(id) {
+      const ask = asks.get(id)
+      if (ask !== undefined) ask.phase = 'waiting'
+      maybeAnswered()
+      maybeSend()
     },
     workOf(id) {
       const ask = asks.get(id)
@@ -203,6 +254,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
       ask.id = lastId
       ask.owner = asks
       ask.timeoutError = timeoutError
+      ask.buildingError = buildingError
       asks.set(lastId, ask)
       maybeSend()
     },
@@ -214,6 +266,10 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     },
   }
 }
+
+/** Whether the request lists, retries or drops dead letters for an operator. */
+export const isOperation = (kind: AskKind | undefined): boolean =>
+  kind === 'parked' || kind === 'retry' || kind === 'drop'
 
 /** Creates the `UNKNOWN_QUESTION` error, which lists the known questions with the closest match first. */
 function unknownQuestion(name: string, question: string, questions: readonly string[]): GlynError {

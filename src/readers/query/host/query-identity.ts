@@ -1,7 +1,7 @@
 // The identity of one query version: its name, its code, and whether it is the serving version.
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
-import { hashFiles } from '../rebuild-rule.ts'
+import { hashFiles, type QueryFingerprint, selectionOf } from '../rebuild-rule.ts'
 
 export interface QueryIdentityInit {
   /** A provisional name, used until the file is loaded. */
@@ -19,6 +19,7 @@ export type CodeParts = readonly { readonly file: string; readonly hash: string 
 
 export interface LoadedQuery extends QueryNames {
   readonly version: number
+  readonly rebuildOn: QueryFingerprint['rebuildOn']
   readonly reads: QueryReads
   readonly code: KeptCode | null
 }
@@ -38,10 +39,12 @@ export interface QueryIdentity extends QueryNames {
   readonly isServing: boolean
   /** Null until the query is loaded. */
   readonly reads: QueryReads | null
+  /** Meaningful once the query is loaded. */
+  fingerprint(): QueryFingerprint
   /** Records what a thread has loaded. `code` is null for a definition passed in code. */
   learn(loaded: LoadedQuery): void
   /** Adopts the names and files of another version that has the same code. */
-  follow(other: QueryIdentity): void
+  follow(other: Pick<QueryIdentity, 'name' | 'formerly' | 'kept' | 'parts'>): void
   learnParts(parts: CodeParts): void
   /** Records that the code has opened its read model, so that `forgetUntrusted` keeps it. */
   trustCode(): void
@@ -61,6 +64,7 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
   let { name, contentHash, isServing } = init
   let formerly = name
   let version = 1
+  let rebuildOn: QueryFingerprint['rebuildOn']
   let parts: CodeParts = []
   let kept: KeptCode | null = null
   let isTrusted = false
@@ -105,10 +109,12 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
     get reads() {
       return reads
     },
+    fingerprint: () => ({ version, rebuildOn, contentHash, linkedHash, selection: selectionOf(reads ?? {}) }),
     learn(loaded) {
       name = loaded.name
       formerly = loaded.formerly
       version = loaded.version
+      rebuildOn = loaded.rebuildOn
       reads = loaded.reads
       kept = loaded.code
       if (loaded.code === null) return

@@ -10,9 +10,11 @@ import type { QueryNames, QueryReads } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryStatus } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
-import type { AskOptions } from './ask-queue.ts'
+import { whyRebuilt } from '../rebuild-rule.ts'
+import { type AskOptions, isOperation } from './ask-queue.ts'
 import type { QuerySupervisor } from './query-supervisor.ts'
-import { buildStatus, type Disk, isOnDisk, isSame, type QueryVersion } from './query-version.ts'
+import { buildStatus, canContinue, type Disk, isOnDisk, isSame, type QueryVersion } from './query-version.ts'
+import type { CodeStore, StoredVersion } from './stored-code.ts'
 import { createVersionSwap } from './version-swap.ts'
 
 export interface QueryLifecycleInit {
@@ -20,11 +22,14 @@ export interface QueryLifecycleInit {
   readonly name: string
   readonly file: string | null
   readonly plugin: QueryPlugin | null
+  /** Null if the read models have no files. */
+  readonly codeStore: CodeStore | null
   createVersion(
     plugin: QueryPlugin | null,
     options: {
       readonly isServing: boolean
       claim(names: QueryNames): ClaimedPaths
+      parkedAlongside(): number | null
       onChange(): void
     },
   ): QuerySupervisor
@@ -85,6 +90,8 @@ export interface QueryLifecycle extends QueryNames {
   /** Resolves when the query has stopped processing events. */
   pause(): Promise<void>
   resume(): void
+  /** See `undeployed` of the query host. */
+  isUndeployed(): boolean
   /** Whether the query has a name and a read model. */
   isEstablished(): boolean
   /** Fails the query for a reason outside its code. It is retried later, or by `retryNow`. */
@@ -107,15 +114,24 @@ class Lifecycle implements QueryLifecycle {
   #isClosed = false
   #latest: { readonly plugin: QueryPlugin; readonly disk: Disk } | undefined
   #hasResumed = false
+  #hasExplained = false
   /** Serializes slow operations, so that one version has closed before the next one opens the same file. */
   #work: Promise<void> = Promise.resolve()
   readonly #versionSwap
+  /** Whether the query has loaded in an earlier run of the node. A query that is passed in code always loads. */
+  readonly #hasLoadedBefore: boolean
+  /** The code that was stored last. */
+  #savedCode: object | null = null
+  readonly #buildEnded = Promise.withResolvers<void>()
 
   constructor(init: QueryLifecycleInit) {
     this.#init = init
-    const { clock, limits } = init
+    const { clock, limits, plugin, codeStore } = init
     this.#versionSwap = createVersionSwap({ clock, limits, isClosed: () => this.#isClosed })
-    this.#serving = this.#create(init.plugin, { isServing: true, isRebuild: false })
+    this.#hasLoadedBefore = plugin === null || codeStore?.hasLoaded(plugin) === true
+    const stored = plugin === null ? null : (codeStore?.findOutdated(plugin) ?? null)
+    this.#serving =
+      stored === null ? this.#create(plugin, { isServing: true, isRebuild: false }) : this.#restore(stored)
   }
 
   get file(): string | null {
@@ -130,8 +146,18 @@ class Lifecycle implements QueryLifecycle {
     return this.#serving.supervisor.formerly
   }
 
-  start(): Promise<void> {
-    return this.#serving.supervisor.start()
+  async start(): Promise<void> {
+    const { supervisor, isStored } = this.#serving
+    if (!isStored) return await supervisor.start()
+    this.#logChanged('the version from before the restart answers until the new one is built')
+    this.#enqueue(() => supervisor.start())
+    const next = this.#build(this.#init.plugin, { isRebuild: false })
+    await this.#work
+    await next.loaded
+    // With a short history, the first question should already reach the new version.
+    const { clock, limits } = this.#init
+    if (next.supervisor.isLoaded()) await within(clock, limits.firstLookMs, this.#buildEnded.promise)
+    await this.#work
   }
 
   ask(
@@ -139,12 +165,27 @@ class Lifecycle implements QueryLifecycle {
     parameters: Readonly<Record<string, unknown>>,
     options: AskOptions,
   ): Promise<Uint8Array> {
-    return this.#serving.supervisor.ask(question, parameters, options)
+    const version = (isOperation(options.kind) ? this.#blockedBuild() : null) ?? this.#serving
+    return version.supervisor.ask(question, parameters, options)
   }
 
   status(): QueryStatus {
     const building = this.#building === null ? null : buildStatus(this.#building, this.#init.file)
-    return { ...this.#serving.supervisor.status(), building }
+    const serving = this.#serving.supervisor.status()
+    const { parked, held } = this.#blockedBuild()?.supervisor.status() ?? serving
+    return { ...serving, parked, held, building }
+  }
+
+  /** The version being built, if it waits for an operator to retry or drop its parked entries. */
+  #blockedBuild(): QueryVersion | null {
+    return this.#building?.supervisor.completion.hasTooManyParked() === true ? this.#building : null
+  }
+
+  isUndeployed(): boolean {
+    if (this.#init.isPaused(this)) return false
+    if (this.#building?.isRebuild === false || this.#isSwapping) return true
+    const { state, incomplete } = this.#serving.supervisor.status()
+    return state === 'loading' || incomplete !== undefined || (state === 'failed' && this.#hasLoadedBefore)
   }
 
   reads(): QueryReads | null {
@@ -297,12 +338,13 @@ class Lifecycle implements QueryLifecycle {
     )
   }
 
-  #build(plugin: QueryPlugin | null, { isRebuild }: { readonly isRebuild: boolean }): void {
+  #build(plugin: QueryPlugin | null, { isRebuild }: { readonly isRebuild: boolean }): QueryVersion {
     const next = this.#create(plugin, { isServing: false, isRebuild })
     this.#building = next
     this.#enqueue(() => {
-      if (this.#building === next && !this.#isClosed) void next.supervisor.start()
+      if (this.#building === next && !this.#isClosed) next.loaded = next.supervisor.start()
     })
+    return next
   }
 
   #cancelBuild(): void {
@@ -322,6 +364,8 @@ class Lifecycle implements QueryLifecycle {
     const supervisor = this.#init.createVersion(plugin, {
       isServing,
       claim: names => this.#claim(version, names),
+      parkedAlongside: () =>
+        version === this.#building ? this.#serving.supervisor.completion.parkedAllowed() : null,
       onChange: () => this.#onChange(version),
     })
     const startedAtMs = this.#init.clock.now()
@@ -332,8 +376,41 @@ class Lifecycle implements QueryLifecycle {
       hasNextPath: false,
       isRebuild,
       startedAtMs,
+      isStored: false,
     }
     return version
+  }
+
+  #restore({ name, formerly, plugin, code }: StoredVersion): QueryVersion {
+    const version = this.#create(plugin, { isServing: true, isRebuild: false })
+    version.isStored = true
+    version.supervisor.identity.follow({ name, formerly, kept: code, parts: code.parts })
+    return version
+  }
+
+  /** Runs the files on disk instead of stored code that does not load, for example because a package has changed. */
+  #abandonStored(): void {
+    const old = [this.#serving, this.#building]
+    const plugin = this.#building?.plugin ?? this.#init.plugin
+    const text = `query ${this.name}: the version from before the restart does not load, so the new one starts without it`
+    this.#init.log.warn(this.#fields(), text)
+    const next = this.#create(plugin, { isServing: true, isRebuild: false })
+    this.#serving = next
+    this.#building = null
+    this.#enqueue(async () => {
+      await Promise.all(old.map(version => version?.supervisor.close('its file has changed; ask again')))
+      if (!this.#isClosed) await next.supervisor.start()
+    })
+  }
+
+  #maybeSaveCode(): void {
+    const { supervisor } = this.#serving
+    const { file, codeStore } = this.#init
+    const { name, formerly, kept: code, reads } = supervisor.identity
+    if (file === null || code === null || code === this.#savedCode || !supervisor.isOpen()) return
+    this.#savedCode = code
+    const fingerprint = supervisor.identity.fingerprint()
+    codeStore?.save(file, { name, formerly, canAnswer: reads?.form === 'definition', fingerprint, code })
   }
 
   /** Claims the names that a version reported after loading, and returns the paths of its read model. */
@@ -348,7 +425,7 @@ class Lifecycle implements QueryLifecycle {
     this.#maybePause(version, names)
     if (version === this.#building) this.#becomeAnother(version)
     // The file at `nextPath` is either left over from an earlier process, or in use by another version.
-    const isAlone = version === this.#serving && this.#building?.hasNextPath !== true
+    const isAlone = version === this.#serving && !version.isStored && this.#building?.hasNextPath !== true
     return isAlone ? paths : { ...paths, nextPath: null }
   }
 
@@ -372,6 +449,12 @@ class Lifecycle implements QueryLifecycle {
 
   #onChange(version: QueryVersion): void {
     if (this.#isClosed) return
+    if (this.#building === null) this.#buildEnded.resolve()
+    if (version === this.#serving && version.isStored && version.supervisor.identity.kept === null) {
+      this.#abandonStored()
+      return
+    }
+    this.#maybeSaveCode()
     this.#versionSwap.recheck()
     this.#maybeReplaceTruncated(version)
     if (
@@ -385,17 +468,47 @@ class Lifecycle implements QueryLifecycle {
       this.#build(version.plugin, { isRebuild: true })
       return
     }
-    if (version !== this.#building || this.#isSwapping) return
+    // A change of the serving version matters too: it may have parked the entry that blocked the new one.
+    if (this.#building !== null && !this.#isSwapping) this.#maybeFinishBuild(this.#building)
+  }
+
+  #maybeFinishBuild(version: QueryVersion): void {
     const { supervisor } = version
-    if (!version.isRebuild && supervisor.isLoaded() && isSame(supervisor, this.#serving.supervisor)) {
+    if (!supervisor.isOpen()) return
+    if (!version.isRebuild && isSame(supervisor, this.#serving.supervisor)) {
       // The code is the same: its files moved, it was renamed, or an irrelevant file changed.
       this.#serving.plugin = version.plugin
+      this.#serving.isStored = false
       this.#serving.supervisor.follow(supervisor)
       this.#cancelBuild()
-    } else if (supervisor.isCaughtUp()) {
+      this.#maybeSaveCode()
+    } else if (
+      !version.isRebuild &&
+      version.hasNextPath &&
+      canContinue(supervisor, this.#serving.supervisor)
+    ) {
+      this.#isSwapping = true
+      this.#cancelBuild()
+      this.#enqueue(() => this.#replaceCode(version))
+    } else {
+      this.#explainBuild(version)
+      if (!supervisor.isCaughtUp()) return
       this.#isSwapping = true
       this.#enqueue(() => this.#swap(version))
     }
+  }
+
+  /** Logs once why a restart rebuilds the read model, because that delays the deployment. */
+  #explainBuild(version: QueryVersion): void {
+    const { supervisor, isStored } = this.#serving
+    if (!isStored || this.#hasExplained) return
+    this.#hasExplained = true
+    const why = whyRebuilt(supervisor.identity.fingerprint(), version.supervisor.identity.fingerprint())
+    if (why === null) return
+    this.#init.log.warn(
+      this.#fields(),
+      `query ${this.name}: ${why}; the read model is rebuilt from the first event`,
+    )
   }
 
   /**
@@ -430,6 +543,25 @@ class Lifecycle implements QueryLifecycle {
       this.#isSwapping = false
       this.#reconcile()
       this.#maybeReplaceTruncated(this.#serving)
+    }
+  }
+
+  /** Runs the code of `loaded` on the serving read model, as `rebuildOn: 'version'` allows. */
+  async #replaceCode(loaded: QueryVersion): Promise<void> {
+    try {
+      await this.#versionSwap.replaceCode(this.#serving.supervisor, () => {
+        this.#serving = this.#create(loaded.plugin, { isServing: true, isRebuild: false })
+        this.#serving.supervisor.follow(loaded.supervisor)
+        return this.#serving.supervisor
+      })
+      if (this.#serving.supervisor.isOpen())
+        this.#init.log.info(
+          this.#fields(),
+          `query ${this.name}: the new code continues with the read model, because its version is the same`,
+        )
+    } finally {
+      this.#isSwapping = false
+      this.#reconcile()
     }
   }
 

@@ -37,7 +37,7 @@ export interface QueryProgress {
   done(): BuildProgress
   /** Whether the query has no lag, or has caught up before and has little lag. */
   isUpToDate(): boolean
-  /** Whether the query has caught up before, or nearly has. */
+  /** Whether the query has little lag, and either has caught up before or has only a small share of the entries left. */
   isNearlyCaughtUp(): boolean
   /** The partitions that have unprocessed entries. */
   partitionsBehind(): readonly number[]
@@ -97,7 +97,8 @@ export function createQueryProgress({ source, headHistory, clock }: QueryProgres
     done,
     isUpToDate: () => lag() <= (hasCaughtUp ? catchingUpLag : 0),
     isNearlyCaughtUp() {
-      if (hasCaughtUp) return true
+      // After a restart, a query catches up at once with heads that are not known yet.
+      if (hasCaughtUp) return lag() <= catchingUpLag
       // Under a steady stream of commits, the lag may never reach zero.
       const { done: seen, total } = done()
       return total - seen <= Math.min(catchingUpLag, total * nearlyShare)

@@ -22,6 +22,7 @@ import type { ReadModelPaths } from '../thread/read-model-files.ts'
 import { type AskOptions, type AskQueue, createAskQueue } from './ask-queue.ts'
 import { createHeadsToSend, type HeadsToSend } from './heads-to-send.ts'
 import { createMessageQueue, type MessageQueue } from './message-queue.ts'
+import { QueryCompletion } from './query-completion.ts'
 import { createQueryFailures, type QueryFailures } from './query-failures.ts'
 import { createQueryHolds, type HoldReason, type QueryHolds } from './query-holds.ts'
 import { type CodeParts, createQueryIdentity, type QueryIdentity } from './query-identity.ts'
@@ -58,6 +59,8 @@ export interface SupervisorInit {
   claim(names: QueryNames): Pick<ReadModelPaths, 'path'> & { readonly nextPath: string | null }
   /** False while this version is being built alongside the serving one. It accepts no questions then. */
   readonly isServing: boolean
+  /** The number of parked entries in the read model that this one is built alongside, or null if there is none. */
+  parkedAlongside(): number | null
   /** Called when any state that {@link QuerySupervisor} exposes has changed. */
   onChange(): void
   readonly source: EventSource
@@ -89,7 +92,11 @@ export interface QuerySupervisor extends QueryNames {
   parts(): CodeParts
   /** Whether a thread has loaded the code, or can be restarted with the kept copy. */
   isLoaded(): boolean
-  /** Whether this version has caught up, or nearly so, and is running without failures. */
+  /** Whether the read model is open. */
+  isOpen(): boolean
+  /** Whether the read model is complete, and what it is waiting for if it is not. */
+  readonly completion: QueryCompletion
+  /** Whether this version has caught up, or nearly so, and has neither failures nor too many parked entries. */
   isCaughtUp(): boolean
   /** Whether this version has reached the positions of the other one. */
   hasReached(other: QuerySupervisor): boolean
@@ -144,6 +151,7 @@ export function createQuerySupervisor(init: SupervisorInit): QuerySupervisor {
 class Supervisor implements QuerySupervisor {
   readonly #init: SupervisorInit
   readonly identity: QueryIdentity
+  readonly completion: QueryCompletion
   readonly #progress: QueryProgress
   readonly #lastError: ErrorMemory
   readonly #asks: AskQueue
@@ -171,11 +179,22 @@ class Supervisor implements QuerySupervisor {
     const identity = createQueryIdentity(init)
     const progress = createQueryProgress(init)
     const lastError = createErrorMemory(clock)
+    const completion = new QueryCompletion({
+      source,
+      progress,
+      clock,
+      parked: () => this.#parked,
+      parkedAlongside: init.parkedAlongside,
+      onComplete: () => this.#onComplete(),
+    })
     const asks = createAskQueue({
       clock,
       asksMax: limits.asksMax,
       describe: () => describeQueryState(this.#aspects()),
-      send: ({ id, kind, question, parameters }) => post({ type: 'ask', id, kind, question, parameters }),
+      send: ({ id, kind, question, parameters, needsComplete }) =>
+        post({ type: 'ask', id, kind, question, parameters, needsComplete }),
+      incomplete: () => completion.describe(),
+      takesOperations: () => !identity.isServing && this.isOpen(),
       hasReached: (partition, index) => progress.indexOf(partition) >= index,
     })
     const holds = createQueryHolds({ isOpen: () => this.#thread.phase === 'open', post })
@@ -195,6 +214,7 @@ class Supervisor implements QuerySupervisor {
       },
     })
     this.identity = identity
+    this.completion = completion
     this.#progress = progress
     this.#lastError = lastError
     this.#asks = asks
@@ -295,9 +315,13 @@ class Supervisor implements QuerySupervisor {
     return this.#mayOpen() && (this.#thread.phase === 'open' || this.identity.kept !== null)
   }
 
+  isOpen(): boolean {
+    return this.#thread.phase === 'open'
+  }
+
   isCaughtUp(): boolean {
     const isHealthy = this.#thread.phase === 'open' && this.#failures.backingOff().length === 0
-    return isHealthy && this.#progress.isNearlyCaughtUp()
+    return isHealthy && !this.completion.hasTooManyParked() && this.#progress.isNearlyCaughtUp()
   }
 
   hasReached(other: QuerySupervisor): boolean {
@@ -402,12 +426,14 @@ class Supervisor implements QuerySupervisor {
         return
       case 'progress':
         this.#progress.move(message)
+        this.#parked = message.parked ?? this.#parked
         if (message.traces !== undefined) {
           const { partition, events } = message
           this.#init.tracing?.batch({ ...message.traces, query: this.identity.name, partition, events })
         }
         this.#failures.progressed(message.partition, message.index)
         this.#thread.forgetCrashes()
+        this.completion.check()
         this.#asks.maybeSend()
         this.#init.onChange()
         return
@@ -418,6 +444,11 @@ class Supervisor implements QuerySupervisor {
       case 'parked':
         this.#parked = message.counts
         if (message.note !== null) this.#log('error', message.note)
+        this.completion.check()
+        this.#init.onChange()
+        return
+      case 'mark-failed':
+        this.#log('warn', `its read model cannot be marked as complete: ${message.error.message}`)
         return
       case 'failed':
         this.#failures.failed(message)
@@ -436,6 +467,9 @@ class Supervisor implements QuerySupervisor {
         return
       case 'answer':
         this.#asks.settle(message.id, message)
+        return
+      case 'answer-deferred':
+        this.#asks.defer(message.id)
         return
       case 'answer-failed':
         this.#asks.settle(message.id, { error: fromErrorBody(message.error) })
@@ -468,6 +502,7 @@ class Supervisor implements QuerySupervisor {
       contentHash: this.identity.contentHash,
       linkedHash: this.identity.linkedHash,
       history,
+      parkedAlongside: this.#init.parkedAlongside(),
       localLog:
         localLog === null || !mayReadLog
           ? null
@@ -485,13 +520,14 @@ class Supervisor implements QuerySupervisor {
     })
   }
 
-  #onOpened({ positions, note, parked, hasNext }: Extract<FromRunner, { type: 'opened' }>): void {
+  #onOpened({ positions, note, parked, hasNext, mark }: Extract<FromRunner, { type: 'opened' }>): void {
     this.#hasNext = hasNext
     this.#parked = parked
     if (note === null) this.#init.log.debug(this.identity.fields(), `${this.identity.label()} runs`)
     else this.#log('warn', note)
     const before = this.#progress.positions
     this.#progress.open(positions)
+    this.completion.open(mark)
     this.#thread.becomeOpen()
     this.identity.trustCode()
     const { source } = this.#init
@@ -503,13 +539,21 @@ class Supervisor implements QuerySupervisor {
     // A version that has just taken over was held for the swap. Release it after sending the heads, or it would report
     // that it has caught up.
     if (!this.#holds.isHeld()) this.#thread.post({ type: 'release' })
-    // A developer who has just saved the file expects the first answer to include the existing events. The wait is
-    // limited, because the history may be long.
+    if (this.identity.isServing) this.completion.start()
+    else this.#asks.maybeSend()
+    // The first answer after a restart should include the events that were missed. The wait is limited, because there
+    // may be many.
     if (this.#holds.isHeld()) this.#takeQuestions()
     else
       this.#cancelFirst = this.#init.clock.after(this.#init.limits.firstLookMs, () => this.#takeQuestions())
     this.#messages.open()
     this.#onSettled?.()
+    this.#init.onChange()
+  }
+
+  #onComplete(): void {
+    this.#thread.post({ type: 'complete', positions: [...this.#progress.positions] })
+    this.#asks.maybeSend()
     this.#init.onChange()
   }
 
@@ -549,6 +593,7 @@ class Supervisor implements QuerySupervisor {
     this.#cancelFirst?.()
     this.#cancelFirst = undefined
     if (this.#thread.phase === 'failed') this.identity.forgetUntrusted()
+    this.completion.stop()
     this.#messages.close()
     this.#holds.settle()
     this.#failures.pause()
@@ -569,6 +614,7 @@ class Supervisor implements QuerySupervisor {
     return {
       identity: this.identity,
       progress: this.#progress,
+      completion: this.completion,
       thread: this.#thread,
       holds: this.#holds,
       failures: this.#failures,

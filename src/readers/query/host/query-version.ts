@@ -2,6 +2,7 @@
 
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryBuild } from '../query.ts'
+import { whyRebuilt } from '../rebuild-rule.ts'
 import type { QuerySupervisor } from './query-supervisor.ts'
 
 export interface QueryVersion {
@@ -16,6 +17,10 @@ export interface QueryVersion {
   /** Whether this version is a rebuild from the same code. */
   readonly isRebuild: boolean
   readonly startedAtMs: number
+  /** Whether this version runs the code that was stored before the restart, because the files have changed. */
+  isStored: boolean
+  /** For a version that is being built: resolves when its first load has succeeded or failed. */
+  loaded?: Promise<void>
 }
 
 /** The current state of the query folder. */
@@ -53,14 +58,24 @@ export const isSame = (one: QuerySupervisor, other: QuerySupervisor): boolean =>
   one.formerly === other.formerly &&
   one.version === other.version &&
   one.contentHash === other.contentHash &&
-  one.linkedHash === other.linkedHash
+  one.linkedHash === other.linkedHash &&
+  canContinue(one, other)
+
+/** Whether the code of `next` can continue with the read model of `old`. */
+export const canContinue = (next: QuerySupervisor, old: QuerySupervisor): boolean =>
+  old.reads !== null &&
+  next.formerly === old.formerly &&
+  whyRebuilt(old.identity.fingerprint(), next.identity.fingerprint()) === null
 
 /** Returns the status of a version that is being built. `file` is null for a definition passed in code. */
 export function buildStatus({ supervisor }: QueryVersion, file: string | null): QueryBuild {
   const { version, state, reason, lag, ratePerSecond, lastError, positions } = supervisor.status()
   const contentHash = supervisor.parts().length === 0 && file !== null ? null : supervisor.contentHash
   const done = Object.values(positions).reduce((sum, index) => sum + index, 0)
-  const standing = reason === undefined ? { state } : { state, reason }
+  const { completion } = supervisor
+  const standing = completion.hasTooManyParked()
+    ? { state, reason: reason ?? completion.describeParked(), hasTooManyParked: true as const }
+    : { state, ...(reason === undefined ? {} : { reason }) }
   const progress = { done, total: done + lag }
   return { version, contentHash, ...standing, ratePerSecond, progress, lastError }
 }

@@ -6,6 +6,7 @@ import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import type { QueryState, QueryStatus } from '../query.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
 import type { MessageQueue } from './message-queue.ts'
+import type { QueryCompletion } from './query-completion.ts'
 import type { QueryFailures } from './query-failures.ts'
 import type { QueryHolds } from './query-holds.ts'
 import type { QueryIdentity } from './query-identity.ts'
@@ -17,6 +18,7 @@ export type VersionStatus = Omit<QueryStatus, 'building'>
 export interface VersionAspects {
   readonly identity: QueryIdentity
   readonly progress: QueryProgress
+  readonly completion: Pick<QueryCompletion, 'isBuilding' | 'describe'>
   readonly thread: Pick<PluginThread<never>, 'phase' | 'state'>
   readonly holds: Pick<QueryHolds, 'has'>
   readonly failures: Pick<QueryFailures, 'last'>
@@ -30,6 +32,7 @@ export function versionStatus(
   const { identity, progress, thread, lastError } = version
   const messages = more.messages.counts()
   const lag = progress.lag()
+  const incomplete = identity.isServing ? version.completion.describe() : null
   const mayRun = thread.phase !== 'failed' && thread.phase !== 'stopped'
   return {
     name: identity.name,
@@ -42,6 +45,7 @@ export function versionStatus(
     parked: more.parked.failed,
     held: more.parked.held,
     progress: !progress.hasCaughtUp && lag > 0 && mayRun ? progress.done() : null,
+    ...(incomplete === null ? {} : { incomplete }),
     positions: Object.fromEntries([...progress.positions].sort(([a], [b]) => a - b)),
     file: identity.file,
     lastError: lastError.last,
@@ -54,6 +58,7 @@ type StateAndReason = Pick<QueryStatus, 'state' | 'reason'>
 /** Returns the state, which is determined by the first condition that blocks the query. */
 function stateOf({
   progress,
+  completion,
   thread,
   holds,
   failures,
@@ -65,7 +70,7 @@ function stateOf({
   if (holds.has('pause')) return { state: 'paused' }
   const failure = failures.last()
   if (failure !== null) return { state: 'retrying', ...reasonOf(failure) }
-  return { state: progress.isUpToDate() ? 'running' : 'catching-up' }
+  return { state: progress.isUpToDate() && !completion.isBuilding ? 'running' : 'catching-up' }
 }
 
 const reasonOf = (error: LastError | null): Pick<StateAndReason, 'reason'> =>
@@ -93,6 +98,12 @@ export function describeQueryStall({ name, state, reason, lag, building }: Query
       what: `query ${name}: its new version is waiting for the archive`,
       because: building?.reason,
       todo: archiveWaitAdvice,
+    }
+  if (building?.hasTooManyParked === true)
+    return {
+      what: `query ${name}: its new version does not take over`,
+      because: building.reason,
+      todo: `the old one keeps answering; correct the file, or see \`glyn-node queries parked ${name}\` and retry or drop the entries`,
     }
   if (building?.reason !== undefined)
     return {

@@ -32,6 +32,11 @@ export interface VersionSwap {
       exchange(): void
     },
   ): Promise<boolean>
+  /**
+   * Lets new code continue with the read model of the old version. Questions wait while the new thread starts.
+   * `exchange` creates the new serving version, without starting it.
+   */
+  replaceCode(old: QuerySupervisor, exchange: () => QuerySupervisor): Promise<void>
   /** Rechecks a waiting swap. Call it when a version has advanced or the query is closing. */
   recheck(): void
 }
@@ -54,6 +59,12 @@ export function createVersionSwap({ clock, limits, isClosed }: VersionSwapInit):
     return hasCaughtUp() && !isClosed()
   }
 
+  const handOver = async (old: QuerySupervisor, next: QuerySupervisor): Promise<void> => {
+    old.handOver(next)
+    await within(clock, limits.closeMsMax, old.whenAnswered())
+    await old.close(replaced)
+  }
+
   return {
     async swap({ old, next }, { isWanted, exchange }) {
       await old.hold('swap')
@@ -63,11 +74,18 @@ export function createVersionSwap({ clock, limits, isClosed }: VersionSwapInit):
       }
       exchange()
       next.serve()
-      old.handOver(next)
-      await within(clock, limits.closeMsMax, old.whenAnswered())
-      await old.close(replaced)
+      // The new version has every event of the old one, so it is complete if that one is.
+      if (!old.completion.isBuilding && !old.isTruncated) next.completion.complete()
+      await handOver(old, next)
       await next.takeOver()
       return true
+    },
+    async replaceCode(old, exchange) {
+      await old.hold('swap')
+      if (isClosed()) return
+      const next = exchange()
+      await handOver(old, next)
+      if (!isClosed()) await next.start()
     },
     recheck: () => onMove?.(),
   }

@@ -86,6 +86,7 @@ export function startQueryRunner(init: RunnerInit): void {
         type: 'loaded',
         ...names,
         version,
+        rebuildOn: loaded.rebuildOn,
         questions,
         onError,
         attempts,
@@ -216,6 +217,9 @@ class Runner {
         break
       case 'adopt':
         this.#model.adopt(message.path)
+        break
+      case 'complete':
+        this.#model.complete(message.positions)
         break
       case 'message':
         this.#handleMessage(message)
@@ -362,7 +366,14 @@ class Runner {
       this.#failAt(partition, failure)
       return
     }
-    this.#post({ type: 'progress', partition, index: throughIndex, ...handledOf(batch, throughIndex) })
+    const parked = model.parked.counts()
+    this.#post({
+      type: 'progress',
+      partition,
+      index: throughIndex,
+      ...handledOf(batch, throughIndex),
+      parked,
+    })
     const first = events[0]
     const name = nameOf({ partition, index: throughIndex })
     const of = first === undefined ? '' : ` of ${first.aggregate.type} ${first.aggregate.id}`
@@ -376,7 +387,9 @@ class Runner {
   }
 
   async #reply(message: AskMessage): Promise<void> {
-    this.#post(await this.#asks.reply(message))
+    const isBuilding = (this.#model.current?.mark ?? null) !== null
+    if (isBuilding && message.needsComplete) this.#post({ type: 'answer-deferred', id: message.id })
+    else this.#post(await this.#asks.reply(message))
   }
 
   /** Always runs between batches, because a batch of the full form is synchronous. */

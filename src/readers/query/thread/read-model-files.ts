@@ -5,6 +5,7 @@ import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import { syncDirectory } from '../../../store/sync-directory.ts'
+import { readMark } from './building-mark.ts'
 import {
   differenceOf,
   isDamage,
@@ -77,14 +78,22 @@ export function moveReadModel(model: ReadModel, paths: { readonly from: string; 
 }
 
 function hasIdentity(path: string, identity: ReadModelIdentity): boolean {
-  if (!existsSync(path)) return false
+  const found = inspectReadModel(path)
+  return found !== null && differenceOf(found.identity, identity) === null
+}
+
+/** Describes a read model that no runner has open. Returns null if it is missing, empty or damaged. */
+export function inspectReadModel(
+  path: string,
+): { readonly identity: ReadModelIdentity; readonly isBuilding: boolean } | null {
+  if (!existsSync(path)) return null
   let db: Sqlite.Database | undefined
   try {
     db = new Sqlite(path, { fileMustExist: true })
-    const known = readIdentity(db)
-    return known !== null && differenceOf(known, identity) === null
+    const identity = readIdentity(db)
+    return identity === null ? null : { identity, isBuilding: readMark(db) !== null }
   } catch (error) {
-    if (isDamage(error)) return false
+    if (isDamage(error)) return null
     throw error
   } finally {
     db?.close()

@@ -4,6 +4,15 @@ import { dirname } from 'node:path'
 import Sqlite, { type Database } from 'better-sqlite3'
 import { messageOf } from '../../../core/errors.ts'
 import type { EntryRef } from '../../../core/record.ts'
+import { type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
+import {
+  type BuildingMark,
+  hasTable,
+  markOfReplacement,
+  readMark,
+  removeMark,
+  writeMark,
+} from './building-mark.ts'
 import { cachePrepare } from './cached-prepare.ts'
 import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
 
@@ -19,6 +28,12 @@ export interface ReadModel {
    */
   writeCheckpoint(partition: number, index: number, entry?: EntryRef): void
   readonly parked: ParkedEntries
+  /** Null if the read model is complete. */
+  readonly mark: BuildingMark | null
+  /** Removes the building mark. If the write fails, this throws, and the mark returns when the file is reopened. */
+  complete(): void
+  /** Records the code that continues with this read model. Call it once that code's `init` has succeeded. */
+  recordIdentity(): void
   readonly transaction: {
     begin(): void
     commit(): void
@@ -37,14 +52,8 @@ export interface ReadModel {
 /**
  * Identifies the code and the history that a read model was built from. If either differs, the read model is rebuilt.
  */
-export interface ReadModelIdentity {
+export interface ReadModelIdentity extends QueryFingerprint {
   readonly name: string
-  readonly version: number
-  readonly contentHash: string
-  /**
-   * The hash of the linked parts of the code. A read model from an earlier release has none, and is assumed to match.
-   */
-  readonly linkedHash?: string
   /** Identifies the event history, that is, the cluster. */
   readonly history: string
 }
@@ -58,7 +67,7 @@ export interface OpenedReadModel {
 /**
  * Opens or creates the database at `path`, which may be `:memory:`. A database with another identity is deleted. A
  * damaged one is renamed to `<path>.damaged` and recreated. `beforeNew` is called before a read model is created or
- * replaced. Throws the errors of SQLite and of `beforeNew`.
+ * replaced. A new read model is marked as building. Throws the errors of SQLite and of `beforeNew`.
  */
 export function openReadModel(
   path: string,
@@ -66,9 +75,16 @@ export function openReadModel(
   {
     connect = connectFile,
     beforeNew = () => {},
-  }: { readonly connect?: ConnectReadModel | undefined; readonly beforeNew?: () => void } = {},
+    parkedAlongside = null,
+  }: {
+    readonly connect?: ConnectReadModel | undefined
+    readonly beforeNew?: () => void
+    /** The number of parked entries in the read model that this one is built alongside. */
+    readonly parkedAlongside?: number | null
+  } = {},
 ): OpenedReadModel {
-  if (path === ':memory:') return { model: prepare(new Sqlite(path), identity), note: null }
+  let mark: BuildingMark = { parkedAllowed: parkedAlongside }
+  if (path === ':memory:') return { model: prepare(new Sqlite(path), identity, mark), note: null }
   try {
     const db = connect(path)
     const found = readIdentity(db)
@@ -76,15 +92,16 @@ export function openReadModel(
       return { model: prepare(db, identity), note: null }
     try {
       beforeNew()
+      if (parkedAlongside === null && found?.history === identity.history) mark = markOfReplacement(db)
     } catch (error) {
       db.close()
       throw error
     }
-    if (found === null) return { model: prepare(db, identity), note: null }
+    if (found === null) return { model: prepare(db, identity, mark), note: null }
     db.close()
     removeFiles(path)
     const note = `${differenceOf(found, identity)}; the read model is built again from the first event`
-    return { model: prepare(connect(path), identity), note }
+    return { model: prepare(connect(path), identity, mark), note }
   } catch (error) {
     if (!isDamage(error)) throw error
     return replaceDamaged(path, { identity, error })
@@ -149,9 +166,13 @@ export function readIdentity(db: Database): ReadModelIdentity | null {
     const identity = db
       .prepare('select name, version, content_hash as contentHash, history from glyn_query')
       .get() as ReadModelIdentity
-    const hasLinked = db.prepare(`select 1 from sqlite_master where name = 'glyn_linked'`).get() !== undefined
-    const linkedHash = hasLinked ? db.prepare('select hash from glyn_linked').pluck().get() : undefined
-    return linkedHash === undefined ? identity : { ...identity, linkedHash: String(linkedHash) }
+    const readText = (table: string, column: string): string | undefined =>
+      hasTable(db, table) ? db.prepare<[], string>(`select ${column} from ${table}`).pluck().get() : undefined
+    return {
+      ...identity,
+      linkedHash: readText('glyn_linked', 'hash'),
+      selection: readText('glyn_selection', 'selection'),
+    }
   } catch (error) {
     db.close()
     throw error
@@ -161,14 +182,15 @@ export function readIdentity(db: Database): ReadModelIdentity | null {
 /** Describes how two identities differ, or returns null if they match. */
 export function differenceOf(found: ReadModelIdentity, wanted: ReadModelIdentity): string | null {
   if (found.history !== wanted.history) return `it was built from another history (${found.history})`
-  if (found.version !== wanted.version) return `version ${wanted.version} replaces version ${found.version}`
-  if (found.contentHash !== wanted.contentHash) return 'the code of the query has changed'
-  if ((found.linkedHash ?? wanted.linkedHash ?? '') !== (wanted.linkedHash ?? ''))
-    return 'code that the query imports by a name has changed'
-  return null
+  return whyRebuilt(found, wanted)
 }
 
-function prepare(db: Database, identity: ReadModelIdentity): ReadModel {
+/** `newMark` is written only if the database is new. */
+function prepare(
+  db: Database,
+  identity: ReadModelIdentity,
+  newMark: BuildingMark = { parkedAllowed: null },
+): ReadModel {
   try {
     db.transaction(() => {
       db.exec(`
@@ -180,10 +202,13 @@ function prepare(db: Database, identity: ReadModelIdentity): ReadModel {
         create table if not exists glyn_last_entry
           (partition integer primary key, position integer not null, hash integer not null) strict;
         create table if not exists glyn_linked (hash text not null) strict;
+        create table if not exists glyn_selection (selection text not null) strict;
         ${parkedTables}
       `)
       if (db.prepare('select count(*) from glyn_query').pluck().get() === 0) {
         db.prepare('insert into glyn_query values (@name, @version, @contentHash, @history)').run(identity)
+        writeMark(db, newMark)
+        writeSelection(db, identity)
       }
       if (db.prepare('select count(*) from glyn_linked').pluck().get() === 0)
         db.prepare('insert into glyn_linked values (?)').run(identity.linkedHash ?? '')
@@ -204,6 +229,7 @@ function prepare(db: Database, identity: ReadModelIdentity): ReadModel {
     const writeEntry = db.prepare('insert or replace into glyn_last_entry values (?, ?, ?)')
     const positions = new Map(rows)
     const parked = createParkedEntries(db)
+    let mark = readMark(db)
     const rollBack = statement(db, 'rollback')
     const rollBackToGroup = statement(db, 'rollback to glyn_group')
     const releaseGroup = statement(db, 'release glyn_group')
@@ -244,6 +270,15 @@ function prepare(db: Database, identity: ReadModelIdentity): ReadModel {
         lastEntries.set(partition, entry)
       },
       parked,
+      get mark() {
+        return mark
+      },
+      complete() {
+        if (mark === null) return
+        mark = null
+        removeMark(db)
+      },
+      recordIdentity: () => recordIdentity(db, identity),
       transaction,
       readOnly,
       close: () => void db.close(),
@@ -252,6 +287,24 @@ function prepare(db: Database, identity: ReadModelIdentity): ReadModel {
     db.close()
     throw error
   }
+}
+
+/** With `rebuildOn: 'version'`, the code may differ from the one that built the read model. */
+function recordIdentity(db: Database, identity: ReadModelIdentity): void {
+  const found = readIdentity(db)
+  const { contentHash, linkedHash = '', selection } = identity
+  if (found?.contentHash === contentHash && found.linkedHash === linkedHash && found.selection === selection)
+    return
+  db.transaction(() => {
+    db.prepare('update glyn_query set content_hash = ?').run(contentHash)
+    db.prepare('update glyn_linked set hash = ?').run(linkedHash)
+    writeSelection(db, identity)
+  })()
+}
+
+function writeSelection(db: Database, { selection }: ReadModelIdentity): void {
+  db.prepare('delete from glyn_selection').run()
+  if (selection !== undefined) db.prepare('insert into glyn_selection values (?)').run(selection)
 }
 
 function statement(db: Database, source: string): () => void {

@@ -1,6 +1,7 @@
 // Manages the read model of a runner: opens it, moves it to another path, and reopens it if it is damaged or closed.
 import { toErrorText } from '../../../plugin/error-text.ts'
 import type { NormalQuery } from '../define-query.ts'
+import { selectionOf } from '../rebuild-rule.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { checkInit } from './check-init.ts'
 import {
@@ -17,7 +18,7 @@ export interface RunnerModelInit {
   readonly query: NormalQuery
   readonly settings: Pick<
     Extract<ToRunner, { type: 'open' }>,
-    'path' | 'nextPath' | 'contentHash' | 'linkedHash' | 'history' | 'cacheBytes'
+    'path' | 'nextPath' | 'contentHash' | 'linkedHash' | 'history' | 'cacheBytes' | 'parkedAlongside'
   >
   /** Defaults to opening files. */
   readonly connect?: ConnectReadModel | undefined
@@ -36,6 +37,8 @@ export interface RunnerModel {
   open(): void
   /** Moves the read model to this path, replacing any file there. No batch may be in progress. */
   adopt(path: string): void
+  /** Removes the building mark, if the read model has reached these positions. */
+  complete(positions: Extract<ToRunner, { type: 'complete' }>['positions']): void
   /** Reopens the database if it is closed or this error shows damage, because a retry cannot fix either. */
   repair(error: unknown): void
   close(): void
@@ -43,21 +46,24 @@ export interface RunnerModel {
 
 export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   const { query, connect, post } = init
-  const { nextPath, contentHash, linkedHash, history } = init.settings
-  const identity = { name: query.name, version: query.version, contentHash, linkedHash, history }
+  const { nextPath, contentHash, linkedHash, history, parkedAlongside } = init.settings
+  const { name, version, rebuildOn } = query
+  const selection = selectionOf(query.definition ?? {})
+  const identity = { name, version, rebuildOn, selection, contentHash, linkedHash, history }
   let model: ReadModel | undefined
   let hasNext = false
   let currentPath = init.settings.path
 
   const reportOpened = (opened: ReadModel, note: string | null): void => {
     const positions = [...opened.positions]
-    post({ type: 'opened', positions, note, parked: opened.parked.counts(), hasNext })
+    post({ type: 'opened', positions, note, parked: opened.parked.counts(), hasNext, mark: opened.mark })
   }
 
   const activate = (opened: OpenedReadModel): void => {
     try {
       opened.model.db.pragma(`cache_size = -${Math.ceil(init.settings.cacheBytes / 1024)}`)
       query.definition?.init?.(opened.model.db)
+      opened.model.recordIdentity()
     } catch (error) {
       opened.model.close()
       throw error
@@ -76,7 +82,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       if (nextPath !== null) hasNext = settleReadModels({ path: currentPath, nextPath, identity })
       // Check before replacing anything, so that the old read model survives if the old code is restored.
       const beforeNew = (): void => checkInit(db => query.definition?.init?.(db))
-      activate(openReadModel(currentPath, identity, { connect, beforeNew }))
+      activate(openReadModel(currentPath, identity, { connect, beforeNew, parkedAlongside }))
     },
     adopt(path) {
       const moving = model
@@ -94,6 +100,14 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       } catch (error) {
         moving.close()
         post({ type: 'load-failed', error: toErrorText(error) })
+      }
+    },
+    complete(positions) {
+      if (!positions.every(([partition, index]) => (model?.positions.get(partition) ?? 0) >= index)) return
+      try {
+        model?.complete()
+      } catch (error) {
+        post({ type: 'mark-failed', error: toErrorText(error) })
       }
     },
     repair(error) {

@@ -1,0 +1,98 @@
+// Keeps a restarted node unready while its changed queries are being built or are broken, so that a rolling deployment
+// waits, and a broken release stops at its first node. A query must never take commands away from the whole cluster
+// (G6), so the gate stays closed only while at least half of the voting members are ready.
+import { type ClusterNode, type ClusterState, members } from '../cluster/cluster-state.ts'
+import type { MemberCalls, MemberReply } from '../cluster/member-calls.ts'
+import type { Clock } from '../core/clock.ts'
+import { levelOf } from '../core/level.ts'
+import type { Log } from '../core/log.ts'
+
+const surveyIntervalMs = 1000
+const surveyTimeoutMs = 2000
+/** A node that has just started may not be connected to every member yet. After this time, silence means not ready. */
+const silenceMsMax = 5000
+/** The first level whose members report their readiness. */
+const reportingLevel = 5
+
+export interface RolloutGateNeeds {
+  readonly clock: Clock
+  readonly log: Log
+  readonly members: MemberCalls
+  readonly state: () => ClusterState
+  /** The names of the queries that are not deployed yet. See `undeployed` of the query host. */
+  readonly undeployedQueries: () => readonly string[]
+}
+
+export interface RolloutGate {
+  /**
+   * Returns why the node withholds its readiness, or null. Call it only if the node is otherwise ready: after the first
+   * null, the gate stays open.
+   */
+  reason(): string | null
+}
+
+export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolean): RolloutGate {
+  const { clock, log } = needs
+  const askReady = needs.members.method<undefined, { readonly isReady: boolean }>('node.readiness', () => ({
+    isReady: isReady(),
+  }))
+  let isOpen = false
+  let isSurveying = false
+  let surveyedAtMs = Number.NEGATIVE_INFINITY
+  /** When the surveys began to find too few ready members. Undefined if the last one found enough. */
+  let tooFewSinceMs: number | undefined
+  let isNeeded = false
+
+  const voters = (): readonly ClusterNode[] => members(needs.state()).filter(({ role }) => role === 'full')
+  const otherVoters = (): readonly ClusterNode[] =>
+    voters().filter(({ peerId }) => peerId !== needs.members.self)
+  const isHalf = (count: number): boolean => 2 * count >= voters().length
+
+  /** An older release cannot report its readiness, but it responds, and no query keeps it from being ready. */
+  const isReadyBy = (reply: MemberReply<{ readonly isReady: boolean }>): boolean =>
+    reply.failure === null
+      ? reply.answer.isReady
+      : reply.failure === 'unsupported' &&
+        levelOf(needs.state().nodes.get(reply.peerId) ?? {}) < reportingLevel
+
+  async function survey(): Promise<void> {
+    const peerIds = otherVoters().map(({ peerId }) => peerId)
+    const replies = await askReady.onAll(undefined, { peerIds, timeoutMs: surveyTimeoutMs })
+    const hasEnough = isHalf(replies.filter(isReadyBy).length)
+    tooFewSinceMs = hasEnough ? undefined : (tooFewSinceMs ?? clock.now())
+    const mayHaveEnough = isHalf(replies.filter(reply => reply.failure !== null || isReadyBy(reply)).length)
+    isNeeded = tooFewSinceMs !== undefined && (!mayHaveEnough || clock.now() - tooFewSinceMs >= silenceMsMax)
+  }
+
+  function maybeSurvey(): void {
+    if (isSurveying || clock.now() - surveyedAtMs < surveyIntervalMs) return
+    isSurveying = true
+    surveyedAtMs = clock.now()
+    void survey()
+      .catch((error: unknown) =>
+        log.warn({ error: String(error) }, 'node: cannot ask members if they are ready'),
+      )
+      .finally(() => {
+        isSurveying = false
+      })
+  }
+
+  return {
+    reason() {
+      if (isOpen) return null
+      const queries = needs.undeployedQueries()
+      if (queries.length > 0 && !isNeeded && isHalf(otherVoters().length)) {
+        maybeSurvey()
+        // The endpoint needs no access token, so the reason contains no names.
+        return `${queries.length} of its queries are being built or do not load; see \`glyn-node queries\``
+      }
+      isOpen = true
+      if (queries.length > 0 && isNeeded)
+        log.warn(
+          { queries },
+          'node: it reports ready although queries are being built or do not load, because fewer than half of the voting members are ready',
+        )
+      return null
+    },
+  }
+}

@@ -1,0 +1,152 @@
+// Decides when a new read model is complete. Until then it is marked as building, and answers only callers that accept
+// a partial answer.
+import type { Clock } from '../../../core/clock.ts'
+import { messageOf } from '../../../core/errors.ts'
+import { pause } from '../../../time/waiting.ts'
+import type { EventSource, IncompleteReadModel } from '../query.ts'
+import type { BuildingMark } from '../thread/building-mark.ts'
+import type { ParkedCounts } from '../thread/parked-entries.ts'
+import type { QueryProgress } from './query-progress.ts'
+
+/**
+ * Under load a query never has a lag of zero, so it chases a snapshot of the heads. If that takes longer than this, the
+ * heads are no longer current, and the leaders are asked again.
+ */
+const currentForMs = 2000
+const retryDelayMs = 500
+
+export interface QueryCompletionInit {
+  readonly source: Pick<EventSource, 'heads' | 'currentHeads'>
+  readonly progress: Pick<QueryProgress, 'indexOf' | 'done'>
+  readonly clock: Clock
+  parked(): ParkedCounts
+  /** The number of parked entries in the read model that this one is built alongside, or null if there is none. */
+  parkedAlongside(): number | null
+  onComplete(): void
+}
+
+export class QueryCompletion {
+  readonly #init: QueryCompletionInit
+  #mark: BuildingMark | null = null
+  #markedAtMs = 0
+  /** Defined while the query is chasing the heads. */
+  #chase: AbortController | undefined
+  #target: { readonly heads: ReadonlyMap<number, number>; readonly atMs: number } | undefined
+  #headsError: string | undefined
+  #hasCaughtUp = false
+
+  constructor(init: QueryCompletionInit) {
+    this.#init = init
+  }
+
+  /** False until a read model was opened. */
+  get isBuilding(): boolean {
+    return this.#mark !== null
+  }
+
+  /** Records the mark of a newly opened read model. */
+  open(mark: BuildingMark | null): void {
+    this.stop()
+    if (this.#mark === null) this.#markedAtMs = this.#init.clock.now()
+    this.#mark = mark
+    this.#hasCaughtUp = false
+  }
+
+  /** Starts to chase the heads. A version that is built alongside another one chases that version instead. */
+  start(): void {
+    if (this.#mark === null) return
+    this.#chase = new AbortController()
+    void this.#aim(this.#chase.signal)
+  }
+
+  stop(): void {
+    this.#chase?.abort()
+    this.#chase = undefined
+    this.#target = undefined
+  }
+
+  /** Call this when the positions or the parked counts have changed. */
+  check(): void {
+    if (this.#chase === undefined) return
+    const target = this.#target
+    if (target !== undefined && this.#hasReached(target.heads)) {
+      this.#target = undefined
+      if (this.#init.clock.now() - target.atMs <= currentForMs) this.#hasCaughtUp = true
+      else void this.#aim(this.#chase.signal)
+    }
+    if (this.#hasCaughtUp && !this.hasTooManyParked()) this.complete()
+  }
+
+  complete(): void {
+    if (this.#mark === null) return
+    this.stop()
+    this.#mark = null
+    this.#init.onComplete()
+  }
+
+  /** The number of parked entries that a replacement for this read model may have. Null if any number is allowed. */
+  parkedAllowed(): number | null {
+    if (this.#mark === null) return this.#init.parked().failed
+    const known = [this.#mark.parkedAllowed, this.#init.parkedAlongside()].filter(count => count !== null)
+    return known.length === 0 ? null : Math.max(...known)
+  }
+
+  /** Whether the read model lacks events that the one it replaces has handled. */
+  hasTooManyParked(): boolean {
+    const allowed = this.#mark === null ? null : this.parkedAllowed()
+    const { failed, held } = this.#init.parked()
+    // Held entries without a failed one have just been released, and are being handled.
+    return allowed !== null && (failed > allowed || (failed === 0 && held > 0))
+  }
+
+  /** Explains `hasTooManyParked`. */
+  describeParked(): string {
+    return `it has parked ${this.#init.parked().failed} entries, and the read model that it replaces ${this.parkedAllowed()}`
+  }
+
+  /** Returns null if the read model is complete. */
+  describe(): IncompleteReadModel | null {
+    if (this.#mark === null) return null
+    const forMs = Math.round(this.#init.clock.now() - this.#markedAtMs)
+    return { progress: this.#init.progress.done(), reason: this.#reason(), forMs }
+  }
+
+  #reason(): string {
+    if (this.hasTooManyParked()) return this.describeParked()
+    const { done, total } = this.#init.progress.done()
+    if (done < total || this.#chase === undefined) return `it has processed ${done} of ${total} entries`
+    const why = this.#headsError === undefined ? '' : `: ${this.#headsError}`
+    return `it is waiting for the leaders of the partitions to report their last entries${why}`
+  }
+
+  /** Asks for the current heads until they are known, and makes them the target. */
+  async #aim(signal: AbortSignal): Promise<void> {
+    const { source, clock } = this.#init
+    while (!signal.aborted) {
+      let heads: ReadonlyMap<number, number>
+      try {
+        heads = source.currentHeads === undefined ? source.heads() : await source.currentHeads()
+      } catch (error) {
+        // The status and the errors of waiting requests report it.
+        this.#headsError = messageOf(error)
+        await pause(clock, retryDelayMs, signal)
+        continue
+      }
+      if (signal.aborted) return
+      this.#headsError = undefined
+      this.#target = { heads, atMs: clock.now() }
+      this.check()
+      return
+    }
+  }
+
+  #hasReached(target: ReadonlyMap<number, number>): boolean {
+    const { source, progress } = this.#init
+    for (const [partition, index] of target) {
+      const position = progress.indexOf(partition)
+      // A head falls if a shared store loses entries.
+      if (position < index && position < (source.heads().get(partition) ?? 0)) return false
+    }
+    return true
+  }
+}

@@ -1,0 +1,160 @@
+// Stores the code of each serving query next to its read model. After a restart with changed files, that code keeps
+// answering while the new version is built.
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { basename, dirname, join, relative, resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { messageOf } from '../../../core/errors.ts'
+import type { Log } from '../../../core/log.ts'
+import { urlOf } from '../../../plugin/import-plugin.ts'
+import { hashBytes } from '../../../plugin/plugin-parts.ts'
+import type { KeptCode } from '../../../plugin/resolve-hook.ts'
+import type { QueryNames } from '../define-query.ts'
+import type { QueryPlugin } from '../load-queries.ts'
+import { type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
+import { inspectReadModel, readModelPaths } from '../thread/read-model-files.ts'
+
+/** The version that served before the restart. */
+export interface StoredVersion extends QueryNames {
+  /** The query's file as it was then. */
+  readonly plugin: QueryPlugin
+  readonly code: KeptCode
+}
+
+export interface ServingCode extends QueryNames {
+  /** False for the function form, whose old side effects must not continue after a deployment. */
+  readonly canAnswer: boolean
+  readonly fingerprint: QueryFingerprint
+  readonly code: KeptCode
+}
+
+/** Failures are logged, not thrown: without stored code, a changed query merely makes its callers wait. */
+export interface CodeStore {
+  /** Whether this query file has loaded in an earlier run of the node. */
+  hasLoaded(plugin: QueryPlugin): boolean
+  /** Returns the stored version if the files have changed since, and it has a complete read model to answer from. */
+  findOutdated(plugin: QueryPlugin): StoredVersion | null
+  save(file: string, serving: ServingCode): void
+  /** Deletes the code of all query files except these. */
+  keepOnly(files: readonly string[]): void
+}
+
+/** Paths are relative to the folder of the query's file, because each release may be unpacked somewhere else. */
+interface Content extends Omit<ServingCode, 'code'> {
+  /** The query's own file comes first. `source` is base64. */
+  readonly parts: readonly { readonly path: string; readonly source: string; readonly isLinked: boolean }[]
+  readonly imports: readonly (readonly [requested: RelativeUrl, resolved: RelativeUrl])[]
+}
+
+interface RelativeUrl {
+  readonly path: string
+  readonly search: string
+}
+
+/** Keeps one file per query file in `<folder>/code`. `folder` holds the read models. */
+export function openCodeStore(init: {
+  readonly folder: string
+  readonly history: string
+  readonly log: Log
+}): CodeStore {
+  const { folder, history, log } = init
+  const codeFolder = join(folder, 'code')
+  const pathOf = (file: string): string => join(codeFolder, `${basename(file)}.json`)
+
+  function attempt<Result>(what: string, action: () => Result): Result | null {
+    try {
+      return action()
+    } catch (error) {
+      log.warn({}, `${what}: ${messageOf(error)}`)
+      return null
+    }
+  }
+
+  function findOutdated(plugin: QueryPlugin): StoredVersion | null {
+    if (!existsSync(pathOf(plugin.file))) return null
+    const content = JSON.parse(readFileSync(pathOf(plugin.file), 'utf8')) as Content
+    if (!content.canAnswer) return null
+    const stored = toVersion(content, plugin)
+    if (
+      stored.code.parts.every(({ file, hash }) => existsSync(file) && hashBytes(readFileSync(file)) === hash)
+    )
+      return null
+    const model = inspectReadModel(readModelPaths(folder, content.formerly).path)
+    if (model === null || model.isBuilding || model.identity.history !== history) return null
+    return whyRebuilt(model.identity, content.fingerprint) === null ? stored : null
+  }
+
+  function save(file: string, serving: ServingCode): void {
+    const path = pathOf(file)
+    const text = JSON.stringify(toContent(serving))
+    if (existsSync(path) && readFileSync(path, 'utf8') === text) return
+    mkdirSync(codeFolder, { recursive: true })
+    // Source code may contain secrets.
+    writeFileSync(`${path}.new`, text, { mode: 0o600 })
+    renameSync(`${path}.new`, path)
+  }
+
+  function keepOnly(files: readonly string[]): void {
+    if (!existsSync(codeFolder)) return
+    const kept = new Set(files.map(pathOf))
+    for (const name of readdirSync(codeFolder))
+      if (!kept.has(join(codeFolder, name))) rmSync(join(codeFolder, name), { force: true })
+  }
+
+  return {
+    // Releases up to 0.4.0 stored no code, but a query is usually named after its file.
+    hasLoaded: ({ file, name }) => existsSync(pathOf(file)) || existsSync(readModelPaths(folder, name).path),
+    findOutdated: plugin =>
+      attempt(`query ${plugin.name}: its stored code in ${codeFolder} cannot be used`, () =>
+        findOutdated(plugin),
+      ),
+    save: (file, serving) =>
+      void attempt(`query ${serving.name}: its code cannot be stored`, () => save(file, serving)),
+    keepOnly: files => void attempt('the code of removed queries cannot be deleted', () => keepOnly(files)),
+  }
+}
+
+function toContent({ code, ...rest }: ServingCode): Content {
+  const base = dirname(code.parts[0]?.file ?? '')
+  const toRelative = (url: string): RelativeUrl => ({
+    path: relative(base, fileURLToPath(url)),
+    search: new URL(url).search,
+  })
+  return {
+    ...rest,
+    parts: code.parts.map(({ file, source, isLinked }) => ({
+      path: relative(base, file),
+      source: Buffer.from(source).toString('base64'),
+      isLinked,
+    })),
+    imports: [...code.requested]
+      .filter(([requested]) => requested.startsWith('file:'))
+      .map(([requested, resolved]) => [toRelative(requested), toRelative(resolved)]),
+  }
+}
+
+/** Places the stored files where the query's file is now, so that they find the installed packages. */
+function toVersion({ name, formerly, parts: stored, imports }: Content, current: QueryPlugin): StoredVersion {
+  const ownFile = realpathSync(current.file)
+  const base = dirname(ownFile)
+  const toUrl = ({ path, search }: RelativeUrl): string =>
+    `${pathToFileURL(resolve(base, path)).href}${search}`
+  const parts = stored.map(({ path, source: encoded, isLinked }, index) => {
+    const source = Buffer.from(encoded, 'base64')
+    return { file: index === 0 ? ownFile : resolve(base, path), hash: hashBytes(source), source, isLinked }
+  })
+  const [own] = parts
+  if (own === undefined) throw new Error('it has no files')
+  const plugin = { ...current, contentHash: own.hash }
+  const requested = new Map(imports.map(([from, to]) => [toUrl(from), toUrl(to)]))
+  requested.set(urlOf(plugin), urlOf({ ...plugin, file: ownFile }))
+  return { name, formerly, plugin, code: { parts, requested } }
+}
