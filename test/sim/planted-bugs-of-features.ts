@@ -1,4 +1,4 @@
-// Planted bugs in encryption, named consumers, dead letters and `status`.
+// Planted bugs in encryption, named consumers, dead letters, read models and `status`.
 import type { PlantedBug } from './planted-bugs.ts'
 
 const smallWorld: PlantedBug['world'] = {
@@ -173,6 +173,19 @@ export const featureBugs: readonly PlantedBug[] = [
         file: 'src/features/dead-letters/parked-events-api.ts',
         find: '(a.time < b.time ? -1 : 1))',
         replace: '(a.time < b.time ? -1 : 1)).slice(1)',
+      },
+    ],
+  },
+  {
+    name: 'partial-answer',
+    what: 'a new read model answers before it has caught up',
+    seedsMax: 10,
+    world: { ...smallWorld, faults: ['join', 'slow-link', 'plugin'] },
+    changes: [
+      {
+        file: 'src/readers/query/host/query-completion.ts',
+        find: 'if (this.#hasCaughtUp && !this.hasTooManyParked())',
+        replace: 'if (!this.hasTooManyParked())',
       },
     ],
   },

@@ -18,6 +18,7 @@ import type { AnyProcess } from '../../readers/process/define-process.ts'
 import { processAggregate } from '../../readers/process/process-aggregate.ts'
 import { checkpointAggregate } from '../../readers/reactions/checkpoint-aggregate.ts'
 import { restoredAggregate } from '../../readers/reactions/restores.ts'
+import { startAnswerWatch, withGapReport } from './answer-watch.ts'
 import { createArchiveWorld } from './archive/archive-world.ts'
 import { customer } from './archive/customers.ts'
 import { type Backups, restoreTo, startBackups } from './backups.ts'
@@ -211,9 +212,9 @@ export async function runSimulation(
       }),
     ),
     queriesOf: peerId =>
-      init.queries.map(query =>
-        ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId),
-      ),
+      init.queries
+        .map(query => withGapReport(query, oracle, plan.partitions))
+        .map(query => ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId)),
     handlersOf: peerId => reactions.handlers(peerId),
     processes: reactions.processes(),
     settings: {
@@ -411,6 +412,7 @@ export async function runSimulation(
       violated,
       isOver: () => isEnding,
     })
+    startAnswerWatch({ time, nodes: ready, violated, isOver: () => isEnding })
     health.start()
     if (plan.upgrades && !isViolated()) await orderPhases.upgrade()
     if (plan.standstill && isOrdered && !isViolated())
