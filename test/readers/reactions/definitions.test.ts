@@ -184,7 +184,10 @@ t.test('dates of timers are dates', async t => {
   )
   t.throws(() => at(new Date('x'), sent), invalid(/at: the date is a Date; allowed: a valid Date, or a text/))
   t.throws(() => at('2026-03-01', []), invalid(/at: what to do: found \[\]; allowed: send/))
-  t.throws(() => at('2026-03-01', sent, { late: 'ever' }), invalid(/delay is "ever"/))
+  t.throws(
+    () => at('2026-03-01', sent, { late: 'ever' }),
+    invalid(/late: found "ever"; allowed: .*"forever"/),
+  )
   t.throws(
     () => after('1d', sent, { since: {} as never }),
     invalid(/after: since is missing; allowed: an event/),
