@@ -52,8 +52,9 @@ export interface HandlerDefinition<Event extends DomainEvent = DomainEvent> {
   readonly version?: number
   readonly filter?: EventFilter
   /**
-   * Declares that the handler handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds the event to
-   * the inferred event types, and `glyn-node delete` no longer warns. It does not change which events pass `filter`.
+   * Declares that the handler handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds
+   * the event to the inferred event types, and `glyn-node delete` no longer warns. It does not change which events pass
+   * `filter`.
    */
   readonly handlesRemoved?: boolean
   /**

@@ -60,8 +60,9 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
   readonly formerly?: string
   readonly filter?: EventFilter
   /**
-   * Declares that the process handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds the event to
-   * the inferred event types, and `glyn-node delete` no longer warns. It does not change which events pass `filter`.
+   * Declares that the process handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds
+   * the event to the inferred event types, and `glyn-node delete` no longer warns. It does not change which events pass
+   * `filter`.
    */
   readonly handlesRemoved?: boolean
   /**

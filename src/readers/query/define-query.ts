@@ -14,6 +14,7 @@ import {
   type ReaderEvents,
   withNamedFilter,
 } from '../../core/event-filter.ts'
+import type { NonJsonSchema } from '../../core/non-json-schemas.ts'
 import type { UnknownField } from '../../core/unknown-fields.ts'
 import type { AnswerWithSchema, AnyAnswers, QueryAnswers, QueryDefinition, QueryFunction } from './query.ts'
 
@@ -176,6 +177,7 @@ export interface QueryReads {
   readonly questions: readonly QueryQuestion[]
   /** Only the query's thread sees the definition, so it finds these for `status`. */
   readonly unknownFields?: readonly UnknownField[]
+  readonly nonJsonSchemas?: readonly NonJsonSchema[]
 }
 
 /** A question that a query answers. */

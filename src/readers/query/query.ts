@@ -68,8 +68,9 @@ export interface QueryDefinition<
    */
   readonly needsEnded?: boolean
   /**
-   * Declares that the query handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds the event to
-   * the inferred event types, and `glyn-node delete` no longer warns. It does not change which events pass `filter`.
+   * Declares that the query handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds
+   * the event to the inferred event types, and `glyn-node delete` no longer warns. It does not change which events pass
+   * `filter`.
    */
   readonly handlesRemoved?: boolean
   /** Creates tables. Runs at every start, before any event. */
