@@ -17,6 +17,11 @@ export interface Deletion {
   readonly waitsFor: readonly NotReached[]
   /** Where its data may still be, with what to do about it. */
   readonly notReached: readonly NotReached[]
+  /**
+   * The queries, handlers and process managers that receive `glyn.Removed` without declaring that they handle it.
+   * Absent if the partition's leader runs 0.4.0 or older.
+   */
+  readonly warnings?: readonly NotReached[] | undefined
 }
 
 const notReachedList = z.array(z.object({ text: z.string(), nodes: z.array(z.string()) }))
@@ -32,5 +37,8 @@ export const deletion = schemaOf<Deletion>()(
       'Who has not handled all of its events, with what to do, and the names of the members.',
     ),
     notReached: notReachedList.describe('Where its data may still be, with what to do about it.'),
+    warnings: notReachedList
+      .describe('The readers that receive `glyn.Removed` without declaring that they handle it.')
+      .optional(),
   }),
 )

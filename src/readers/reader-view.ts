@@ -56,6 +56,8 @@ export interface ReactionReader extends LeaderReader {
   readonly kind: 'handler' | 'process'
   /** The original name, under which its data is stored. */
   readonly formerly: string
+  /** Whether its definition declares that it handles `glyn.Removed`. */
+  readonly handlesRemoved: boolean
 }
 
 export interface ConsumerReader extends LeaderReader {
@@ -163,7 +165,7 @@ function queryReader(
 
 function reactionReader(
   reactions: ReaderSources['reactions'],
-  reaction: Pick<ReactionReader, 'kind' | 'name' | 'formerly' | 'filter'>,
+  reaction: Pick<ReactionReader, 'kind' | 'name' | 'formerly' | 'filter' | 'handlesRemoved'>,
 ): ReactionReader {
   const { kind, name } = reaction
   const owner: LeaderReader['owner'] = partition => reactions.owners(kind, name).get(partition)

@@ -60,7 +60,7 @@ export function createDeleteCommand({ io, setExitCode }: CommandContext): Comman
 
 async function show(
   io: Io,
-  { aggregate: { type, id }, isDeleted, waitsFor, notReached }: Deletion,
+  { aggregate: { type, id }, isDeleted, waitsFor, notReached, warnings = [] }: Deletion,
 ): Promise<void> {
   const list = async (items: Deletion['waitsFor']): Promise<void> => {
     for (const { text, nodes } of items)
@@ -79,4 +79,7 @@ async function show(
     await writeLine(io.stdout, `${name} is not deleted yet: ${why}`)
     await list(waitsFor)
   }
+  if (warnings.length === 0) return
+  await writeLine(io.stdout, '\nWarning: these readers do not declare that they handle a deletion:')
+  await list(warnings)
 }

@@ -21,6 +21,7 @@ import { askTimeoutMs, type MemberAnswers } from './member-reports.ts'
 import { remainingDataOf, withStoreLine } from './remaining-data.ts'
 import type { RemovalMarks } from './removal-marks.ts'
 import type { RunningCopies } from './running-copies.ts'
+import { type UnpreparedReadersNeeds, warningsOfDeletion } from './unprepared-readers.ts'
 
 const method = 'aggregate.delete'
 /** The delay before a blocked deletion is tried again. */
@@ -59,7 +60,7 @@ export type DeleteAggregate = (
   options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
 ) => Promise<Deletion>
 
-export interface DeletionNeeds {
+export interface DeletionNeeds extends UnpreparedReadersNeeds {
   readonly clock: Clock
   readonly members: MemberCalls
   readonly router: Pick<Router, 'route'>
@@ -97,10 +98,12 @@ export function createDeleteAggregate(needs: DeletionNeeds): DeleteAggregate {
     const askedMs = clock.now()
     const answers = await ask([aggregate])
     const notReached = remainingDataOf(aggregate, answers)
+    const warnings = warningsOfDeletion(needs, { aggregate, answers, leader: blockerFinder.ownName() })
     const blocked = (blockers: readonly Blocker[]): Attempt => ({
       isDeleted: false,
       waitsFor: blockers.map(({ text, nodes }) => ({ text, nodes })),
       notReached,
+      warnings,
     })
     if (last === undefined) return blocked([])
     let index: number | null = last.index
@@ -116,7 +119,7 @@ export function createDeleteAggregate(needs: DeletionNeeds): DeleteAggregate {
     // The deletion is committed. A slow replica finds it in its own log later, and must not turn it into a timeout.
     const waitMs = Math.min(askMs, Math.max(replyMs, replyByMs - clock.now()))
     await within(clock, waitMs, needs.removalMarks.notifyEntry(partition, index))
-    return { isDeleted: true, waitsFor: [], notReached }
+    return { isDeleted: true, waitsFor: [], notReached, warnings }
   }
 
   async function deleteRemotely(peerId: string, request: Request, timeoutMs: number): Promise<Attempt> {

@@ -27,6 +27,8 @@ export interface QueryRemovalProgress extends Pick<QueryReads, 'form' | 'filter'
   readonly name: string
   /** True if the query has loaded and does not declare that it can be rebuilt without ended aggregates. */
   readonly needsEnded: boolean
+  /** Whether it declares that it handles `glyn.Removed`. Absent until it has loaded, and in releases up to 0.4.0. */
+  readonly handlesRemoved?: boolean | undefined
   /** The last processed index. It also accounts for a version that is being built. */
   readonly index: number
   /** Why the query is not advancing, if that is known. */
@@ -145,6 +147,7 @@ async function progressOfQuery(
     filter,
     // A query that is being rebuilt blocks by its position already.
     needsEnded: serving !== undefined && serving.needsEnded !== false && next === undefined,
+    handlesRemoved: (next ?? serving)?.handlesRemoved,
     index: serving !== undefined && building === null ? await query.checkpoint(partition) : 0,
     standing: building === null ? `it is ${state}${why}` : 'its next version is being built',
     wait: isHealthy ? wait : undefined,

@@ -79,6 +79,7 @@ export interface HostedReactions {
   reads(): readonly (Pick<ReactionStatus, 'kind' | 'name'> & {
     readonly formerly: string
     readonly filter: EventFilter
+    readonly handlesRemoved: boolean
   })[]
   /** Returns the unknown fields of the loaded definitions, and of the actions that their code has returned here. */
   unknownFields(): readonly OwnedFields[]
@@ -326,17 +327,19 @@ export function createHostedReactions(init: {
       ...[...processes].map(([name, { codeHash }]) => ({ kind: 'process' as const, name, hash: codeHash })),
     ],
     reads: () => [
-      ...loadedHandlers().map(({ name, formerly, filter = {} }) => ({
+      ...loadedHandlers().map(({ name, formerly, filter = {}, handlesRemoved }) => ({
         kind: 'handler' as const,
         name,
         formerly,
         filter,
+        handlesRemoved,
       })),
       ...[...processes].map(([formerly, { name, definition }]) => ({
         kind: 'process' as const,
         name,
         formerly,
         filter: definition.filter ?? {},
+        handlesRemoved: definition.handlesRemoved === true,
       })),
     ],
     unknownFields: () => [

@@ -12,7 +12,7 @@ t.test('delete needs a confirmation, names its blockers, and succeeds once they 
   t.match(await tryToDelete(node, 'till', 'a'), { isDeleted: false })
   t.match(await cli(['delete', 'till', 'a', '--yes', '--timeout', '2s']), {
     code: 4,
-    out: /till\/a is not deleted yet.*handler mail/s,
+    out: /till\/a is not deleted yet.*handler mail.*\nWarning: .*\n- handler mail receives glyn\.Removed/s,
   })
   t.match(await cli(['delete', 'till', 'a']), { code: 2, err: /cannot be undone.*--yes/s })
   t.match(await node.loadEvents('till', 'a'), [{ type: 'Paid' }])

@@ -3,6 +3,7 @@
 
 import { messageOf } from '../../../core/errors.ts'
 import { cutsPartition, type Reach } from '../../../core/event-order.ts'
+import { nonJsonSchemasOfQuery } from '../../../core/non-json-schemas.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
@@ -77,6 +78,8 @@ export function startQueryRunner(init: RunnerInit): void {
         filter,
         order,
         needsEnded,
+        handlesRemoved: loaded.definition?.handlesRemoved === true,
+        nonJsonSchemas: nonJsonSchemasOfQuery(loaded.definition),
         questions: describeQuestions(loaded),
         unknownFields,
       }

@@ -1,0 +1,43 @@
+// Finds the readers that receive `glyn.Removed` after a deletion although their event types leave it out. Such a reader
+// compiles, and may then fail on the event's data.
+import type { NotReached } from '../../api/erasure-reports.ts'
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { AggregateKey } from '../../core/command.ts'
+import type { EventFilter } from '../../core/event-filter.ts'
+import { removedEventType } from '../../core/system-types.ts'
+import { readsType } from '../../readers/reader.ts'
+import type { ReaderView } from '../../readers/reader-view.ts'
+import { groupByText } from './blocker.ts'
+import type { MemberAnswers } from './member-reports.ts'
+
+export interface UnpreparedReadersNeeds {
+  readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
+  readonly readers: Pick<ReaderView, 'reactions'>
+}
+
+/** Returns one warning per reader. Handlers and process managers run on the partition's leader, which must call this. */
+export function warningsOfDeletion(
+  { aggregates, readers }: UnpreparedReadersNeeds,
+  { aggregate, answers, leader }: { aggregate: AggregateKey; answers: MemberAnswers; leader: string },
+): readonly NotReached[] {
+  // Retention sends the same event, so the event types of its readers already include it.
+  const readsRetainedType = (filter: EventFilter): boolean =>
+    [...aggregates.values()].some(
+      ({ definition }) =>
+        (definition.ends ?? definition.carry) !== undefined && readsType(filter, definition),
+    )
+  const queries = answers.flatMap(({ node, answer }) =>
+    typeof answer === 'string' ? [] : answer.queries.map(query => ({ ...query, kind: 'query', node })),
+  )
+  const reactions = readers.reactions().map(reaction => ({ ...reaction, node: leader }))
+  return groupByText(
+    [...queries, ...reactions]
+      // A list of event types either names the event or keeps it out.
+      .filter(({ filter, handlesRemoved }) => handlesRemoved === false && filter.eventTypes === undefined)
+      .filter(({ filter }) => readsType(filter, aggregate) && !readsRetainedType(filter))
+      .map(({ kind, name, node }) => ({
+        node,
+        text: `${kind} ${name} receives ${removedEventType} and may fail on it. Handle that event and set handlesRemoved: true in the definition, or list eventTypes in its filter`,
+      })),
+  )
+}
