@@ -15,6 +15,7 @@ import type { SlowDisks } from '../cluster/slow-disks.ts'
 import type { Clock } from '../core/clock.ts'
 import { eventFieldsOf } from '../core/event-fields.ts'
 import type { EventFilter } from '../core/event-filter.ts'
+import { nonJsonSchemasOfAggregate } from '../core/non-json-schemas.ts'
 import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { NodeQueries } from '../features/queries/index.ts'
 import { findRetentionBlockingQueries } from '../features/retention/index.ts'
@@ -159,6 +160,10 @@ export function createSourceCollector(
       kinds: gate === undefined ? () => store.eventKinds() : null,
     }),
     unknownFields: unknownFieldsOn(needs),
+    nonJsonSchemas: [
+      ...[...aggregates.values()].flatMap(({ definition }) => nonJsonSchemasOfAggregate(definition)),
+      ...queries.host.reads().flatMap(query => (query.next ?? query).nonJsonSchemas ?? []),
+    ],
 
     // Features.
     queries: queries.status(),

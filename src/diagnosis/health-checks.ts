@@ -32,6 +32,7 @@ import {
 } from './health/nodes.ts'
 import { commandsCheck, copiesCheck, placementCheck, replicasCheck } from './health/partitions.ts'
 import { definitionsCheck, reactionsCheck, timersCheck } from './health/reactions.ts'
+import { schemasCheck } from './health/schemas.ts'
 import { knownFieldsCheck } from './health/unknown-fields.ts'
 import type { StatusSources } from './status-sources.ts'
 
@@ -63,6 +64,7 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   consumersCheck,
   filtersCheck,
   knownFieldsCheck,
+  schemasCheck,
   claimedOnceCheck,
   backupsCheck,
   archiveCheck,

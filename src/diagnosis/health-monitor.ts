@@ -15,6 +15,7 @@ import { cacheFor } from './cache-for.ts'
 import { type ClusterProblem, mergeProblems } from './cluster-problems.ts'
 import { createSourceCollector, ownWorkload, type RemoteData, type SourceNeeds } from './collect-sources.ts'
 import { checkFilterNames } from './health/application-code.ts'
+import { createSchemaLog } from './health/schemas.ts'
 import { createMemberPoller } from './member-poller.ts'
 import { createProblemWatch } from './problem-watch.ts'
 import { textOf } from './problems.ts'
@@ -56,10 +57,12 @@ export function startHealthMonitor(needs: HealthNeeds): HealthMonitor {
   const { self, name, clock, log, closed } = needs
   const collect = createSourceCollector(needs, () => poller.last())
   const logFilterProblems = createFilterProblemLog(log)
+  const logSchemaProblems = createSchemaLog(log)
 
   function collectAndLog(): StatusSources {
     const sources = collect()
     logFilterProblems(sources)
+    logSchemaProblems(sources)
     for (const { owner, fields } of sources.unknownFields) warnOfUnknownFields(owner, fields, log)
     return sources
   }

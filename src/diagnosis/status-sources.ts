@@ -7,6 +7,7 @@ import type { Contacts } from '../cluster/contacts.ts'
 import type { LostLink } from '../cluster/member-contacts.ts'
 import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import type { StalledMove } from '../cluster/move-watch.ts'
+import type { NonJsonSchema } from '../core/non-json-schemas.ts'
 import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { ArchiveHealthSources } from '../features/archive/index.ts'
 import type { BackupHealthSources } from '../features/backup/index.ts'
@@ -87,6 +88,8 @@ export interface StatusSources
   readonly filterNameIssues: readonly FilterNameIssues[]
   /** The fields that have no effect, for each definition and call. */
   readonly unknownFields: readonly OwnedFields[]
+  /** The parts of schemas that refuse every value. */
+  readonly nonJsonSchemas: readonly NonJsonSchema[]
   /** Files of the config directory that failed to load, one line each. */
   readonly pluginProblems: readonly string[]
 }

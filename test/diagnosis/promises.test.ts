@@ -137,6 +137,11 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
       },
     ],
   },
+  schemas: {
+    nonJsonSchemas: [
+      { field: 'commands.Book.from', what: 'z.date() can never succeed', todo: 'use z.coerce.date()' },
+    ],
+  },
   history: { historyProblems: ['account: nobody reads Opened v1'] },
   files: { pluginProblems: ['queries/x.ts: oops'] },
 }

@@ -115,6 +115,7 @@ export function sources(
     certificateExpiresMs: null,
     filterNameIssues: [],
     unknownFields: [],
+    nonJsonSchemas: [],
     duplicateClaims: [],
     stalledMoves: [],
     unordered: null,

@@ -22,6 +22,7 @@ const documents = [
   'docs/testing.md',
   'docs/timers.md',
   'docs/tutorial.md',
+  'docs/types.md',
 ]
 
 /** The folder as a reader has it at each moment: a file that the document changes begins another one. */

@@ -1,6 +1,7 @@
 // The checks that call no application code: files that do not load, unknown fields, filters, and removed readers.
 import { type UnknownFieldReport, unknownFieldsOf } from '../../api/unknown-fields.ts'
 import { capitalized } from '../../core/format.ts'
+import { nonJsonSchemasOfAggregate, nonJsonSchemasOfQuery } from '../../core/non-json-schemas.ts'
 import { inEnglish } from '../../core/upcast-chains.ts'
 import { findFilterNameIssues } from '../filter-names.ts'
 import type { CheckContext } from './context.ts'
@@ -28,8 +29,25 @@ export function checkFiles(next: Release, old: Release | null): readonly Release
   const unknownFields = definitionsOf(next).flatMap(one =>
     unknownFieldsOf(one.kind, one.exported).map(report => unknownField(one, report)),
   )
-  return [...failures, ...unknownFields, ...uncompared]
+  return [...failures, ...unknownFields, ...checkSchemas(next), ...uncompared]
 }
+
+/** Finds the parts of schemas that refuse every value, such as `z.date()`. */
+const checkSchemas = ({ aggregates, queries }: Release): readonly ReleaseFinding[] =>
+  [
+    ...[...aggregates.values()].map(one => [one, nonJsonSchemasOfAggregate(one.definition)] as const),
+    ...[...queries.values()].map(one => [one, nonJsonSchemasOfQuery(one.definition.definition)] as const),
+  ].flatMap(([subject, found]) =>
+    found.map(({ what, todo }) =>
+      finding(
+        'failed',
+        'schema',
+        subject,
+        what.replace(`${subject.kind} ${subject.name}: `, ''),
+        capitalized(todo),
+      ),
+    ),
+  )
 
 export const unknownField = (subject: Subject, { what, todo }: UnknownFieldReport): ReleaseFinding =>
   finding(

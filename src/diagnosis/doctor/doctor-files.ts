@@ -5,6 +5,7 @@ import { type Stats, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
 import { unknownFieldsOf } from '../../api/unknown-fields.ts'
+import { nonJsonSchemasOfAggregate, nonJsonSchemasOfQuery } from '../../core/non-json-schemas.ts'
 import { diskOf } from '../../platform/disk-space.ts'
 import { isNodeNewEnough, nodeVersionMin } from '../../platform/version.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
@@ -134,6 +135,12 @@ export async function checkConfig(
   ]
   for (const { what, todo } of unknownFields)
     checks.push(notOk('fields', what, { state: 'warning', remedy: todo }))
+  const nonJsonSchemas = [
+    ...[...loaded.bindings.values()].flatMap(({ definition }) => nonJsonSchemasOfAggregate(definition)),
+    ...queries.loaded.flatMap(({ definition: query }) => nonJsonSchemasOfQuery(query.definition)),
+  ]
+  for (const { what, todo } of nonJsonSchemas)
+    checks.push(notOk('schemas', what, { state: 'warning', remedy: todo }))
   return checks
 }
 

@@ -36,6 +36,10 @@ const broken: Record<string, readonly [Files, ...RegExp[]]> = {
     edited(shop, ['aggregates', 'events:', 'claim: () => [], events:']),
     /^aggregate order: the unknown field claim is ignored$/,
   ],
+  'a command schema has z.date()': [
+    edited(shop, ['aggregates', 'Expire: z', 'Plan: z.object({ at: z.date() }), Expire: z']),
+    /^aggregate order: z\.date\(\) in commands\.Plan\.at can never succeed/,
+  ],
   'a process manager is renamed without formerly': [
     edited(shop, ['processes', "({ name: 'hold'", "({ name: 'expiry'"]),
     /^process hold: the new code does not define it, so its instances are orphaned/,
