@@ -84,6 +84,12 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     ],
   },
   {
+    name: 'broken-releases-are-stopped',
+    holds: '`check` fails for code that does not fit the history, and passes harmless changes',
+    promisedIn: ['check.md'],
+    tests: ['test/diagnosis/check/releases.test.ts', 'test/diagnosis/check/check.system.ts'],
+  },
+  {
     name: 'documents-are-true',
     holds: 'What the manual says works, its examples among it',
     promisedIn: [

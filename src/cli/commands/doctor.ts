@@ -20,7 +20,8 @@ Examples:
   $ glyn-node doctor --json | jq '.checks[] | select(.state == "failed")'
 
 It changes nothing. Files of the config folder are loaded, so their code runs. Exits 1 when something is not in order.
---deep reads only this node's database. It runs no queries, handlers or processes, and stops at an aggregate's first encrypted event.`
+--deep reads only this node's database. It also builds the read models in scratch files and checks waiting timers, but calls
+no handler. To test new code before a deployment, use glyn-node check.`
 
 interface DoctorFlags {
   readonly dataDir?: string
