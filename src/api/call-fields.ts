@@ -114,7 +114,7 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
     parked: [null, { limit: true, ...read }],
     sql: [null, null, null, { limit: true, ...readModel }],
   },
-  handlers: parkedEvents,
+  handlers: { ...parkedEvents, pause: [null, read], resume: [null, read] },
   processes: {
     refused: [null, read],
     retryRefused: [null, selection, read],

@@ -1,6 +1,7 @@
 // Schemas of node status, cluster status and placement.
 import { z } from 'zod'
 import type { ClusterActivity } from './activity.ts'
+import { callStatusFields } from './call-status-schemas.ts'
 import { consumerStatus } from './consumer-operations.ts'
 import { aggregateKey, quarantined } from './event-schemas.ts'
 import type { Explanation } from './explanation.ts'
@@ -227,6 +228,7 @@ export const nodeStatus = schemaOf<NodeStatus>()(
               'It is new, and these of its kind have a place and no file any more: one may be its first name.',
             ),
           kind: z.enum(['handler', 'process']),
+          ...callStatusFields,
           file: z.string().nullable(),
           state: z.enum(['loading', 'running', 'retrying', 'stopped', 'failed']),
           partitions: count().describe('That this node leads, and so runs it for.'),

@@ -23,7 +23,9 @@ import type { StoreGate } from '../features/shared-store/index.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import type { SharedFeed } from '../pubsub/shared-feed.ts'
+import { activityProcess } from '../readers/activity/activity-steps.ts'
 import { findDefinitionFields } from '../readers/definition-fields.ts'
+import type { OwnReactionStatus } from '../readers/reactions/reaction-status.ts'
 import type { Reactions } from '../readers/reactions/reactions.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
 import type { RaftEngine } from '../replication/raft-engine.ts'
@@ -150,7 +152,7 @@ export function createSourceCollector(
     quarantined: needs.quarantine.status(),
     reactions: reactions.status().map(reaction => ({
       ...reaction,
-      refused: reaction.kind === 'process' ? (refused?.get(reaction.name) ?? null) : 0,
+      refused: refusedOf(reaction, refused),
     })),
     stuckTimers: reactions.stuckTimers(),
     historyProblems: needs.historyProblems,
@@ -250,4 +252,12 @@ function filterReadersOf(
     ...consumers.map(({ name, filter }) => ({ kind: 'consumer' as const, name, filter })),
     ...[...distinct.values()].map(filter => ({ kind: 'subscription' as const, name: '', filter })),
   ]
+}
+
+function refusedOf(
+  { kind, name, formerly = name, isActivity }: OwnReactionStatus,
+  counts: ReadonlyMap<string, number | null> | undefined,
+): number | null {
+  if (kind === 'handler' && isActivity !== true) return 0
+  return counts?.get(kind === 'process' ? name : activityProcess(formerly)) ?? null
 }

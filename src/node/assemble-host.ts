@@ -18,6 +18,7 @@ import type { EventOrder } from '../features/ordering/index.ts'
 import { retentionAggregate } from '../features/retention/index.ts'
 import { tracedCommand } from '../platform/tracing.ts'
 import type { NodePubsub } from '../pubsub/assemble-pubsub.ts'
+import { activityAggregate, activityOf } from '../readers/activity/activity-steps.ts'
 import type { Reactions } from '../readers/reactions/reactions.ts'
 import type { RaftEngine } from '../replication/raft-engine.ts'
 import type { SharedStore } from '../store/shared-store.ts'
@@ -71,8 +72,10 @@ export function assembleHost(init: {
   const { store, shared, clock, log, engine, cipher, quarantine, pubsub } = init
   const own = new Map<string, AggregateBinding>()
   const ownOf = (type: string): AggregateBinding | undefined => {
-    const definition = ownAggregates.get(type) ?? init.reactions.aggregates.get(type)
-    if (definition !== undefined && !own.has(type)) own.set(type, { definition, definitionId: ownCode })
+    if (own.has(type)) return own.get(type)
+    const definition =
+      ownAggregates.get(type) ?? init.reactions.aggregates.get(type) ?? activityAggregate(type)
+    if (definition !== undefined) own.set(type, { definition, definitionId: ownCode })
     return own.get(type)
   }
   const hosting = {
@@ -82,7 +85,8 @@ export function assembleHost(init: {
     // Look up instead of copying, because user code may be reloaded.
     aggregates: {
       get: (type: string) => init.aggregates.get(type) ?? ownOf(type),
-      has: (type: string) => init.aggregates.has(type) || init.reactions.aggregates.has(type),
+      has: (type: string) =>
+        init.aggregates.has(type) || init.reactions.aggregates.has(type) || activityOf(type) !== undefined,
       keys: () => [...init.aggregates.keys(), ...init.reactions.aggregates.keys()],
       problems: init.aggregateProblems ?? (() => []),
     },

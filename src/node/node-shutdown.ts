@@ -132,4 +132,5 @@ export async function finishWork(
     // already on their way.
     await pause(clock, lingerMs)
   }
+  await reactions.finishCalls(leftMs())
 }

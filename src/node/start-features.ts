@@ -25,6 +25,7 @@ import { createAggregateApi } from '../features/commands/index.ts'
 import { startConsumers } from '../features/consumers/index.ts'
 import { findUnencryptedReasons, startDeadLetters } from '../features/dead-letters/index.ts'
 import { createErasureApi } from '../features/erasure/index.ts'
+import { startHandlers } from '../features/handlers/index.ts'
 import { startLeftBehind } from '../features/left-behind/index.ts'
 import { startMessages } from '../features/messages/index.ts'
 import { createQueriesApi, type NodeQueries } from '../features/queries/index.ts'
@@ -115,6 +116,10 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
   const queries = createQueriesApi({ ...context, counts })
   const listConsumers = consumers.api.consumers.list
   const deadLetters = startDeadLetters({ ...context, commands, consumers, queryControl: queries.control })
+  const pauses = startHandlers({
+    ...context,
+    node: { ...commands, ...queries.api, ...backup, queries: deadLetters.api.queries },
+  })
   const archive = startArchiveServices({
     ...context,
     archive: inputs.archive,
@@ -166,6 +171,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       ...backup,
       ...consumers.api,
       ...deadLetters.api,
+      handlers: { ...deadLetters.api.handlers, ...pauses },
       leftBehind: startLeftBehind({ ...context, ...commands, leaders: consumers.leaders }),
       archive: archive.api,
       ...erasure,

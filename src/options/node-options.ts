@@ -3,6 +3,7 @@
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { Log } from '../core/log.ts'
 import type { GlynStore, InnerStore } from '../features/glyn-store/index.ts'
+import type { AnyActivity } from '../readers/activity/define-activity.ts'
 import type { AnyHandler, AnyHandlerFunction } from '../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../readers/process/define-process.ts'
 import type { AnyQuery, AnyQueryFunction } from '../readers/query/define-query.ts'
@@ -129,7 +130,7 @@ export interface NodeOptions {
    * Handlers in addition to those of the config directory. They run on the main thread, so an endless loop blocks the
    * node.
    */
-  readonly handlers?: readonly (AnyHandler | AnyHandlerFunction)[]
+  readonly handlers?: readonly (AnyHandler | AnyHandlerFunction | AnyActivity)[]
   /** Process managers in addition to those of the config directory. */
   readonly processes?: readonly AnyProcess[]
   /** Raft's timing. `electionTicks` is the lower bound of the election timeout. */

@@ -8,6 +8,7 @@ import {
   findUnknownMethods,
   type UnknownField,
 } from '../core/unknown-fields.ts'
+import { type AnyActivity, isActivity } from './activity/define-activity.ts'
 import type { AnyHandler } from './handler/define-handler.ts'
 import type { AnyProcess } from './process/define-process.ts'
 import type { AnswerWithSchema, QueryDefinition } from './query/query.ts'
@@ -66,6 +67,17 @@ const handler: FieldNames<AnyHandler> = {
   startFrom: true,
   backfill: true,
   timeoutMs: true,
+  concurrency: true,
+  rateLimit: true,
+}
+
+/** Loading an activity refuses `version`. */
+const activity: FieldNames<AnyActivity> = {
+  ...handler,
+  kind: true,
+  giveUpAfter: true,
+  onGiveUp: true,
+  rejected: true,
 }
 
 const processManager: FieldNames<AnyProcess> = {
@@ -90,7 +102,7 @@ const fieldsOfKind = { aggregate, query, handler, process: processManager }
 /** Returns the unknown fields of a definition and of its parts. The function form of a query or handler has none. */
 export function findDefinitionFields(kind: DefinitionKind, definition: unknown): readonly UnknownField[] {
   if (typeof definition !== 'object' || definition === null) return []
-  const names = fieldsOfKind[kind]
+  const names = kind === 'handler' && isActivity(definition) ? activity : fieldsOfKind[kind]
   const own = [...findUnknownFields(definition, names), ...findUnknownMethods(definition, names)]
   return [...own.filter(({ name }) => !usesItself(definition, name)), ...findInParts(kind, definition)]
 }

@@ -222,11 +222,12 @@ export async function buildStory(
     const led = loaded.map(async effect => visitAll(await loadEvent(sources, effect)))
     const reactions = sources.instancesOf(event).map(async instance => {
       const steps = await stepsOf(instance)
-      const found = steps.find(({ data }) => {
+      // An activity has one step for each page of an event.
+      const found = steps.filter(({ data }) => {
         const { input } = data as Reacted
         return input.type === 'event' && input.id === id
       })
-      if (found !== undefined) await visitStep(instance, found)
+      await Promise.all(found.map(one => visitStep(instance, one)))
     })
     const before = step === null ? causeOf(cause) : visitStepAt(step)
     await Promise.all([...led, ...reactions, before])

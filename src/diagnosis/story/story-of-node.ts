@@ -18,6 +18,7 @@ import type { Router } from '../../registry/router.ts'
 import { toEventEnvelope, toStoredEvent } from '../../store/event-envelope.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
+import { asProcessStep } from './activity-steps.ts'
 import { buildStory, orNothing, type StorySources, skippingLeaderless } from './build-story.ts'
 import { createEventFinder, type EventFinder } from './find-events.ts'
 import { findText } from './find-text.ts'
@@ -34,7 +35,7 @@ export interface StoryNeeds {
   readonly host: Pick<AggregateHost, 'readCommand' | 'sequenceOf'>
   readonly remote: Pick<RemoteAggregates, 'readCommand' | 'sequenceOf'>
   readonly partitionOf: (aggregate: AggregateKey) => number
-  readonly reactions: Pick<Reactions, 'instancesOf' | 'reads'>
+  readonly reactions: Pick<Reactions, 'instancesOf' | 'activityInstancesOf' | 'openStep' | 'reads'>
   readonly feed: Pick<Feed, 'heads' | 'read'>
   readonly upcaster: Pick<EventUpcaster, 'upcast'>
   readonly clock: Clock
@@ -145,7 +146,9 @@ function leaderSources(
     async events({ type, id }, { from, limit }) {
       const range = { ...options, fromSequence: from, limit }
       const stored = await orNothing(needs.loadEvents(type, id, range), [])
-      return upcaster.upcast(stored.map(event => toStoredEvent(event, 0))).map(toEventEnvelope)
+      return upcaster
+        .upcast(stored.map(event => toStoredEvent(event, 0)))
+        .map(row => asProcessStep(toEventEnvelope(row), reactions.openStep))
     },
     sequenceOf: aggregate =>
       orNothing(
@@ -164,7 +167,10 @@ function leaderSources(
       const { code, message } = JSON.parse(kept.data) as { readonly code: string; readonly message: string }
       return { type: 'refused', reason: message === '' ? code : message }
     },
-    instancesOf: (event: EventEnvelope) => reactions.instancesOf(event),
+    instancesOf: (event: EventEnvelope) => [
+      ...reactions.instancesOf(event),
+      ...reactions.activityInstancesOf(event),
+    ],
     nameOf: process =>
       reactions.reads().find(one => one.kind === 'process' && one.formerly === process)?.name ?? process,
     refusalsOf: async ({ type, id }) => (await needs.explain(type, id)).refusals,

@@ -5,7 +5,7 @@ import type { StoredEvent } from '../../core/record.ts'
 import { removedEvent } from '../../core/retention.ts'
 import { isDeletion, removeIdPrefix } from '../../core/system-types.ts'
 import type { Entry } from '../../raft/entry.ts'
-import { readRestored, restoredRecord } from '../../readers/reactions/restores.ts'
+import { type RestoredData, readRestored, restoredRecord } from '../../readers/reactions/restores.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
 import { encodeRecord } from '../../store/record-codec.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -28,10 +28,10 @@ export function chainEntries(
 export function restoredPayload(
   store: Pick<LocalStore, 'readAggregate'>,
   partition: number,
-  { lastIndex, timeMs }: { readonly lastIndex: number; readonly timeMs: number },
+  { lastIndex, ...marker }: { readonly lastIndex: number; readonly timeMs: number } & RestoredData,
 ): Uint8Array {
   const before = readRestored(store, { partition, throughIndex: lastIndex }).length
-  return encodeRecord(restoredRecord(partition, { before, timeMs }))
+  return encodeRecord(restoredRecord(partition, { before, ...marker }))
 }
 
 const pageEvents = 1000

@@ -287,7 +287,11 @@ function firstOwnEntries(
   const term = last.term + 1
   const entries = chainEntries(last, [
     { term, kind: 'config', payload: encodeConfiguration(configuration) },
-    { term, kind: 'command', payload: restoredPayload(store, partition, { lastIndex: last.index, timeMs }) },
+    {
+      term,
+      kind: 'command',
+      payload: restoredPayload(store, partition, { lastIndex: last.index, timeMs, isFromBackup: true }),
+    },
     ...payloads.map(payload => ({ term, kind: 'command' as const, payload })),
   ])
   const commit = last.index + entries.length

@@ -1,6 +1,7 @@
 // Lists, retries, parks and drops failed events across the cluster. Each node knows only its read models and the
 // partitions that it leads, so the receiving node asks all members. The lists of refused commands are cluster-wide.
 import { checkPositive, checkSelection } from '../../api/check-arguments.ts'
+import type { ParkedEventsApi } from '../../api/consumers-api.ts'
 import { deadLettersHandled, deadLettersIn } from '../../api/dead-letters.ts'
 import type { FailureKind, FailureOutcome, FailureSelection, FailuresApi } from '../../api/failures-api.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
@@ -31,7 +32,9 @@ export interface FailuresNeeds extends LocalFailuresNeeds {
   readonly state: () => ClusterState
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   /** The dead-letter APIs of the readers. Only that of the queries is limited to this node. */
-  readonly node: Pick<NodeApi, 'handlers' | 'processes' | 'consumers'> & LocalFailuresNeeds['node']
+  readonly node: Pick<NodeApi, 'processes' | 'consumers'> & {
+    readonly handlers: ParkedEventsApi
+  } & LocalFailuresNeeds['node']
   /** The number of refused commands per process, or null if it is unknown. */
   readonly refusedCounts: () => Promise<ReadonlyMap<string, number | null>>
 }

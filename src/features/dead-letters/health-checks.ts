@@ -1,15 +1,21 @@
 // Checks that no refused command of a process manager awaits an operator. Parked events are reported by the check of
 // their reader.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import type { ReactionStatus } from '../../readers/reactions/reaction-status.ts'
 
 export interface DeadLetterHealthSources {
-  readonly reactions: readonly Pick<ReactionStatus, 'name' | 'refused'>[]
+  readonly reactions: readonly Pick<ReactionStatus, 'name' | 'formerly' | 'refused' | 'isActivity'>[]
 }
 
 const checkRefusedCommands = ({ reactions }: DeadLetterHealthSources): Finding[] =>
-  reactions.flatMap(({ name, refused }) => {
+  reactions.flatMap(({ name, formerly = name, refused, isActivity }) => {
     if (refused === null || refused === 0) return []
+    if (isActivity === true) {
+      const id = activityProcess(formerly)
+      const what = `${refused === 1 ? 'a command' : `${refused} commands`} of activity ${name} did not take effect`
+      return [{ id, what, todo: `glyn-node processes refused ${id} says why; then retry or drop` }]
+    }
     const commands = refused === 1 ? 'a command or an event' : `${refused} commands or events`
     return [
       {

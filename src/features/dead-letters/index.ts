@@ -40,7 +40,7 @@ export type DeadLettersNeeds = Omit<
   }
 
 export interface RunningDeadLetters {
-  readonly api: Pick<NodeApi, 'queries' | 'handlers' | 'processes' | 'failures'>
+  readonly api: Pick<NodeApi, 'queries' | 'processes' | 'failures'> & { readonly handlers: ParkedEventsApi }
   /** Counts the refused commands of each process manager. */
   readonly refusedCounts: RefusedCounts
   /** Redelivers the events that a process manager failed to handle. Call it when its code has been loaded. */

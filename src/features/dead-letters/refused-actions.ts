@@ -11,6 +11,7 @@ import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { type Outcome, reasonNotKept } from '../../core/outcome.ts'
 import type { EventLocator, StoredEvent } from '../../core/record.ts'
 import { forgottenEventType } from '../../core/system-types.ts'
+import { type ActivityStep, isActivityProcess } from '../../readers/activity/activity-steps.ts'
 import type { ParkedAction } from '../../readers/dead-letters/parked-events.ts'
 import { type RefusedCommand, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
 import { outputAgainId, refusedId } from '../../readers/process/derived-id.ts'
@@ -27,7 +28,7 @@ import type { EventUpcaster } from '../../readers/upcast-events.ts'
 
 export interface RefusedActionsNeeds extends CommandPath, Pick<NodeApi, 'loadEvents'> {
   readonly clock: Clock
-  readonly reactions: Pick<Reactions, 'reads' | 'processNames'>
+  readonly reactions: Pick<Reactions, 'reads' | 'processNames' | 'activityProcesses' | 'openStep'>
   readonly upcaster: EventUpcaster
   readonly createCommandId: () => string
   /**
@@ -62,8 +63,9 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
     await send(envelope, options())
   }
 
-  const reasonOf = ({ aggregate }: RefusedCommand, message: string): string =>
-    needs.isPersonal(aggregate.type) ? reasonNotKept : message
+  /** A reason that was withheld once is withheld again, because an activity's command may come from an encrypted event. */
+  const reasonOf = ({ aggregate, message: before }: RefusedCommand, message: string): string =>
+    needs.isPersonal(aggregate.type) || before === reasonNotKept ? reasonNotKept : message
 
   /** Finds the step that an entry refers to, with the command that it sent or the event that it parked. */
   async function findStep(name: string, { entry, instance }: RefusedCommand, options: Deadline) {
@@ -73,7 +75,16 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
       ...range,
       ...definedSignal(options()),
     })
-    const { sends, waits } = (step?.data ?? {}) as Partial<Reacted>
+    const opened =
+      step !== undefined && isActivityProcess(name)
+        ? reactions.openStep(step.data as ActivityStep)
+        : undefined
+    if (opened?.isErased === true)
+      throw new GlynError(
+        'KEY_UNAVAILABLE',
+        `the command ${entry} was forgotten with the data of its event, or its key is not on this node; drop it if it was forgotten`,
+      )
+    const { sends, waits } = (opened ?? step?.data ?? {}) as Partial<Reacted>
     const sent = sends?.[ordinal]
     if (step === undefined || (sent === undefined && waits?.type !== 'event'))
       throw new GlynError('INTERNAL', `process ${name} has no step that decided ${entry}`)
@@ -161,6 +172,9 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
 
   return (action, name, refused, options) => {
     if (refused.instance === '') return handleUncorrelated(name, refused, { action, options })
+    // The list of an activity holds only commands, and their step may be erased.
+    if (action === 'drop' && isActivityProcess(name))
+      return settle(name, refused, options).then(() => undefined)
     return action === 'retry' ? retry(name, refused, options) : drop(name, refused, options)
   }
 }

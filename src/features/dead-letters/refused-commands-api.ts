@@ -5,6 +5,7 @@ import type { NodeApi } from '../../api/node-api.ts'
 import type { ProcessesApi, RefusedOutcome, RefusedSelection } from '../../api/processes-api.ts'
 import type { ParkedOptions } from '../../api/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
+import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import type { ParkedAction } from '../../readers/dead-letters/parked-events.ts'
 import {
   type RefusedCommand,
@@ -28,15 +29,23 @@ export function createProcessesApi(needs: ProcessesNeeds): ProcessesApi {
   const { clock, reactions } = needs
   const act = createRefusedAction(needs)
 
-  /** Returns the original name of the process, under which its data is stored. */
-  const storedName = (name: string): string =>
-    reactions.processNames().find(each => each.name === name)?.formerly ?? name
+  /** Returns the name under which the data of a process or an activity is stored. */
+  function storedName(name: string): string {
+    const process = reactions.processNames().find(each => each.name === name || each.formerly === name)
+    if (process !== undefined) return process.formerly
+    const handler = reactions
+      .reads()
+      .find(one => one.kind === 'handler' && [one.name, activityProcess(one.name)].includes(name))
+    const stored = handler && activityProcess(handler.formerly)
+    return stored !== undefined && reactions.activityProcesses().includes(stored) ? stored : name
+  }
 
   async function load(name: string, options: ParkedOptions): Promise<readonly RefusedCommand[]> {
     const { type, id } = refusedKey(storedName(name))
     const { state, sequence } = await needs.loadAggregate(type, id, options)
-    const known = reactions.processNames()
-    if (sequence === 0 && !known.some(process => process.name === name || process.formerly === name)) {
+    const ofActivities = reactions.activityProcesses().map(stored => ({ name: stored, formerly: stored }))
+    const known = [...reactions.processNames(), ...ofActivities]
+    if (sequence === 0 && !known.some(process => process.formerly === id)) {
       const allowed = known.map(process => process.name)
       throw new GlynError(
         'ENTITY_NOT_FOUND',

@@ -18,7 +18,7 @@ const countTimeoutMs = 1000
 
 export interface RefusedCountsNeeds extends Pick<NodeApi, 'loadAggregate'> {
   readonly engine: Pick<RaftEngine, 'status'>
-  readonly reactions: Pick<Reactions, 'processNames'>
+  readonly reactions: Pick<Reactions, 'processNames' | 'activityProcesses'>
   readonly store: Pick<LocalStore, 'readAggregate'>
   /** True if the events are in a shared store. */
   readonly isShared: boolean
@@ -53,7 +53,8 @@ export function createRefusedCounts(needs: RefusedCountsNeeds): RefusedCounts {
   }
 
   return async () => {
-    const counts = reactions.processNames().map(async ({ name, formerly }) => {
+    const ofActivities = reactions.activityProcesses().map(name => ({ name, formerly: name }))
+    const counts = [...reactions.processNames(), ...ofActivities].map(async ({ name, formerly }) => {
       const partition = partitionOf(refusedKey(formerly), partitions)
       const isHere = !needs.isShared && needs.isLocal(partition)
       return [name, isHere ? countLocal(formerly, partition) : await countRemote(formerly)] as const

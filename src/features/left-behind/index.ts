@@ -6,6 +6,7 @@ import type { LeftBehind, LeftBehindApi } from '../../api/left-behind-api.ts'
 import type { NodeApi, ReadOptions } from '../../api/node-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { GlynError } from '../../core/errors.ts'
+import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import { type RefusedCommands, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
 import type { LeftBehindAnswer, LeftBehindRequest } from '../../readers/reactions/left-behind.ts'
 import { canPark } from '../../readers/reactions/reaction.ts'
@@ -76,7 +77,7 @@ export function startLeftBehind(needs: LeftBehindNeeds): LeftBehindApi {
     async drop(kind, name, options = {}) {
       const found = await find(kind, name, options)
       await ask({ action: 'drop', kind, name }, options)
-      if (kind === 'process') await settleRefused(name)
+      await settleRefused(kind === 'process' ? name : activityProcess(name))
       return found
     },
     async handOver(kind, name, { to }, options = {}) {

@@ -1,6 +1,7 @@
 // Finds everything that blocks the removal of events. It combines the members' reports with what the partition's leader
 // knows about handlers, process managers and consumers.
 import type { EventFilter } from '../../core/event-filter.ts'
+import { isActivityProcess } from '../../readers/activity/activity-steps.ts'
 import { processOf } from '../../readers/process/process-aggregate.ts'
 import { type LastEvent, type Reader, readsType } from '../../readers/reader.ts'
 import type { ConsumerReader, ReaderView } from '../../readers/reader-view.ts'
@@ -82,8 +83,10 @@ export function createBlockerFinder(needs: BlockerFinderNeeds): BlockerFinder {
     const processes = readers
       .reactions()
       .filter(({ kind, formerly, filter }) => kind === 'process' && (formerly === process || reads(filter)))
+    const ofActivity =
+      process !== undefined && isActivityProcess(process) ? [{ name: process, formerly: process }] : []
     const ordered = await withReportedProgress(consumers.filter(({ order }) => order !== undefined))
-    const listChecks = await Promise.all(processes.map(listedBy))
+    const listChecks = await Promise.all([...processes, ...ofActivity].map(listedBy))
     const node = reports.ownName()
     const isReadByProcess = process === undefined && processes.length > 0
     return await Promise.all(

@@ -33,7 +33,10 @@ export interface ParkedEvent {
   readonly message: string
   /** When the event was parked, in ISO 8601. */
   readonly time: string
-  /** `retrying` means that the event and those held back behind it are being redelivered. */
+  /**
+   * `retrying` means that the event and those held back behind it are being redelivered. For an activity or a
+   * handler with `concurrency`, it may also be a slow call or a retry that waits for its time.
+   */
   readonly state: 'parked' | 'retrying'
 }
 
@@ -48,10 +51,13 @@ export type StoredParkedEvent = ParkedEvent &
   }
 
 /** Returns the first unfinished event or part. */
-const nextOf = ({ sequence, next }: StoredParkedEvent): PartPosition =>
+export const nextOf = ({ sequence, next }: StoredParkedEvent): PartPosition =>
   next?.sequence === sequence ? next : { sequence }
 
-function movedTo({ next: _, ...one }: StoredParkedEvent, target: PartPosition): StoredParkedEvent {
+export function movedTo<Entry extends StoredParkedEvent>(
+  { next: _, ...one }: Entry,
+  target: PartPosition,
+): Omit<Entry, 'next'> & Pick<StoredParkedEvent, 'next'> {
   const { sequence, part } = target
   return { ...one, sequence, ...(part === undefined ? {} : { next: { sequence, part } }) }
 }

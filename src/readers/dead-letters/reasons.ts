@@ -4,6 +4,7 @@
 import type { AggregateKey } from '../../core/command.ts'
 import { reasonNotKept } from '../../core/outcome.ts'
 import type { StoredEvent } from '../../core/record.ts'
+import type { StateIdentity } from '../../store/event-cipher.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 
 export interface KeptReason {
@@ -18,9 +19,20 @@ export interface Reasons {
   keep(message: string, row: StoredEvent): KeptReason
   /** `sequence` is that of the event that failed. */
   read(kept: KeptReason, about: { readonly aggregate: AggregateKey; readonly sequence: number }): string
+  /** Encrypts the result of an activity with the key of its event. Returns undefined if the key is destroyed. */
+  seal(text: string, source: { readonly event: string; readonly key: string }): string | undefined
+  /** Returns undefined if the key is destroyed or not on this node. */
+  open(sealed: string, event: string): string | undefined
 }
 
 const definition = 'glyn.reason'
+
+/** Binds an encrypted result to its event. */
+const resultOf = (event: string): StateIdentity => ({
+  aggregate: { type: 'glyn.result', id: event },
+  sequence: 0,
+  definition,
+})
 
 /** Shown instead of a reason that cannot be decrypted. */
 const forgotten = 'the reason was forgotten with the data of the event, or its key is not on this node'
@@ -41,6 +53,8 @@ export function createReasons(
       sealed === undefined
         ? message
         : (cipher.openState(sealed, { ...about, definition })?.state ?? forgotten),
+    seal: (text, { event, key }) => cipher.sealState(text, { ...resultOf(event), keys: [key] }),
+    open: (sealed, event) => cipher.openState(sealed, resultOf(event))?.state,
   }
 }
 
@@ -49,4 +63,6 @@ export const plainReasons: Reasons = {
   isPersonal: () => false,
   keep: message => ({ message }),
   read: ({ message }) => message,
+  seal: text => text,
+  open: sealed => sealed,
 }

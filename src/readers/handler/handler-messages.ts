@@ -1,17 +1,30 @@
 // The messages between a node and a handler's thread.
+
+import type { ErrorCode } from '../../core/errors.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
-import type { HandlerSettings } from './handler-reaction.ts'
+import type { CallResult } from '../activity/activity-result.ts'
+import type { RetryAdvice } from './call-errors.ts'
+import type { HandlerSettings } from './define-handler.ts'
+import type { ReadRequest } from './read-context.ts'
 import type { HandlerCall } from './run-handler.ts'
 
 export type ToHandler =
   | ({ readonly type: 'handle'; readonly id: number } & HandlerCall)
   /** The node no longer waits for this call. */
   | { readonly type: 'abort'; readonly id: number }
+  | { readonly type: 'read-done'; readonly id: number; readonly value: unknown }
+  | { readonly type: 'read-failed'; readonly id: number; readonly code: ErrorCode; readonly message: string }
 
 export type FromHandler =
   | { readonly type: 'loaded'; readonly facts: HandlerSettings; readonly codeHash: string }
   | { readonly type: 'load-failed'; readonly error: ErrorText }
   /** The handler sent a command to an aggregate of this type. */
   | { readonly type: 'sent'; readonly aggregateType: string }
-  | { readonly type: 'done'; readonly id: number }
-  | { readonly type: 'failed'; readonly id: number; readonly error: ErrorText }
+  | { readonly type: 'read'; readonly id: number; readonly request: ReadRequest }
+  | { readonly type: 'done'; readonly id: number; readonly result?: CallResult | undefined }
+  | {
+      readonly type: 'failed'
+      readonly id: number
+      readonly error: ErrorText
+      readonly advice?: RetryAdvice | undefined
+    }

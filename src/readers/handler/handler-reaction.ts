@@ -3,42 +3,62 @@
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { blame } from '../../core/blame.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
-import type { UnknownField } from '../../core/unknown-fields.ts'
+import type { StoredEvent } from '../../core/record.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { activityReaction } from '../activity/activity-reaction.ts'
 import { formatCheckpointKey } from '../reactions/checkpoint-keys.ts'
-import { mayReactTo, type Reaction, type ReactionEnvironment } from '../reactions/reaction.ts'
+import type { LaneTurn } from '../reactions/lane-turn.ts'
+import {
+  mayReactTo,
+  type PerformContext,
+  type Reaction,
+  type ReactionEnvironment,
+} from '../reactions/reaction.ts'
 import { idempotencyKeyOf } from '../reactions/restores.ts'
-import type { NormalHandler } from './define-handler.ts'
-import type { HandlerCall } from './run-handler.ts'
-
-/** A handler's settings without its code. */
-export type HandlerSettings = Omit<NormalHandler, 'handle'> & {
-  readonly unknownFields?: readonly UnknownField[]
-}
+import type { HandlerSettings } from './define-handler.ts'
+import type { HandlerRuntime } from './handler-runtime.ts'
+import type { CallHandler } from './run-handler.ts'
 
 /** Returns the key of the handler's checkpoint. Checkpoints of earlier releases count as version 1. */
 export const handlerKey = ({ formerly, version }: Pick<HandlerSettings, 'formerly' | 'version'>): string =>
   formatCheckpointKey({ type: 'handler', name: formerly, version })
 
-/** `settings` returns the current settings. Only the names and the version never change. */
+/** `settings` returns the current settings. Only the names, the version and the kind never change. */
 export function handlerReaction(
   settings: () => HandlerSettings,
-  call: (call: HandlerCall, signal: AbortSignal) => Promise<void>,
-  environment: Pick<ReactionEnvironment, 'renamed' | 'traceHandler'>,
+  call: CallHandler,
+  environment: ReactionEnvironment,
+  runtime: HandlerRuntime,
+  gate = runtime.gateOf(settings),
 ): Reaction {
   const { renamed, traceHandler: trace } = environment
-  const { name, formerly, version, startFrom, filter, backfill } = settings()
-  return {
+  const { name, formerly, version, startFrom, filter, backfill, concurrency, activity } = settings()
+
+  async function callFor(row: StoredEvent, { signal, attempt, restore }: PerformContext): Promise<void> {
+    const event = toEventEnvelope(row)
+    const handling = { event, attempt, idempotencyKey: idempotencyKeyOf(formerly, event.id, restore) }
+    if (trace === undefined) await call(handling, signal)
+    else await trace(name, event, traceparent => call({ ...handling, traceparent }, signal))
+  }
+
+  async function callInTurn(row: StoredEvent, context: PerformContext, turn: LaneTurn): Promise<void> {
+    if (turn.isDropped()) return
+    const release = await turn.enter(gate)
+    await callFor(row, context).finally(release)
+  }
+
+  const reaction: Reaction = {
     key: handlerKey({ formerly, version }),
     names: { kind: 'handler', name, stored: formerly },
     startFrom,
     reads: { filter, backfill },
     insteadOf(other) {
       const named = (): HandlerSettings => ({ ...settings(), formerly: other.name, version: other.version })
-      const { names: _, reads: __, ...others } = handlerReaction(named, call, environment)
+      const { names: _, reads: __, ...others } = handlerReaction(named, call, environment, runtime, gate)
       return others
     },
     lanesMax: 1,
+    ...(concurrency === undefined ? {} : { isConcurrent: true }),
     // All versions share one list of parked events, so a new version inherits it.
     parkedBy: handlerKey({ formerly, version: 1 }),
     laneOf(row) {
@@ -46,16 +66,17 @@ export function handlerReaction(
       if (!mayReactTo(row) || !passesSinceRenamed(filter, row, renamed)) return null
       return onError === 'park' ? aggregateNameOfRow(row) : ''
     },
-    perform(row, { signal, attempt, restore }) {
-      const event = toEventEnvelope(row)
-      const handling = { event, attempt, idempotencyKey: idempotencyKeyOf(formerly, event.id, restore) }
-      if (trace === undefined) return call(handling, signal)
-      return trace(name, event, traceparent => call({ ...handling, traceparent }, signal))
-    },
+    whenAllowed: signal =>
+      settings().rateLimit === undefined ? undefined : gate.enter(signal).then(release => release?.()),
+    perform: (row, context) =>
+      context.turn === undefined ? callFor(row, context) : callInTurn(row, context, context.turn),
     afterFailure(attempts, _, isParkRequested) {
-      if (isParkRequested) return 'park'
       const { onError, attempts: attemptsMax } = settings()
+      if (isParkRequested || (attempts === Number.POSITIVE_INFINITY && onError === 'retry')) return 'park'
       return blame(1, { onError, attemptsMax, attempts: attempts - 1 }).next
     },
   }
+  return activity === undefined
+    ? reaction
+    : activityReaction(reaction, { settings, call, gate, runtime, environment })
 }

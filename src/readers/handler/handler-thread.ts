@@ -1,16 +1,19 @@
 // Runs a handler file on its own thread, and identifies the responsible call when the thread is lost.
 import { blame } from '../../core/blame.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { createErrorMemory, type ErrorText, type LastError, toErrorText } from '../../plugin/error-text.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import { createPluginThread, type PluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
 import { type StartThread, startThread } from '../../plugin/start-thread.ts'
 import { startTurns } from '../../plugin/start-turns.ts'
+import type { CallResult } from '../activity/activity-result.ts'
+import { withAdvice } from './call-errors.ts'
+import type { HandlerSettings } from './define-handler.ts'
 import type { FromHandler, ToHandler } from './handler-messages.ts'
-import type { HandlerSettings } from './handler-reaction.ts'
-import type { HandlerCall } from './run-handler.ts'
+import type { Read } from './read-context.ts'
+import type { CallHandler } from './run-handler.ts'
 
 /** A timed-out call that still has not returned after this grace period blocks its thread, which is then terminated. */
 const graceMs = 2000
@@ -29,7 +32,7 @@ export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | '
   state(): PluginThread<ToHandler>['state']
   lastError(): LastError | null
   /** Rejects with the handler's error, with TIMEOUT, or if the thread exits. */
-  call(call: HandlerCall, signal: AbortSignal): Promise<void>
+  readonly call: CallHandler
   close(): Promise<void>
 }
 
@@ -38,7 +41,7 @@ interface Call {
   /** True once the call is posted to the thread, which starts its timeout. */
   isDispatched: boolean
   stopTimer: Cancel
-  readonly finish: (error?: Error) => void
+  readonly finish: (error?: Error, result?: CallResult) => void
 }
 
 export function createHandlerThread(init: {
@@ -51,6 +54,7 @@ export function createHandlerThread(init: {
   readonly onLoaded: (settings: HandlerSettings) => void
   /** Called when the handler sends a command to an aggregate of this type. */
   readonly onSent: (handler: string, aggregateType: string) => void
+  readonly read: Read
 }): HandlerThread {
   const { plugin, clock, log } = init
   const { file } = plugin
@@ -63,6 +67,8 @@ export function createHandlerThread(init: {
   let settings: HandlerSettings | undefined
   let codeHash: string | undefined
   let lastId = 0
+  /** Counts the threads that have ended. Each numbers its reads from 1, so it must not get the answers for another. */
+  let generation = 0
   const name = (): string => settings?.name ?? stemOf(file)
 
   const code = { name: 'glyn-handler', entry: 'readers/handler/handler-worker', plugin, data: {} } as const
@@ -80,6 +86,7 @@ export function createHandlerThread(init: {
     onCrash: lose,
     // Unfinished calls wait for the next thread.
     onDown() {
+      generation += 1
       for (const id of interrupted.keys()) forgetInterrupted(id)
       for (const call of calls.values()) {
         call.stopTimer()
@@ -110,19 +117,38 @@ export function createHandlerThread(init: {
       case 'sent':
         init.onSent(name(), message.aggregateType)
         return
+      case 'read':
+        void answerRead(message)
+        return
       case 'done':
         thread.forgetCrashes()
         forgetInterrupted(message.id)
-        calls.get(message.id)?.finish()
+        calls.get(message.id)?.finish(undefined, message.result)
         return
       case 'failed':
         forgetInterrupted(message.id)
-        calls.get(message.id)?.finish(toError(message.error))
+        calls.get(message.id)?.finish(withAdvice(toError(message.error), message.advice))
+    }
+  }
+
+  async function answerRead({ id, request }: Extract<FromHandler, { type: 'read' }>): Promise<void> {
+    const asker = generation
+    try {
+      const value = await init.read(request)
+      if (asker === generation) thread.post({ type: 'read-done', id, value })
+    } catch (error) {
+      const code = isGlynError(error) ? error.code : 'INTERNAL'
+      if (asker === generation) thread.post({ type: 'read-failed', id, code, message: messageOf(error) })
     }
   }
 
   /** Each new thread rereads the file, and another name or version would need another checkpoint. */
   function checkSameIdentity(loaded: HandlerSettings): void {
+    if (settings !== undefined && (settings.activity === undefined) !== (loaded.activity === undefined))
+      throw new GlynError(
+        'PLUGIN_FAILED',
+        `${file} has changed between a handler and an activity; start the node again to apply that`,
+      )
     for (const field of ['name', 'formerly', 'version'] as const) {
       if (settings === undefined || settings[field] === loaded[field]) continue
       throw new GlynError(
@@ -182,7 +208,7 @@ export function createHandlerThread(init: {
     call(handling, signal) {
       lastId += 1
       const id = lastId
-      return new Promise<void>((resolve, reject) => {
+      return new Promise((resolve, reject) => {
         const onAbort = (): void => {
           if (call.isDispatched) interrupt(id)
           call.finish(new GlynError('UNAVAILABLE', `handler ${name()} was interrupted`))
@@ -191,12 +217,12 @@ export function createHandlerThread(init: {
           message: { type: 'handle', id, ...handling },
           isDispatched: false,
           stopTimer: () => {},
-          finish(error) {
+          finish(error, result) {
             calls.delete(id)
             suspects.delete(call)
             call.stopTimer()
             signal.removeEventListener('abort', onAbort)
-            if (error === undefined) resolve()
+            if (error === undefined) resolve(result)
             else reject(error)
             dispatchNext()
           },

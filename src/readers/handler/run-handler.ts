@@ -1,10 +1,15 @@
-// Runs one handler call on the current thread, with a timeout.
+// Runs one call of a handler or an activity on the current thread, with a timeout.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
+import { type CallResult, toResult } from '../activity/activity-result.ts'
+import type { GiveUpReason } from '../activity/define-activity.ts'
+import type { ProcessRejection } from '../process/define-process.ts'
 import { becauseOf } from '../reactions/cause.ts'
+import { resolveRetryAfter } from './call-errors.ts'
 import type { NormalHandler } from './define-handler.ts'
+import { type Read, readContextOf } from './read-context.ts'
 
 export interface HandlerCall {
   readonly event: EventEnvelope
@@ -12,37 +17,71 @@ export interface HandlerCall {
   readonly traceparent?: string | undefined
   readonly idempotencyKey: string
   readonly attempt: number
+  /** The cursor of an activity's page. */
+  readonly cursor?: string | undefined
+  /** The wall-clock time after which `handle` must not be called. A call can wait for its thread, so it is checked here. */
+  readonly notAfterMs?: number
+  /** Calls this function of an activity instead of `handle`. */
+  readonly task?:
+    | { readonly type: 'onGiveUp'; readonly reason: GiveUpReason }
+    | { readonly type: 'rejected'; readonly rejection: ProcessRejection }
 }
 
+/** Runs one call, on this thread or on the handler's own. See {@link runHandler}. */
+export type CallHandler = (call: HandlerCall, signal: AbortSignal) => Promise<CallResult | undefined>
+
+const noRead: Read = () =>
+  Promise.reject(
+    new GlynError('UNAVAILABLE', 'load and query need a node; run the handler in a test cluster'),
+  )
+
 /**
+ * Resolves with the result of an activity. It resolves with undefined for a handler, and if `notAfterMs` has passed.
  * Rejects with the handler's error or with TIMEOUT. On a timeout, the handler's signal is aborted and it is no longer
  * awaited.
  */
-export function runHandler(
-  handler: Pick<NormalHandler, 'name' | 'handle' | 'timeoutMs'>,
-  { event, traceparent, idempotencyKey, attempt }: HandlerCall,
+export async function runHandler(
+  handler: Pick<NormalHandler, 'name' | 'handle' | 'timeoutMs' | 'callbacks'>,
+  { event, traceparent, idempotencyKey, attempt, cursor, notAfterMs, task }: HandlerCall,
   {
     signal,
     clock,
     onSent,
+    read = noRead,
   }: {
     readonly signal: AbortSignal
     readonly clock: Clock
     /** Called when the handler sends a command to an aggregate of this type through this library. */
     readonly onSent?: (aggregateType: string) => void
+    readonly read?: Read
   },
-): Promise<void> {
-  const { name, timeoutMs } = handler
-  return withHardDeadline(
-    clock,
-    timeoutMs,
-    ending =>
-      becauseOf({ event, traceparent, onSent }, () =>
-        handler.handle(event, { idempotencyKey, attempt, signal: ending }),
-      ),
-    {
-      late: () => new GlynError('TIMEOUT', `handler ${name} did not finish within ${timeoutMs} ms`),
-      outer: signal,
-    },
-  )
+): Promise<CallResult | undefined> {
+  const { name, timeoutMs, callbacks } = handler
+  if (task?.type === 'onGiveUp') return toResult(callbacks?.onGiveUp?.(event, task.reason), task.type)
+  if (task?.type === 'rejected') return toResult(callbacks?.rejected?.(event, task.rejection), task.type)
+  if (notAfterMs !== undefined && clock.wallTime() > notAfterMs) return undefined
+  const kind = callbacks === undefined ? 'handler' : 'activity'
+  const context = {
+    idempotencyKey,
+    attempt,
+    ...readContextOf(read),
+    ...(kind === 'activity' ? { cursor } : {}),
+  }
+  try {
+    const returned: unknown = await withHardDeadline(
+      clock,
+      timeoutMs,
+      ending =>
+        becauseOf({ event, traceparent, onSent }, () =>
+          handler.handle(event, { ...context, signal: ending }),
+        ),
+      {
+        late: () => new GlynError('TIMEOUT', `${kind} ${name} did not finish within ${timeoutMs} ms`),
+        outer: signal,
+      },
+    )
+    return kind === 'activity' ? toResult(returned, 'handle') : undefined
+  } catch (error) {
+    throw resolveRetryAfter(error, clock.wallTime())
+  }
 }

@@ -2,6 +2,7 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { type RemoteAggregates, sendCommand } from '../../aggregates/remote-aggregates.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { invariant } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -13,6 +14,7 @@ import type { StartThread } from '../../plugin/start-thread.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { isEventOf } from '../../pubsub/feed-batch.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
+import type { LeaderTable } from '../../registry/leader-table.ts'
 import type { Router } from '../../registry/router.ts'
 import type { RaftEngine } from '../../replication/raft-engine.ts'
 import type { EventPage } from '../../store/event-page.ts'
@@ -24,6 +26,7 @@ import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import type { AllEvents } from '../consumer/all-events.ts'
 import { createReasons } from '../dead-letters/reasons.ts'
 import { decryptingFeed } from '../decrypt-events.ts'
+import { createLeadingNodes } from '../handler/leading-nodes.ts'
 import { processOf } from '../process/process-aggregate.ts'
 import { createProcessProgressWait } from '../process/process-progress.ts'
 import { readEvent } from '../read-event.ts'
@@ -63,6 +66,8 @@ export function assembleReactions(init: {
   readonly aggregateProblems?: () => readonly string[]
   readonly level: () => number
   readonly router: Router
+  readonly table: Pick<LeaderTable, 'leaderOf'>
+  readonly state: () => ClusterState
   readonly remote: RemoteAggregates
   readonly members: MemberCalls
   readonly engine: Pick<RaftEngine, 'status'>
@@ -104,6 +109,16 @@ export function assembleReactions(init: {
         : { checkpointsPerPartMax: init.checkpointsPerPartMax }),
       whenReached: (position, signal) => init.order()?.whenReached(position, signal),
       whenCaughtUp: createProcessProgressWait({ ...init, reactions: () => reactions }),
+      leadingNodes: createLeadingNodes(init),
+      async readCommand(command, { timeoutMs }) {
+        const partition = init.partitionOf(command.aggregate)
+        return await router.route({
+          partition,
+          timeoutMs,
+          here: () => host().readCommand(partition, command),
+          there: (peerId, attempt) => remote.readCommand(peerId, partition, command, attempt.timeoutMs),
+        })
+      },
       readEvent: (...event) => readEvent({ ...init, host: host() }, ...event),
       // The function is async so that it rejects instead of throwing while the partitions are unknown.
       send: async (command, options) =>

@@ -4,8 +4,10 @@ import { GlynError } from '../../core/errors.ts'
 
 export type { EventFilter } from '../../core/event-filter.ts'
 
+type Kind = 'handler' | 'activity' | 'process'
+
 /** Throws INVALID_ARGUMENT, which names the field. */
-export function checkFilter(kind: 'handler' | 'process', filter: unknown): void {
+export function checkFilter(kind: Kind, filter: unknown): void {
   if (filter === undefined) return
   const complain = (field: string, found: unknown, allowed: string): never => {
     throw invalidField(kind, field, found, allowed)
@@ -23,30 +25,27 @@ export function checkFilter(kind: 'handler' | 'process', filter: unknown): void 
 /** Names are restricted because they become part of command ids and stored keys. */
 const namePattern = /^[a-z0-9][a-z0-9_-]{0,63}$/
 
-export function checkReactionName(
-  kind: 'handler' | 'process' | 'consumer',
-  name: unknown,
-): asserts name is string {
+export function checkReactionName(kind: Kind | 'consumer', name: unknown): asserts name is string {
   if (typeof name === 'string' && namePattern.test(name)) return
   const allowed = 'lower-case letters, digits, - and _, starting with a letter or digit, at most 64'
   throw invalidField(kind, 'name', name, allowed)
 }
 
 /** Validates the original name of a renamed reaction, under which its data stays stored. */
-export function checkFormerly(kind: 'handler' | 'process', formerly: unknown, name: unknown): void {
+export function checkFormerly(kind: Kind, formerly: unknown, name: unknown): void {
   if (formerly === undefined) return
   if (typeof formerly === 'string' && namePattern.test(formerly) && formerly !== name) return
   throw invalidField(kind, 'formerly', formerly, 'the name that it had first, which is not its name of now')
 }
 
 /** Validates the list of missed event types to deliver. */
-export function checkBackfill(kind: 'handler' | 'process', backfill: unknown): void {
+export function checkBackfill(kind: Kind, backfill: unknown): void {
   const isNames = Array.isArray(backfill) && backfill.every(name => typeof name === 'string')
   if (backfill === undefined || backfill === true || isNames) return
   throw invalidField(kind, 'backfill', backfill, 'true, or a list of event types')
 }
 
-export function checkStartFrom(kind: 'handler' | 'process', startFrom: unknown): void {
+export function checkStartFrom(kind: Kind, startFrom: unknown): void {
   if (startFrom === undefined || startFrom === 'now' || startFrom === 'beginning') return
   throw invalidField(kind, 'startFrom', startFrom, 'now, beginning')
 }
@@ -55,7 +54,7 @@ export function checkStartFrom(kind: 'handler' | 'process', startFrom: unknown):
 const attemptsMax = 100
 
 /** `needs` names the missing option without which attempts are meaningless, or is null if it is set. */
-export function checkAttempts(kind: 'handler' | 'process', attempts: unknown, needs: string | null): void {
+export function checkAttempts(kind: Kind, attempts: unknown, needs: string | null): void {
   if (attempts === undefined) return
   const isCount =
     Number.isSafeInteger(attempts) && (attempts as number) > 0 && (attempts as number) <= attemptsMax

@@ -73,13 +73,29 @@ export interface BackfillKey {
   readonly backfill: Backfill
 }
 
+/** `pause/mail/state` records a pause, and `pause/mail/restore` the last restore that it accounts for. See `pauses.ts`. */
+export interface PauseKey {
+  readonly type: 'pause'
+  /** The original name of the handler. */
+  readonly name: string
+  readonly part: 'state' | 'restore'
+}
+
 /** A key of another release. It must be written back unchanged. */
 export interface UnknownKey {
   readonly type: 'unknown'
   readonly text: string
 }
 
-type KnownKey = HandlerKey | ProcessKey | ConsumerKey | RenameKey | StandInKey | ReadingKey | BackfillKey
+type KnownKey =
+  | HandlerKey
+  | ProcessKey
+  | ConsumerKey
+  | RenameKey
+  | StandInKey
+  | ReadingKey
+  | BackfillKey
+  | PauseKey
 
 export type CheckpointKey = KnownKey | UnknownKey
 
@@ -93,6 +109,7 @@ const prefixes = {
   'stand-in': 'instead/',
   reading: 'reads/',
   backfill: 'filled/',
+  pause: 'pause/',
 } as const satisfies Record<KnownKey['type'], string>
 
 const knownTypes = Object.keys(prefixes) as readonly KnownKey['type'][]
@@ -137,6 +154,7 @@ function formatBody(key: KnownKey): string {
     case 'handler':
       return key.version === 1 ? key.name : `${key.name}@${key.version}`
     case 'process':
+    case 'pause':
       return `${key.name}/${key.part}`
     case 'consumer':
       return `${key.name}/${key.generation}${key.partition === undefined ? '' : `/${key.partition}`}`
@@ -162,6 +180,10 @@ function parseBody(type: KnownKey['type'], body: string): KnownKey | undefined {
       const [, name, suffix] = /^([^/@#]+)\/(\w+)$/.exec(body) ?? []
       const part = processParts.find(one => one === suffix)
       return name === undefined || part === undefined ? undefined : { type, name, part }
+    }
+    case 'pause': {
+      const [, name = '', part] = /^([^/@#]+)\/(\w+)$/.exec(body) ?? []
+      return part === 'state' || part === 'restore' ? { type, name, part } : undefined
     }
     case 'consumer': {
       const [, name, generation, partition] = /^([^/@#]+)\/(\d+)(?:\/(\d+))?$/.exec(body) ?? []

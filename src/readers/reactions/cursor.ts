@@ -12,8 +12,10 @@ import {
   type ParkedEvents,
   type ParkedOwner,
 } from '../dead-letters/parked-events.ts'
+import type { PartitionCallStatus } from './call-status.ts'
 import { type Lane, Lanes } from './lanes.ts'
 import type { BackfillRange } from './missed-events.ts'
+import type { PausedBy } from './pauses.ts'
 import { mayReactTo, type Reaction, type ReactionEnvironment } from './reaction.ts'
 import { pageRows, ReadWindow, type RowCounts } from './read-window.ts'
 import type { Restores } from './restores.ts'
@@ -40,11 +42,13 @@ export interface CursorInit {
   readonly signal: AbortSignal
   /** Reports that everything up to the position is done. `performed` counts the rows performed since the last call. */
   readonly onProgress: (position: number, counts: RowCounts) => void
+  /** Returns what has paused the reaction, if it is paused. */
+  readonly pausedBy?: () => PausedBy | undefined
   /** Awaited before the next row, so that the checkpoint keeps up. */
   readonly whenRoom?: () => Promise<void> | undefined
 }
 
-export interface CursorStatus {
+export interface CursorStatus extends PartitionCallStatus {
   readonly position: number
   readonly state: 'running' | 'retrying' | 'stopped'
   /** The wall-clock time of the oldest unfinished event, or null if there is none or it is unread. */
@@ -57,6 +61,8 @@ export interface CursorStatus {
 export interface Cursor extends ParkedOwner {
   /** Called when more entries may be committed. */
   advance(): void
+  /** Called when `pausedBy` has changed. Running calls finish. */
+  pauseChanged(): void
   status(): CursorStatus
   /** Starts no new work, and resolves when the current work has finished. */
   drain(): Promise<void>
@@ -84,6 +90,7 @@ export function createCursor(init: CursorInit): Cursor {
   let isDraining = false
 
   const isOver = (): boolean => signal.aborted || performer.isStopped() || isDraining
+  const mayPerform = (): boolean => !isOver() && init.pausedBy?.() === undefined
   const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom
   const canRelease = (): boolean => lanes.released === undefined && parked?.hasReleased === true
 
@@ -147,7 +154,7 @@ export function createCursor(init: CursorInit): Cursor {
   }
 
   function startLanes(): void {
-    while (!isOver()) {
+    while (mayPerform()) {
       const lane = lanes.start()
       if (lane === undefined) return
       void run(lane)
@@ -156,11 +163,16 @@ export function createCursor(init: CursorInit): Cursor {
 
   async function run(lane: Lane): Promise<void> {
     let isPaused = false
-    for (let row = lane.rows[0]; row !== undefined && !isOver(); row = lane.rows[0]) {
+    for (let row = lane.rows[0]; row !== undefined && mayPerform(); row = lane.rows[0]) {
       const reached = mayReactTo(row) ? environment.whenReached?.(row, signal) : undefined
       if (reached !== undefined) {
         await reached
-        if (isOver()) break
+        if (!mayPerform()) break
+      }
+      const allowed = reaction.whenAllowed?.(signal)
+      if (allowed !== undefined) {
+        await allowed
+        if (!mayPerform()) break
       }
       isPaused = !(await perform(lane, row))
       if (isPaused) break
@@ -187,12 +199,14 @@ export function createCursor(init: CursorInit): Cursor {
 
   return {
     advance,
+    pauseChanged: startLanes,
     status: () => ({
       position: window.position,
       state: performer.isStopped() ? 'stopped' : lanes.isRetrying ? 'retrying' : 'running',
       waitingSinceMs: window.waitingSinceMs,
       parked: parked?.count ?? 0,
       lastError: performer.lastError(),
+      pausedBy: init.pausedBy?.(),
     }),
     async parked() {
       await parked?.open()

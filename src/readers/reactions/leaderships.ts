@@ -53,7 +53,7 @@ export interface Leaderships extends LeadershipEvents {
   commitIndexOf(partition: number): number | undefined
   readonly headHistory: HeadHistory
   /** Starts no new work, waits a limited time for current work and writes checkpoints. */
-  drain(): Promise<void>
+  drain(finishMs?: number): Promise<void>
   close(): void
 }
 
@@ -131,10 +131,10 @@ export function createLeaderships(init: {
         if (leading.get(partition) === leadership) notifyCommitted(partition, leadership)
       }
     },
-    async drain() {
+    async drain(finishMs = finishMsMax) {
       state = 'stopping'
-      const draining = [...led.values()].map(partition => partition.drain({ timeoutMs: finishMsMax }))
-      await within(clock, finishMsMax + flushMsMax, Promise.all(draining))
+      const draining = [...led.values()].map(partition => partition.drain({ timeoutMs: finishMs }))
+      await within(clock, finishMs + flushMsMax, Promise.all(draining))
     },
     close() {
       state = 'stopping'

@@ -3,10 +3,12 @@ import { createParkedEvents } from '../dead-letters/parked-events.ts'
 import { firstPosition } from './checkpoint-aggregate.ts'
 import { type CheckpointPositions, readerOfKey } from './checkpoint-keys.ts'
 import type { Checkpointer } from './checkpointer.ts'
-import { type Cursor, createCursor } from './cursor.ts'
+import { createConcurrentCursor } from './concurrent-cursor.ts'
+import { type Cursor, type CursorInit, createCursor } from './cursor.ts'
 import { standInsOf } from './left-behind.ts'
 import { findMissed, isStartUnrecorded, type Missed } from './missed-events.ts'
 import { firstNameOf, renamedMark } from './names.ts'
+import { createPauses } from './pauses.ts'
 import { type Reaction, type ReactionEnvironment, waitingForFiles } from './reaction.ts'
 import type { Restores } from './restores.ts'
 
@@ -48,6 +50,8 @@ export interface PartitionCursors {
   standIns(reaction: string): readonly Cursor[]
   /** Returns undefined until all positions are known. */
   lastReader(): LastReader | undefined
+  /** Pauses or resumes a handler, by its original name. The caller flushes the checkpoint. */
+  setPaused(name: string, isPaused: boolean): void
   /** Called when more entries may be committed. */
   advance(): void
   drain(): Promise<unknown>
@@ -61,6 +65,8 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
   const opened = new Map<string, string>()
   /** The index at which each reaction's work ends. It is infinite except for stand-ins. */
   const lastIndexes = new Map<string, number>()
+
+  const pauses = createPauses({ ...init, wallTime: () => clock.wallTime() })
 
   /** Restarts a reaction whose reloaded file wants other events, as a new leader would. */
   async function reopen(reaction: Reaction): Promise<void> {
@@ -76,7 +82,10 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
   async function open(
     reaction: Reaction,
     positions: CheckpointPositions,
-    through = Number.POSITIVE_INFINITY,
+    { through, by }: { readonly through: number; readonly by: Reaction } = {
+      through: Number.POSITIVE_INFINITY,
+      by: reaction,
+    },
   ): Promise<void> {
     const { key, names } = reaction
     opened.set(key, wantsOf(reaction))
@@ -92,6 +101,10 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     if (isRenamed) checkpointer.note(mark, 1, { passed: 0 })
     const { follows = key } = reaction
     const known = positions[key] ?? positions[follows]
+    // A stand-in is paused with the handler that runs it.
+    const handler = by.names?.kind === 'handler' ? by.names.stored : undefined
+    const isRestored =
+      reaction.isActivity === true && handler !== undefined && pauses.applyRestore(handler, known)
     const now = Math.max(init.firstIndex, init.addedAt(key) ?? 0)
     const checkpoint = known ?? (reaction.startFrom === 'now' ? now : 0)
     const missed = await missedBy(init, reaction, positions, checkpoint)
@@ -107,10 +120,8 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     // A reading from the beginning needs no record, because that is the default assumption.
     const isOtherFilter = missed !== undefined && Object.values(missed.notes).some(from => from > 0)
     const { parkedBy: owner } = reaction
-    const cursor = createCursor({
-      ...(owner === undefined
-        ? {}
-        : { parked: createParkedEvents({ environment, listId: { owner, partition }, term }) }),
+    const cursorInit: CursorInit = {
+      ...(handler === undefined ? {} : { pausedBy: () => pauses.by(handler) }),
       isNew: known === undefined,
       reaction: waitingForFiles(reaction, environment),
       partition,
@@ -130,13 +141,18 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
         }
       },
       whenRoom: checkpointer.backpressure,
-    })
+    }
+    const list = owner === undefined ? undefined : { environment, listId: { owner, partition }, term }
+    const cursor =
+      list !== undefined && reaction.isConcurrent === true
+        ? createConcurrentCursor({ ...cursorInit, ...list })
+        : createCursor({ ...cursorInit, ...(list && { parked: createParkedEvents(list) }) })
     // This is written before any event is handled, so the next leader takes neither a later moment for `now` nor a
     // later name for the original.
     const isNew = known === undefined && reaction.startFrom === 'now'
     if (isNew || (follows !== key && positions[key] === undefined))
       checkpointer.note(key, checkpoint, { passed: 0 })
-    if (isNew || isRenamed || isOtherFilter) {
+    if (isNew || isRenamed || isOtherFilter || isRestored) {
       await checkpointer.flush()
       if (isEnding()) return
     }
@@ -153,7 +169,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
         else if (opened.get(reaction.key) !== wantsOf(reaction)) void reopen(reaction)
         if (reaction.insteadOf === undefined) continue
         for (const { key, of, through } of standInsOf(checkpointer.positions(), reaction.key))
-          if (!opened.has(key)) void open(reaction.insteadOf(of), init.positions, through)
+          if (!opened.has(key)) void open(reaction.insteadOf(of), init.positions, { through, by: reaction })
       }
     },
     get: key => cursors.get(key),
@@ -170,6 +186,10 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       }
       return last
     },
+    setPaused(name, isPaused) {
+      pauses.set(name, isPaused ? 'operator' : undefined)
+      for (const cursor of cursors.values()) cursor.pauseChanged()
+    },
     advance() {
       for (const cursor of cursors.values()) cursor.advance()
     },
@@ -177,7 +197,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
   }
 }
 
-const wantsOf = ({ reads }: Reaction): string => JSON.stringify(reads ?? null)
+const wantsOf = ({ reads, isConcurrent }: Reaction): string => JSON.stringify([reads, isConcurrent])
 
 async function missedBy(
   { environment, partition, firstIndex }: PartitionCursorsInit,

@@ -87,6 +87,8 @@ export interface PartitionReactions {
   stuckTimers(): readonly StuckTimers[]
   /** Resolves when all progress so far is in the log, or the leadership has ended. */
   logPositions(): Promise<void>
+  /** Pauses or resumes a handler, by its original name. Returns false unless that is durable. */
+  setPaused(name: string, isPaused: boolean): Promise<boolean>
   /** Starts no new work, waits up to the timeout for current work and writes a checkpoint. Never rejects. */
   drain(options: { readonly timeoutMs: number }): Promise<void>
   /** Called when this node stops leading the partition. */
@@ -219,6 +221,14 @@ class LedPartition implements PartitionReactions {
   async logPositions(): Promise<void> {
     await this.#loaded.promise
     await this.#running?.checkpointer.log()
+  }
+
+  async setPaused(name: string, isPaused: boolean): Promise<boolean> {
+    if (this.#active === undefined) return false
+    const { cursors, checkpointer } = this.#active
+    cursors.setPaused(name, isPaused)
+    await checkpointer.flush()
+    return !this.#over.signal.aborted
   }
 
   async drain({ timeoutMs }: { readonly timeoutMs: number }): Promise<void> {

@@ -16,6 +16,7 @@ import { backoffMs } from '../../time/waiting.ts'
 import type { AllEvents } from '../consumer/all-events.ts'
 import type { Reasons } from '../dead-letters/reasons.ts'
 import type { CheckpointPositions, HandlerKey } from './checkpoint-keys.ts'
+import type { LaneTurn } from './lane-turn.ts'
 import type { Reads } from './missed-events.ts'
 import type { ReactionNames } from './names.ts'
 
@@ -34,6 +35,14 @@ export interface Reaction {
   readonly follows?: string
   /** Set if repeating the work after a crash has the same result, so checkpoints can be rare. */
   readonly isRepeatable?: true
+  /** Set if the concurrent cursor runs it, with one lane per aggregate. It then needs `parkedBy`. */
+  readonly isConcurrent?: true
+  /** An activity starts paused after a restore. */
+  readonly isActivity?: true
+  /** The cluster level below which the concurrent cursor performs nothing. */
+  readonly level?: number
+  /** The ordered cursor awaits this before each attempt. It resolves early if the signal aborts. */
+  whenAllowed?(signal: AbortSignal): Promise<void> | undefined
   /** The number of lanes that run concurrently in one partition. */
   readonly lanesMax: number
   /**
@@ -47,7 +56,7 @@ export interface Reaction {
   perform(row: StoredEvent, context: PerformContext): Promise<void> | undefined
   /**
    * Decides what happens after `attempts` failures. If omitted, the row is retried until it succeeds. `isParkRequested`
-   * means that an operator wants it parked.
+   * means that an operator wants it parked. `attempts` is infinite if the error rules out a retry.
    */
   afterFailure?(attempts: number, row: StoredEvent, isParkRequested: boolean): Verdict
   /**
@@ -77,6 +86,8 @@ export interface PerformContext {
   readonly restore: number | undefined
   /** True for a backfilled event, which arrives after later ones. */
   readonly isLate?: boolean
+  /** Set by the concurrent cursor. */
+  readonly turn?: LaneTurn
 }
 
 type Rows = readonly StoredEvent[] | Promise<readonly StoredEvent[]>
@@ -146,11 +157,18 @@ export interface ReactionEnvironment {
   /** A simulation sets this low, so that new parts begin often. */
   readonly checkpointsPerPartMax?: number
   /** Calls a handler with the `traceparent` of a new span, if tracing is on. */
-  readonly traceHandler?: (
+  readonly traceHandler?: <Result>(
     name: string,
     event: EventEnvelope,
-    call: (traceparent: string | undefined) => Promise<void>,
-  ) => Promise<void>
+    call: (traceparent: string | undefined) => Promise<Result>,
+  ) => Promise<Result>
+  /** Returns the number of nodes that share a rate limit. If omitted, this node has all of it. */
+  readonly leadingNodes?: () => number
+  /** Reads the events of a command from the leader of its aggregate. Only activities need it. */
+  readCommand?(
+    command: Pick<CommandEnvelope, 'aggregate' | 'commandId'>,
+    options: { readonly timeoutMs: number },
+  ): Promise<readonly StoredEvent[]>
   /**
    * Resolves once new events follow this position in the global order, or soon after the signal aborts. Returns
    * undefined if they already do. If omitted, there is no global order.
@@ -169,7 +187,7 @@ export interface ReactionEnvironment {
   /** Sends a command to the leader of the aggregate's partition. */
   send(
     command: CommandEnvelope,
-    options: { readonly timeoutMs: number; readonly signal: AbortSignal },
+    options: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
   ): Promise<Outcome>
 }
 

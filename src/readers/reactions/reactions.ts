@@ -4,11 +4,16 @@ import { GlynError } from '../../core/errors.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import type { PluginFile } from '../../plugin/plugin-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
+import { within } from '../../time/waiting.ts'
+import { type ActivityStep, isActivityProcess } from '../activity/activity-steps.ts'
+import { openStep } from '../activity/step-store.ts'
 import type { StoredConsumer } from '../consumer/consumer.ts'
 import { type ConsumerHost, createConsumerHost } from '../consumer/consumer-host.ts'
 import type { ConsumerPartition } from '../consumer/consumer-partition.ts'
 import { allOf, type ParkedOwner } from '../dead-letters/parked-events.ts'
+import { plainReasons } from '../dead-letters/reasons.ts'
 import { handlerKey } from '../handler/handler-reaction.ts'
+import type { Read } from '../handler/read-context.ts'
 import { processOf } from '../process/process-aggregate.ts'
 import type { StuckTimers } from '../process/timers.ts'
 import type { LastEvent } from '../reader.ts'
@@ -53,6 +58,8 @@ export interface Reactions
       | 'timings'
       | 'sentByHandlers'
       | 'instancesOf'
+      | 'activityInstancesOf'
+      | 'activityProcesses'
     >,
     LeadershipEvents {
   /** Resolves when all progress so far is in the log. */
@@ -84,6 +91,16 @@ export interface Reactions
    * or the steps of a process instance. It runs on the partition's leader.
    */
   pendingWork(last: LastEvent): Promise<readonly PendingWork[]>
+  /** Returns the name under which a reaction's data is stored. Throws like `owners`. */
+  originalName(kind: ReactionStatus['kind'], name: string): string
+  /** Pauses or resumes a handler, by its original name. Throws UNAVAILABLE unless its reactions run in the partition. */
+  setPaused(partition: number, name: string, isPaused: boolean): Promise<void>
+  /** Supplies `load` and `query` to the code of handlers, whose reads wait until then. */
+  serveReads(read: Read): void
+  /** Decrypts the step of an activity. */
+  openStep(step: ActivityStep): ActivityStep
+  /** Waits up to the timeout until the running calls of activities are recorded, even in partitions that others lead now. */
+  finishCalls(timeoutMs: number): Promise<void>
   /** Starts no new work, waits a limited time for current work and writes checkpoints. */
   drain(): Promise<void>
   close(): Promise<void>
@@ -110,6 +127,9 @@ export interface Reactions
    */
   leftBehind(order: LeftBehindRequest): ReturnType<typeof handleLeft>
 }
+
+/** A stopping node keeps its leaderships this long for running calls, because the next leader would repeat them. */
+const callsFinishMs = 2500
 
 /** Throws INVALID_ARGUMENT for an invalid definition in code or a duplicate name. */
 export function createReactions(init: ReactionsInit): Reactions {
@@ -186,6 +206,23 @@ export function createReactions(init: ReactionsInit): Reactions {
     timings: hosted.timings,
     sentByHandlers: hosted.sentByHandlers,
     instancesOf: hosted.instancesOf,
+    activityInstancesOf: hosted.activityInstancesOf,
+    activityProcesses: hosted.activityProcesses,
+    serveReads: hosted.runtime.serveReads,
+    openStep: step => openStep(environment.reasons ?? plainReasons, step),
+    originalName: (kind, name) => hosted.find(kind, name).formerly,
+    async setPaused(partition, name, isPaused) {
+      need()
+      if (await led.get(partition)?.setPaused(name, isPaused)) return
+      throw new GlynError('UNAVAILABLE', `the handlers of partition ${partition} do not run on this node`)
+    },
+    async finishCalls(timeoutMs) {
+      const { calls } = hosted.runtime
+      if (calls.size > 0) await within(clock, timeoutMs, Promise.allSettled(calls.values()))
+      if (calls.size === 0) return
+      const text = `reactions: ${calls.size} calls of activities have no recorded result yet; the next leader repeats them`
+      environment.log.warn({ calls: calls.size }, text)
+    },
     start: hosted.start,
     lead: leaderships.lead,
     leave: leaderships.leave,
@@ -262,6 +299,8 @@ export function createReactions(init: ReactionsInit): Reactions {
       need()
       const partition = led.get(last.partition)
       const process = processOf(last.aggregate.type)
+      // The instance of an activity ends only after all its commands have outcomes.
+      if (process !== undefined && isActivityProcess(process)) return []
       if (process !== undefined) return describePendingSteps(last, { partition, process })
       const loadedKeys = hosted.reads().map(({ kind, name }) => hosted.find(kind, name).key)
       return await describeOrphans(last, loadedKeys, partition?.left())
@@ -280,7 +319,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     setUnloadedProcesses(files) {
       unloadedProcesses = files
     },
-    drain: leaderships.drain,
+    drain: () => leaderships.drain(hosted.runtime.calls.size > 0 ? callsFinishMs : undefined),
     async close() {
       leaderships.close()
       await hosted.close()

@@ -20,17 +20,22 @@ export const restoredKey = (partition: number): AggregateKey => ({
   id: `${partition}`,
 })
 
+export interface RestoredData {
+  /** Set by a restore, whose cluster may be a copy of one that still runs. Recoveries and earlier releases omit it. */
+  readonly isFromBackup?: true | undefined
+}
+
 /** Returns the record that follows the surviving entries. `before` is the number of earlier restores. */
 export const restoredRecord = (
   partition: number,
-  { before, timeMs }: { readonly before: number; readonly timeMs: number },
+  { before, timeMs, isFromBackup }: { readonly before: number; readonly timeMs: number } & RestoredData,
 ): CommandRecord => ({
   aggregate: restoredKey(partition),
   firstSequence: before + 1,
   commandId: `${ownIdPrefix}restored/${timeMs}`,
   timeMs,
   metadata: '{}',
-  events: [{ type: 'Restored', version: 1, data: '{}' }],
+  events: [{ type: 'Restored', version: 1, data: JSON.stringify({ isFromBackup }) }],
 })
 
 /** Earlier releases derive other ids from the same causes, so below this level a recovery leaves no marker. */
@@ -42,6 +47,8 @@ const restoresMax = 10_000
 export interface Restores {
   /** Returns the number of the last restore before this entry, which is its time, or undefined if there was none. */
   before(index: number): number | undefined
+  /** The last restore that pauses activities. */
+  readonly lastFromBackup?: Pick<StoredEvent, 'index' | 'timeMs'> | undefined
 }
 
 /** Reads a partition's restores, which are the events of its {@link restoredAggregate}. */
@@ -60,6 +67,7 @@ type RestoredRange = Parameters<ReactionLog['readAggregate']>[1]
 
 export const restoresIn = (rows: readonly StoredEvent[]): Restores => ({
   before: index => rows.findLast(row => row.index < index)?.timeMs,
+  lastFromBackup: rows.findLast(row => (JSON.parse(row.data) as RestoredData).isFromBackup === true),
 })
 
 /** Returns the metadata with its restore number replaced or removed. */

@@ -5,6 +5,7 @@ import { throttledLog } from '../../time/throttled-log.ts'
 import { pause } from '../../time/waiting.ts'
 import { parkedCommand } from '../dead-letters/parked-command.ts'
 import { type ParkedEvents, parkedMax } from '../dead-letters/parked-events.ts'
+import { adviceOf } from '../handler/call-errors.ts'
 import { readerOfKey } from './checkpoint-keys.ts'
 import type { Lane } from './lanes.ts'
 import { canPark, type Reaction, type ReactionEnvironment, retryDelayMs } from './reaction.ts'
@@ -91,9 +92,11 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
     const { attempts } = lane
     // A released event that fails again is parked at once, because an operator is already dealing with it.
     const isParkRequested = lane.isParkRequested === true
+    const advice = adviceOf(error)
+    const counted = advice?.never === undefined ? attempts : Number.POSITIVE_INFINITY
     const next =
       lane.released === undefined
-        ? (reaction.afterFailure?.(attempts, row, isParkRequested) ?? 'again')
+        ? (reaction.afterFailure?.(counted, row, isParkRequested) ?? 'again')
         : 'park'
     const what = `${reaction.key}: event ${eventIdOf(row)}: ${fullMessage(error)}`
     const fields = { reaction: reaction.key, partition, index: row.index, attempt: attempts }
@@ -111,7 +114,7 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
       log.error(fields, `${what}; parked: ${parkedCommand(kind, name)}`)
       return true
     }
-    const delayMs = retryDelayMs(attempts)
+    const delayMs = Math.max(retryDelayMs(1), advice?.afterMs ?? retryDelayMs(attempts))
     const key = `${reaction.key}: ${fullMessage(error)}`
     throttledLog(log, clock, key).warn(fields, `${what}; tried again in ${delayMs} ms`)
     const resume = (): void => {

@@ -54,7 +54,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       queries: application.queries.map(query =>
         toHostedQuery(query, work => userCalls.run(`query ${query.name}`, work)),
       ),
-      handlers: application.handlers.map(handler => ({
+      handlers: application.handlers.map((handler): typeof handler => ({
         ...handler,
         handle: (event, context) =>
           runHandler(run, `handler ${handler.name}`, context.signal, () => handler.handle(event, context)),

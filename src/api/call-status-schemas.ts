@@ -1,0 +1,36 @@
+// The fields of a handler's status that describe its calls, its pause and its fan-outs.
+import { z } from 'zod'
+import { count, time } from './schema-of.ts'
+
+export const callStatusFields = {
+  isActivity: z.literal(true).exactOptional().describe('Set for a handler that is an activity.'),
+  pausedBy: z
+    .enum(['operator', 'restore'])
+    .exactOptional()
+    .describe('Set if the handler is paused. The activities of a restored cluster start paused.'),
+  calls: z
+    .object({
+      running: count().describe('Their call is running, or their result is being recorded or sent.'),
+      waiting: count().describe('They wait for a free slot or for the rate limit.'),
+      deferred: count().describe('They are slow or failing, and on the list of waiting retries.'),
+    })
+    .exactOptional()
+    .describe('The events in progress, for an activity or a handler with `concurrency`.'),
+  waitsFor: z
+    .enum(['level', 'retry-list', 'refused-list'])
+    .exactOptional()
+    .describe(
+      "The cluster's level is too low for activities, or the list of waiting retries or of refused commands is full.",
+    ),
+  fanOuts: z
+    .array(
+      z.object({
+        event: z.string(),
+        pages: count().describe('The pages whose commands all have outcomes.'),
+        commands: count().describe('The commands of these pages.'),
+        startedAt: time().describe('When this node began or resumed the fan-out.'),
+      }),
+    )
+    .exactOptional()
+    .describe('The oldest fan-outs in progress, at most 20.'),
+}

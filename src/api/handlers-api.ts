@@ -1,0 +1,21 @@
+// The operator's API for handlers and activities.
+import type { ParkedEventsApi } from './consumers-api.ts'
+import type { ReadOptions } from './queries-api.ts'
+
+/** The state of a handler or an activity after `pause` or `resume`. */
+export interface PauseOutcome {
+  readonly name: string
+  readonly isPaused: boolean
+}
+
+/** Manages handlers and activities in the whole cluster. */
+export interface HandlersApi extends ParkedEventsApi {
+  /**
+   * Stops new calls until `resume`, also across restarts and leader changes. Running calls finish, and their results are
+   * recorded. Throws ENTITY_NOT_FOUND, and UNAVAILABLE below cluster level 5 or if a partition has no leader. Some
+   * partitions may be paused after a failure, so repeat the call.
+   */
+  pause(name: string, options?: ReadOptions): Promise<PauseOutcome>
+  /** Ends a pause, including the one with which the activities of a restored cluster start. Throws like `pause`. */
+  resume(name: string, options?: ReadOptions): Promise<PauseOutcome>
+}

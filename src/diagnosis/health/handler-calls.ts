@@ -1,0 +1,49 @@
+// Finds the handlers and activities that are paused, wait for something, or retry their concurrent calls.
+import type { Finding } from '../../api/health-check.ts'
+import { activityProcess } from '../../readers/activity/activity-steps.ts'
+import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'
+import type { ReactionStatus } from '../../readers/reactions/reaction-status.ts'
+
+/** Returns undefined if the general checks of reactions apply. */
+export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
+  const { name, formerly = name, state, pausedBy, waitsFor, calls, lag, lastError } = reaction
+  if (state === 'failed' || state === 'stopped') return undefined
+  const id = `handler ${name}`
+  const who = `${reaction.isActivity === true ? 'activity' : 'handler'} ${name}`
+  const resume = `resume it with handlers.resume('${name}') of a node`
+  if (pausedBy === 'operator') return { id, what: `${who} is paused, ${lag} entries behind`, todo: resume }
+  if (pausedBy === 'restore')
+    return {
+      id,
+      what: `${who} is paused, because the cluster was restored`,
+      todo: `if this cluster may call the outside world and the old one is stopped: ${resume}`,
+    }
+  if (waitsFor === 'level')
+    return {
+      id,
+      what: `${who} makes no calls until the cluster's level allows activities`,
+      todo: 'upgrade all members; the level rises an hour later, and the activity then starts automatically',
+    }
+  if (waitsFor === 'refused-list')
+    return {
+      id,
+      what: `${who} cannot send further commands, because its list of refused commands is full`,
+      todo: `${parkedCommand('process', activityProcess(formerly))}; then retry or drop them`,
+    }
+  const because = lastError?.message
+  const list = parkedCommand('handler', name)
+  if (waitsFor === 'retry-list')
+    return {
+      id,
+      what: `${who} reads no further events in some partitions, because their lists of waiting retries are full`,
+      because,
+      todo: `fix what it calls, and it continues automatically; ${list} shows the events`,
+    }
+  if (calls === undefined || state !== 'retrying') return undefined
+  return {
+    id,
+    what: `${who} is retrying failed events; only later events of the same aggregates wait`,
+    because,
+    todo: `fix what it calls, and it continues automatically; ${list} shows the events that keep failing`,
+  }
+}

@@ -1,0 +1,34 @@
+// Turns the reaction of a handler into that of an activity, which records and sends what each call returns.
+import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
+import { invariant } from '../../core/assert.ts'
+import { removedEventType } from '../../core/system-types.ts'
+import { toEventEnvelope } from '../../store/event-envelope.ts'
+import type { Reaction } from '../reactions/reaction.ts'
+import { mayReactTo } from '../reactions/reaction.ts'
+import { levelForActivities } from './activity-steps.ts'
+import { type ActivityInit, endInstances, performActivity } from './perform-activity.ts'
+
+export function activityReaction(handler: Reaction, parts: Omit<ActivityInit, 'brokenSince'>): Reaction {
+  const init = { ...parts, brokenSince: new Map<string, number>() }
+  return {
+    ...handler,
+    isActivity: true,
+    // A repeated event finds its recorded result.
+    isRepeatable: true,
+    level: levelForActivities,
+    laneOf(row) {
+      // A tombstone ends the instance of its aggregate, even if the filter has other event types.
+      const { aggregateTypes } = init.settings().filter
+      const isTombstone =
+        row.type === removedEventType && aggregateTypes?.includes(row.aggregateType) !== false
+      return isTombstone && mayReactTo(row) ? aggregateNameOfRow(row) : handler.laneOf(row)
+    },
+    async perform(row, context) {
+      invariant(context.turn !== undefined, 'an activity runs in the concurrent cursor')
+      const isTombstone = row.type === removedEventType
+      if (!isTombstone || handler.laneOf(row) !== null)
+        await performActivity(init, row, context, context.turn)
+      if (isTombstone) await endInstances(init, toEventEnvelope(row))
+    },
+  }
+}

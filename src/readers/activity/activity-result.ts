@@ -1,0 +1,51 @@
+// Validates what the code of an activity has returned, and converts it to plain data.
+import { isPromise } from '../../core/check-definition.ts'
+import { toJsonCommand } from '../../core/command.ts'
+import { messageOf } from '../../core/errors.ts'
+import { showValue } from '../../core/format.ts'
+import { withAdvice } from '../handler/call-errors.ts'
+import { type Send, send } from '../process/actions.ts'
+import type { ActivityPage } from './define-activity.ts'
+
+export type StoredSend = Pick<Send, 'aggregate' | 'command'>
+
+/** The result of one call. */
+export interface CallResult {
+  readonly sends: readonly StoredSend[]
+  /** Set if another page follows. */
+  readonly cursor?: string
+}
+
+/** Another call would return the same, so the event is parked instead of being retried. */
+export const invalidResult = (text: string, cause?: unknown): Error =>
+  withAdvice(new Error(text, cause === undefined ? {} : { cause }), { never: 'invalid-result' })
+
+/** `source` is the function that returned the value. Only `handle` may return a page. Throws {@link invalidResult}. */
+export function toResult(value: unknown, source: 'handle' | 'onGiveUp' | 'rejected'): CallResult {
+  const refuse = (found: unknown): never => {
+    const page = source === 'handle' ? ', a page { commands, cursor }' : ''
+    const shown = isPromise(found) ? 'a promise' : showValue(found, 200)
+    throw invalidResult(`${source} returned ${shown}; allowed: send(…), a list of those${page}, or nothing`)
+  }
+  const toSend = (one: Send): StoredSend => {
+    if (one?.type !== 'send') refuse(one)
+    try {
+      const { aggregate, command } = send(one.aggregate?.type, one.aggregate?.id, one.command)
+      return { aggregate, command: toJsonCommand(command) }
+    } catch (error) {
+      throw invalidResult(`${source} returned an invalid command: ${messageOf(error)}`)
+    }
+  }
+  if (value === undefined || value === null) return { sends: [] }
+  if (Array.isArray(value)) return { sends: Array.from(value, toSend) }
+  if (source !== 'handle' || typeof value !== 'object' || !('commands' in value))
+    return { sends: [toSend(value as Send)] }
+  const { commands, cursor, ...rest } = value as ActivityPage
+  if (!Array.isArray(commands) || Object.keys(rest).length > 0) refuse(value)
+  const sends = Array.from(commands, toSend)
+  if (cursor === undefined || cursor === null) return { sends }
+  if (typeof cursor === 'string') return { sends, cursor }
+  throw invalidResult(
+    `handle returned the cursor ${showValue(cursor, 200)}; allowed: a string, or none for the last page`,
+  )
+}

@@ -1,0 +1,290 @@
+// Handles one event for an activity, page by page: it looks for a recorded result, otherwise calls or gives up and
+// records that, and then sends the commands. The event counts as handled only after all of that, so a new leader
+// repeats exactly the steps that are missing.
+import { durationMs } from '../../core/delay.ts'
+import { fullMessage, messageOf } from '../../core/errors.ts'
+import type { EventEnvelope } from '../../core/event.ts'
+import type { StoredEvent } from '../../core/record.ts'
+import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { pause } from '../../time/waiting.ts'
+import { adviceOf } from '../handler/call-errors.ts'
+import type { CallGate } from '../handler/call-gate.ts'
+import type { HandlerSettings } from '../handler/define-handler.ts'
+import type { HandlerRuntime } from '../handler/handler-runtime.ts'
+import type { CallHandler, HandlerCall } from '../handler/run-handler.ts'
+import { sendTimeoutMs } from '../process/process-sends.ts'
+import { metadataOf } from '../process/process-waiting.ts'
+import { type LaneTurn, type PageProgress, Postponed } from '../reactions/lane-turn.ts'
+import { type PerformContext, type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
+import { idempotencyKeyOf } from '../reactions/restores.ts'
+import { type CallResult, invalidResult } from './activity-result.ts'
+import {
+  type ActivityStep,
+  activityInstance,
+  activityProcess,
+  endId,
+  type FoundStep,
+  instanceOfAggregate,
+  isFinalRemoval,
+  lateResultId,
+  resultId,
+} from './activity-steps.ts'
+import type { GiveUpReason } from './define-activity.ts'
+import { listLateResult, type SendContext, sendStep } from './send-result.ts'
+import { createStepStore, type StepStore } from './step-store.ts'
+
+/** If a call has waited longer than this since the lookup of its result, the lookup is repeated. */
+const lookupFreshMs = 1000
+
+export interface ActivityInit {
+  readonly settings: () => HandlerSettings
+  readonly call: CallHandler
+  readonly gate: CallGate
+  readonly runtime: HandlerRuntime
+  readonly environment: ReactionEnvironment
+  readonly brokenSince: SendContext['brokenSince']
+}
+
+/** Rejects with the error of the call, or with {@link Postponed} if something else failed. */
+export const performActivity = (
+  init: ActivityInit,
+  row: StoredEvent,
+  context: PerformContext,
+  turn: LaneTurn,
+): Promise<void> => new ActivityRun(init, row, context, turn).run()
+
+/** Ends the instances of an aggregate that has ended or was deleted. Retention then removes them. */
+export async function endInstances(
+  { settings, environment }: ActivityInit,
+  event: EventEnvelope,
+): Promise<void> {
+  if (!isFinalRemoval(event)) return
+  const { formerly } = settings()
+  for (const aggregate of [
+    instanceOfAggregate(formerly, event.aggregate),
+    activityInstance(formerly, event),
+  ]) {
+    const envelope = {
+      aggregate,
+      command: { type: 'End', data: {} },
+      commandId: endId(formerly),
+      metadata: {},
+    }
+    await orPostponed(environment.send(envelope, { timeoutMs: sendTimeoutMs, signal: undefined }))
+  }
+}
+
+/** A failure of the cluster is no failure of the call, and must not use up its attempts. */
+const orPostponed = <Result>(work: Promise<Result>): Promise<Result> =>
+  work.catch((error: unknown) => {
+    throw error instanceof Postponed ? error : new Postponed(fullMessage(error))
+  })
+
+class ActivityRun {
+  readonly #init: ActivityInit
+  readonly #row: StoredEvent
+  readonly #event: EventEnvelope
+  readonly #context: PerformContext
+  readonly #turn: LaneTurn
+  readonly #settings: HandlerSettings
+  readonly #steps: StepStore
+  /** The wall-clock time after which no call starts. */
+  readonly #deadlineMs: number
+  #progress: PageProgress
+  #lookedUpMs = 0
+
+  constructor(init: ActivityInit, row: StoredEvent, context: PerformContext, turn: LaneTurn) {
+    const { environment, runtime } = init
+    this.#init = init
+    this.#row = row
+    this.#event = toEventEnvelope(row)
+    this.#context = context
+    this.#turn = turn
+    this.#settings = init.settings()
+    const { formerly, activity } = this.#settings
+    const instance = activityInstance(formerly, this.#event)
+    this.#steps = createStepStore({ environment, instance, row, closed: runtime.closed })
+    const giveUpAfter = activity?.giveUpAfter
+    this.#deadlineMs =
+      giveUpAfter === undefined ? Number.POSITIVE_INFINITY : row.timeMs + durationMs(giveUpAfter)
+    this.#progress = turn.progress ?? { pages: 0, commands: 0, startedMs: environment.clock.wallTime() }
+  }
+
+  async run(): Promise<void> {
+    this.#turn.retryBy(this.#giveUpMs)
+    let step = await this.#find(this.#page)
+    for (;;) {
+      step ??= await this.#obtain()
+      const { cursor, sends = [] } = step
+      if (step.isErased === true)
+        this.#warn('its result is lost, because the subject of the event was forgotten')
+      if (cursor !== undefined) this.#turn.report(this.#progress)
+      // A page is recorded only after the commands of the page before it have outcomes.
+      const next: FoundStep | undefined = cursor === undefined ? undefined : await this.#find(this.#page + 1)
+      if (next === undefined) await orPostponed(sendStep(this.#sendContext(), step))
+      if (cursor === undefined) return
+      const { pages, commands, startedMs } = this.#progress
+      this.#progress = { pages: pages + 1, commands: commands + sends.length, startedMs, cursor }
+      this.#turn.report(this.#progress)
+      step = next
+    }
+  }
+
+  get #page(): number {
+    return this.#progress.pages + 1
+  }
+
+  /** A call that started just in time may still be running on another node until then. */
+  get #giveUpMs(): number {
+    return this.#deadlineMs + this.#settings.timeoutMs
+  }
+
+  #idOf(page: number): string {
+    return resultId(this.#settings.formerly, this.#event.id, page, this.#context.restore)
+  }
+
+  async #find(page: number): Promise<FoundStep | undefined> {
+    const found = await orPostponed(this.#steps.find(this.#idOf(page)))
+    this.#lookedUpMs = this.#init.environment.clock.now()
+    return found
+  }
+
+  /** Returns the step of the current page, which was not recorded at the last lookup. */
+  async #obtain(): Promise<FoundStep> {
+    const { environment, runtime, gate } = this.#init
+    const { clock } = environment
+    const turn = this.#turn
+    const id = this.#idOf(this.#page)
+    // This node may have lost and regained the leadership during a call.
+    const running = runtime.calls.get(id)
+    const earlier = running && (await running.catch(() => undefined))
+    if (earlier !== undefined) return earlier
+    if (turn.isDropped())
+      return await this.#giveUp('dropped', turn.lastMessage ?? 'an operator dropped the event')
+    const isExpired = (): boolean => clock.wallTime() > this.#deadlineMs
+    const release = isExpired() ? undefined : await turn.enter(gate, isExpired)
+    if (release !== undefined) {
+      const calling = this.#callAndRecord(release)
+      runtime.calls.set(id, calling)
+      const step = await calling.finally(() => runtime.calls.delete(id))
+      if (step !== undefined) return step
+    }
+    turn.throwIfHalted()
+    const text = `giveUpAfter (${this.#settings.activity?.giveUpAfter}) has passed`
+    const delayMs = this.#giveUpMs - clock.wallTime()
+    if (delayMs > 0) throw new Postponed(`${text}, and a call may still be running elsewhere`, { delayMs })
+    return await this.#giveUp('expired', turn.lastMessage ?? text)
+  }
+
+  /** Returns undefined if the deadline passed before the call could start. The slot is freed as soon as the call ends. */
+  async #callAndRecord(release: () => void): Promise<FoundStep | undefined> {
+    const { environment, runtime, call } = this.#init
+    const { clock, traceHandler } = environment
+    const event = this.#event
+    const beganMs = clock.wallTime()
+    let traceparent: string | undefined
+    let result: CallResult | undefined
+    try {
+      const found = clock.now() - this.#lookedUpMs > lookupFreshMs ? await this.#find(this.#page) : undefined
+      if (found !== undefined) return found
+      this.#turn.throwIfHalted()
+      const calling = (span: string | undefined): ReturnType<CallHandler> => {
+        traceparent = span
+        return call({ ...this.#callOf(), traceparent, notAfterMs: this.#deadlineMs }, runtime.closed)
+      }
+      result = await (traceHandler?.(this.#settings.name, event, calling) ?? calling(undefined))
+    } catch (error) {
+      if (adviceOf(error)?.never !== 'permanent' || this.#settings.activity?.hasOnGiveUp !== true) throw error
+      return this.#giveUp('permanent', messageOf(error))
+    } finally {
+      release()
+    }
+    if (result === undefined) return undefined
+    if (result.cursor !== undefined && result.cursor === this.#progress.cursor)
+      throw invalidResult('handle returned the cursor that it received, so its pages would never end')
+    const metadata = { ...metadataOf(event), ...(traceparent === undefined ? {} : { traceparent }) }
+    const step = this.#stepOf(result)
+    const winner = await this.#steps.record(this.#idOf(this.#page), step, metadata)
+    if (winner.gaveUp !== undefined || winner.sequence === 0) {
+      this.#warn('its call returned after the activity had given up')
+      const id = lateResultId(this.#settings.formerly, event.id, beganMs)
+      await this.#listLate(await this.#steps.record(id, { ...step, isLate: true }, metadata))
+    }
+    return winner
+  }
+
+  /** No other node knows of a late result, so this node retries until it closes. */
+  async #listLate(step: FoundStep): Promise<void> {
+    const { environment, runtime } = this.#init
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        return await listLateResult(this.#sendContext(), step)
+      } catch (error) {
+        runtime.closed.throwIfAborted()
+        if (attempt === 1) this.#warn(`its late result is not listed yet: ${messageOf(error)}`)
+        await pause(environment.clock, retryDelayMs(attempt), runtime.closed)
+      }
+    }
+  }
+
+  /** Giving up competes for the same step as a result, which wins if it was recorded first. */
+  async #giveUp(code: GiveUpReason['code'], message: string): Promise<FoundStep> {
+    const { cursor } = this.#progress
+    const reason = { code, message, ...(cursor === undefined ? {} : { cursor }) }
+    const result = await this.#decide({ type: 'onGiveUp', reason }).catch((error: unknown) => {
+      throw invalidResult(`onGiveUp failed (${code}): ${fullMessage(error)}`)
+    })
+    const step = { ...this.#stepOf(result), gaveUp: code }
+    const winner = await this.#steps.record(this.#idOf(this.#page), step, metadataOf(this.#event))
+    if (winner.gaveUp !== undefined) this.#warn(`gave up (${winner.gaveUp}): ${message}`)
+    return winner
+  }
+
+  async #decide(task: NonNullable<HandlerCall['task']>): Promise<CallResult> {
+    const { call, runtime } = this.#init
+    return (await call({ ...this.#callOf(), task }, runtime.closed)) ?? { sends: [] }
+  }
+
+  #callOf(): HandlerCall {
+    const event = this.#event
+    const key = idempotencyKeyOf(this.#settings.formerly, event.id, this.#context.restore)
+    const idempotencyKey = this.#page === 1 ? key : `${key}:page-${this.#page}`
+    return { event, idempotencyKey, attempt: this.#turn.attempt(), cursor: this.#progress.cursor }
+  }
+
+  #stepOf({ sends, cursor }: CallResult): ActivityStep {
+    const { id, type } = this.#event
+    const { lastRestore: restore } = this.#turn
+    return {
+      input: { type: 'event', id, event: type },
+      ...(this.#page === 1 ? {} : { page: this.#page }),
+      ...(sends.length === 0 ? {} : { sends }),
+      ...(cursor === undefined ? {} : { cursor }),
+      ...(restore === undefined ? {} : { restore }),
+    }
+  }
+
+  #sendContext(): SendContext {
+    const { environment, runtime, brokenSince } = this.#init
+    const { formerly, activity } = this.#settings
+    return {
+      environment,
+      process: activityProcess(formerly),
+      steps: this.#steps,
+      signal: this.#context.signal,
+      isPersonal: this.#row.key !== undefined,
+      senders: runtime.senders,
+      brokenSince,
+      rejected:
+        activity?.hasRejected === true
+          ? rejection => this.#decide({ type: 'rejected', rejection })
+          : undefined,
+    }
+  }
+
+  #warn(text: string): void {
+    const { name } = this.#settings
+    const { id } = this.#event
+    this.#init.environment.log.warn({ activity: name, event: id }, `activity ${name}: event ${id}: ${text}`)
+  }
+}

@@ -1,0 +1,106 @@
+// Finds and records the steps of one event on the current leader of their instance. The result of an encrypted event is
+// encrypted with the event's key, so that it is erased with it.
+
+import { invariant } from '../../core/assert.ts'
+import type { AggregateKey, Metadata } from '../../core/command.ts'
+import { limits } from '../../core/limits.ts'
+import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { forgottenEventType } from '../../core/system-types.ts'
+import { throttledLog } from '../../time/throttled-log.ts'
+import { pause } from '../../time/waiting.ts'
+import { plainReasons, type Reasons } from '../dead-letters/reasons.ts'
+import { reactedType } from '../process/process-aggregate.ts'
+import { sendTimeoutMs } from '../process/process-sends.ts'
+import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
+import { invalidResult } from './activity-result.ts'
+import type { ActivityStep, FoundStep } from './activity-steps.ts'
+
+/** An answer exists only in memory until it is recorded, so its retries are frequent. */
+const recordRetryMsMax = 1000
+
+export interface StepStore {
+  readonly instance: AggregateKey
+  /** Throws like any call to a leader. */
+  find(commandId: string): Promise<FoundStep | undefined>
+  /**
+   * Records the step unless its id has one, and returns the step that won. It retries until the node closes. Throws
+   * {@link invalidResult} if the step is too large.
+   */
+  record(commandId: string, step: ActivityStep, metadata: Metadata): Promise<FoundStep>
+}
+
+/** Stands for the steps of an instance that was removed, which happens only after all its work is done. */
+const removed: FoundStep = { input: { type: 'none' }, sequence: 0, metadata: {} }
+
+export function createStepStore(init: {
+  readonly environment: ReactionEnvironment
+  readonly instance: AggregateKey
+  readonly row: StoredEvent
+  readonly closed: AbortSignal
+}): StepStore {
+  const { environment, instance, row, closed } = init
+  const { clock, log, reasons = plainReasons } = environment
+  const options = { timeoutMs: sendTimeoutMs, signal: undefined }
+
+  return {
+    instance,
+    async find(commandId) {
+      invariant(environment.readCommand !== undefined, 'a node with activities can read commands')
+      const [found] = await environment.readCommand({ aggregate: instance, commandId }, options)
+      if (found === undefined) return undefined
+      if (found.type !== reactedType) return removed
+      const step = openStep(reasons, JSON.parse(found.data) as ActivityStep)
+      return { ...step, sequence: found.sequence, metadata: JSON.parse(found.metadata) as Metadata }
+    },
+    async record(commandId, step, metadata) {
+      const data = sealStep(reasons, step, row)
+      checkSize(data, step.sends?.length ?? 0)
+      const envelope = { aggregate: instance, command: { type: 'Record', data }, commandId, metadata }
+      for (let attempt = 1; ; attempt += 1) {
+        try {
+          const outcome = await environment.send(envelope, options)
+          invariant(outcome.type === 'accepted', 'an instance accepts every step')
+          const [event] = outcome.events
+          if (event === undefined) return removed
+          return {
+            ...openStep(reasons, event.data as ActivityStep),
+            sequence: event.sequence,
+            metadata: event.metadata,
+          }
+        } catch (error) {
+          closed.throwIfAborted()
+          const text = `${instance.type}: a result is not recorded yet, and is retried: ${String(error)}`
+          throttledLog(log, clock, text).warn({ event: eventIdOf(row), attempt }, text)
+          await pause(clock, Math.min(recordRetryMsMax, retryDelayMs(attempt)), closed)
+        }
+      }
+    },
+  }
+}
+
+function checkSize(data: ActivityStep, commands: number): void {
+  const bytes = Buffer.byteLength(JSON.stringify(data))
+  if (bytes <= limits.dataBytesMax) return
+  throw invalidResult(
+    `the result has ${commands} commands in ${bytes} bytes; allowed: ${limits.dataBytesMax} bytes. Return them in pages, as { commands, cursor }`,
+  )
+}
+
+function sealStep(reasons: Reasons, step: ActivityStep, row: StoredEvent): ActivityStep {
+  const { sends, cursor, ...rest } = step
+  const isEmpty = sends === undefined && cursor === undefined
+  if (row.key === undefined || row.type === forgottenEventType || isEmpty) return step
+  const event = eventIdOf(row)
+  const text = reasons.seal(JSON.stringify({ sends, cursor }), { event, key: row.key })
+  return text === undefined ? { ...rest, isErased: true } : { ...rest, sealed: { event, text } }
+}
+
+/** Decrypts a step. If its key is destroyed or not on this node, it has no commands and `isErased` is set. */
+export function openStep(reasons: Reasons, step: ActivityStep): ActivityStep {
+  const { sealed, ...rest } = step
+  if (sealed === undefined) return step
+  const text = reasons.open(sealed.text, sealed.event)
+  return text === undefined
+    ? { ...rest, isErased: true }
+    : { ...rest, ...(JSON.parse(text) as Partial<ActivityStep>) }
+}

@@ -1,0 +1,71 @@
+// The errors with which a handler or an activity says whether and when its call is retried.
+import { durationMs } from '../../core/delay.ts'
+
+/** What an error says about retries. It is plain data, so that it can leave the handler's thread. */
+export interface RetryAdvice {
+  /** `permanent` comes from the user's code. `invalid-result` means that the call returned something unusable. */
+  readonly never?: 'permanent' | 'invalid-result'
+  readonly afterMs?: number
+}
+
+/** A registered symbol, because the user's code may import another copy of this package. */
+const adviceKey = Symbol.for('glyn-node.retryAdvice')
+
+/** A longer delay is probably a mistake of the provider. */
+const retryAfterMsMax = 86_400_000
+
+export const withAdvice = <Thrown extends Error>(error: Thrown, advice: RetryAdvice | undefined): Thrown =>
+  advice === undefined ? error : Object.defineProperty(error, adviceKey, { value: advice })
+
+export const adviceOf = (error: unknown): RetryAdvice | undefined =>
+  (error as { readonly [adviceKey]?: RetryAdvice } | null | undefined)?.[adviceKey]
+
+/**
+ * Throw this if a retry cannot succeed, as for a declined card. An activity then records the result of `onGiveUp`.
+ * Without `onGiveUp`, the event is parked. A handler with `onError: 'skip'` or `'stop'` skips it or stops.
+ */
+export class PermanentError extends Error {
+  override readonly name = 'PermanentError'
+
+  constructor(message: string, options?: ErrorOptions) {
+    super(message, options)
+    withAdvice(this, { never: 'permanent' })
+  }
+}
+
+/**
+ * Throw this to choose when the event is retried: `new RetryAfterError(response.headers.get('retry-after'))`. `when` is
+ * a delay such as `30s`, a `Date`, or the value of a `Retry-After` header (seconds or an HTTP date). If it is missing or
+ * malformed, the usual backoff applies. The delay is at most one day, and does not postpone giving up.
+ */
+export class RetryAfterError extends Error {
+  override readonly name = 'RetryAfterError'
+
+  constructor(
+    when: string | Date | null | undefined,
+    message = 'the call is to be retried later',
+    options?: ErrorOptions,
+  ) {
+    super(message, options)
+    Object.defineProperty(this, whenKey, { value: when })
+  }
+}
+
+const whenKey = Symbol.for('glyn-node.retryAfter')
+
+/** Converts the time of a {@link RetryAfterError} to advice. That needs the clock, which the error does not have. */
+export function resolveRetryAfter(error: unknown, wallTimeMs: number): unknown {
+  if (!(error instanceof Error) || !(whenKey in error)) return error
+  const delayMs = delayMsOf(error[whenKey], wallTimeMs)
+  if (Number.isNaN(delayMs)) return error
+  // The user's code may throw the same error again, so the advice goes on a copy.
+  const copy = Object.assign(new Error(error.message, { cause: error.cause }), { stack: error.stack })
+  return withAdvice(copy, { afterMs: Math.min(retryAfterMsMax, Math.max(0, delayMs)) })
+}
+
+function delayMsOf(when: unknown, wallTimeMs: number): number {
+  if (when instanceof Date) return when.getTime() - wallTimeMs
+  const text = String(when).trim()
+  if (/^\d+$/.test(text)) return Number(text) * 1000
+  return text.endsWith('GMT') ? Date.parse(text) - wallTimeMs : durationMs(text)
+}

@@ -1,0 +1,96 @@
+// Admits the calls of one handler on one node, in order of arrival, within its concurrency and its share of the rate limit.
+import type { Clock } from '../../core/clock.ts'
+import { Alarm } from '../../time/alarm.ts'
+
+/** Frees the slot of a call. Call it exactly once. */
+export type Release = () => void
+
+export interface CallGate {
+  /**
+   * Resolves when the call may start. Resolves with undefined, and uses up nothing, if the signal aborts first or the
+   * call has expired when its turn comes. The queue is bounded by the read windows of the callers.
+   */
+  enter(signal: AbortSignal, isExpired?: () => boolean): Promise<Release | undefined>
+}
+
+interface Waiter {
+  readonly signal: AbortSignal
+  readonly isExpired: (() => boolean) | undefined
+  readonly resolve: (release: Release | undefined) => void
+}
+
+/** Timers fire late, so the rate that went unused in this time may be made up for. */
+const burstMs = 100
+/** The share may change while a call waits for it. */
+const recheckMs = 1000
+
+export function createCallGate(init: {
+  readonly clock: Clock
+  /** The limits may change at any time. Both are infinite if they are not set. */
+  readonly concurrency: () => number
+  readonly perSecond: () => number
+}): CallGate {
+  const { clock } = init
+  const waiters = new Set<Waiter>()
+  /** A signal gets one listener for all its waiters, because removing a listener takes linear time. */
+  const watched = new WeakSet<AbortSignal>()
+  const alarm = new Alarm(clock, admit)
+  const bucket = { tokens: 1, atMs: clock.now() }
+  let running = 0
+
+  /** Takes a token and returns 0, or returns the time until there is one. */
+  function takeToken(): number {
+    const perMs = init.perSecond() / 1000
+    if (perMs === Number.POSITIVE_INFINITY) return 0
+    const nowMs = clock.now()
+    bucket.tokens = Math.min(1 + perMs * burstMs, bucket.tokens + (nowMs - bucket.atMs) * perMs)
+    bucket.atMs = nowMs
+    if (bucket.tokens < 1) return Math.ceil((1 - bucket.tokens) / perMs)
+    bucket.tokens -= 1
+    return 0
+  }
+
+  function release(): void {
+    running -= 1
+    admit()
+  }
+
+  function admit(): void {
+    for (const waiter of waiters) {
+      const isExpired = waiter.isExpired?.() === true
+      if (!isExpired) {
+        if (running >= init.concurrency()) return
+        const waitMs = takeToken()
+        if (waitMs > 0) {
+          alarm.within(Math.min(waitMs, recheckMs))
+          return
+        }
+        running += 1
+      }
+      waiters.delete(waiter)
+      waiter.resolve(isExpired ? undefined : release)
+    }
+    alarm.cancel()
+  }
+
+  function dismissAborted(): void {
+    for (const waiter of waiters) {
+      if (!waiter.signal.aborted) continue
+      waiters.delete(waiter)
+      waiter.resolve(undefined)
+    }
+    admit()
+  }
+
+  return {
+    enter(signal, isExpired) {
+      if (signal.aborted) return Promise.resolve(undefined)
+      if (!watched.has(signal)) signal.addEventListener('abort', dismissAborted, { once: true })
+      watched.add(signal)
+      return new Promise(resolve => {
+        waiters.add({ signal, isExpired, resolve })
+        admit()
+      })
+    },
+  }
+}

@@ -1,0 +1,57 @@
+// The part of a handler's status that describes its calls, its pause and its fan-outs.
+import type { PausedBy } from './pauses.ts'
+
+/** The progress of an event whose activity returns its commands in pages. */
+export interface FanOutProgress {
+  /** The id of the event. */
+  readonly event: string
+  /** The number of pages whose commands all have outcomes, and the number of those commands. */
+  readonly pages: number
+  readonly commands: number
+  /** When this node began or resumed the fan-out, in ISO 8601. */
+  readonly startedAt: string
+}
+
+/** These fields cover the partitions that this node leads. Earlier releases omit them. */
+export interface CallStatus {
+  /** Set if the handler is paused. The activities of a restored cluster start paused. */
+  readonly pausedBy?: PausedBy
+  /** The events of an activity, or of a handler with `concurrency`, that are in progress. */
+  readonly calls?: {
+    /** The events whose call is running, or whose result is being recorded or sent. */
+    readonly running: number
+    /** The events that wait for a free slot or for the rate limit. */
+    readonly waiting: number
+    /** The slow and failing events on the list of waiting retries. They may also count as running or waiting. */
+    readonly deferred: number
+  }
+  /**
+   * Why it makes no progress. `level`: the cluster's level does not allow activities yet. `retry-list`: a list of waiting
+   * retries is full, so no further events are read. `refused-list`: the list of refused commands is full.
+   */
+  readonly waitsFor?: 'level' | 'retry-list' | 'refused-list'
+  /** The oldest fan-outs in progress, at most 20. It is omitted if there are none. */
+  readonly fanOuts?: readonly FanOutProgress[]
+}
+
+/** The status in one partition. */
+export type PartitionCallStatus = { readonly [Field in keyof CallStatus]?: CallStatus[Field] | undefined }
+
+const fanOutsMax = 20
+
+export function sumCallStatus(all: readonly PartitionCallStatus[]): CallStatus {
+  const pausedBy = all.find(one => one.pausedBy !== undefined)?.pausedBy
+  const waitsFor = all.find(one => one.waitsFor !== undefined)?.waitsFor
+  const counts = all.flatMap(({ calls }) => calls ?? [])
+  const sum = (field: keyof (typeof counts)[number]): number =>
+    counts.reduce((total, one) => total + one[field], 0)
+  const fanOuts = all.flatMap(one => one.fanOuts ?? []).sort((a, b) => a.startedAt.localeCompare(b.startedAt))
+  return {
+    ...(pausedBy === undefined ? {} : { pausedBy }),
+    ...(counts.length === 0
+      ? {}
+      : { calls: { running: sum('running'), waiting: sum('waiting'), deferred: sum('deferred') } }),
+    ...(waitsFor === undefined ? {} : { waitsFor }),
+    ...(fanOuts.length === 0 ? {} : { fanOuts: fanOuts.slice(0, fanOutsMax) }),
+  }
+}

@@ -1,0 +1,48 @@
+// What the concurrent cursor offers to a reaction while it performs one event.
+import type { CallGate, Release } from '../handler/call-gate.ts'
+
+/** The pages of a fan-out whose commands all have outcomes. */
+export interface PageProgress {
+  readonly pages: number
+  readonly commands: number
+  /** The wall-clock time at which this node began or resumed the fan-out. */
+  readonly startedMs: number
+  /** The cursor for the next page. */
+  readonly cursor?: string
+}
+
+export interface LaneTurn {
+  /** The progress that an earlier attempt at this event reported. */
+  readonly progress: PageProgress | undefined
+  /** The error message of the last failed call. */
+  readonly lastMessage: string | undefined
+  /** The number of the partition's last restore. */
+  readonly lastRestore: number | undefined
+  /** Returns the number of the attempt, which starts at 1 for each page. */
+  attempt(): number
+  /** Whether an operator has dropped the event. */
+  isDropped(): boolean
+  /** Waits until a call may start. Returns undefined if it has expired. Throws like `throwIfHalted`. */
+  enter(gate: CallGate, isExpired?: () => boolean): Promise<Release | undefined>
+  /** Throws {@link Halted} if no call may start, because of a pause or the end of the leadership. */
+  throwIfHalted(): void
+  report(progress: PageProgress): void
+  /** Ends any backoff at this wall-clock time. */
+  retryBy(wallTimeMs: number): void
+}
+
+/** The event was not attempted, and continues when the reaction is resumed. */
+export class Halted extends Error {}
+
+/** The event is retried, but its call has not failed. So it uses up no attempt, and is never parked for this. */
+export class Postponed extends Error {
+  /** Replaces the backoff. Such a wait is planned, so it is not reported as an error. */
+  readonly delayMs: number | undefined
+  readonly waitsFor: 'refused-list' | undefined
+
+  constructor(message: string, { delayMs, waitsFor }: Partial<Pick<Postponed, 'delayMs' | 'waitsFor'>> = {}) {
+    super(message)
+    this.delayMs = delayMs
+    this.waitsFor = waitsFor
+  }
+}

@@ -1,0 +1,66 @@
+// The paused handlers and activities of one partition. A pause is part of the checkpoint, so the next leader knows of it
+// before it handles an event.
+import { type CheckpointPositions, formatCheckpointKey } from './checkpoint-keys.ts'
+import type { Checkpointer } from './checkpointer.ts'
+import type { Restores } from './restores.ts'
+
+export type PausedBy = 'operator' | 'restore'
+
+/** The stored value is the index in this list. */
+const states = [undefined, 'operator', 'restore'] as const
+
+/** An activity without a position may be older than the backup, so it is paused too, unless it appears later than this. */
+const newAfterRestoreMs = 86_400_000
+
+export interface Pauses {
+  /** `name` is the original name, here and below. */
+  by(name: string): PausedBy | undefined
+  /** Records the change in the checkpoint. The caller flushes it. */
+  set(name: string, by: PausedBy | undefined): void
+  /** Pauses an activity that starts for the first time since a restore. Returns true if the checkpoint has changed. */
+  applyRestore(name: string, position: number | undefined): boolean
+}
+
+export function createPauses(init: {
+  readonly positions: CheckpointPositions
+  readonly checkpointer: Pick<Checkpointer, 'note'>
+  readonly restores: Restores
+  readonly wallTime: () => number
+}): Pauses {
+  const { lastFromBackup: restore } = init.restores
+  const known = new Map<string, number>()
+  const byName = new Map<string, PausedBy | undefined>()
+  const keyOf = (name: string, part: 'state' | 'restore'): string =>
+    formatCheckpointKey({ type: 'pause', name, part })
+  const read = (key: string): number => known.get(key) ?? init.positions[key] ?? 0
+
+  function write(key: string, value: number): void {
+    known.set(key, value)
+    init.checkpointer.note(key, value, { passed: 0 })
+  }
+
+  function by(name: string): PausedBy | undefined {
+    if (!byName.has(name)) byName.set(name, states[read(keyOf(name, 'state'))])
+    return byName.get(name)
+  }
+
+  function set(name: string, state: PausedBy | undefined): void {
+    byName.set(name, state)
+    write(keyOf(name, 'state'), states.indexOf(state))
+    if (restore !== undefined) write(keyOf(name, 'restore'), restore.timeMs)
+  }
+
+  return {
+    by,
+    set,
+    applyRestore(name, position) {
+      if (restore === undefined || read(keyOf(name, 'restore')) === restore.timeMs) return false
+      const isAffected =
+        position === undefined
+          ? init.wallTime() - restore.timeMs < newAfterRestoreMs
+          : position < restore.index
+      set(name, isAffected ? 'restore' : by(name))
+      return true
+    },
+  }
+}
