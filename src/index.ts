@@ -44,6 +44,7 @@ export type {
   TypedCalls,
   TypedInspection,
 } from './api/glyn-node.ts'
+export type { HandlersApi, PauseOutcome } from './api/handlers-api.ts'
 export type {
   AggregateSnapshot,
   AggregateStats,
@@ -181,7 +182,19 @@ export {
 export { createNode } from './node/create-node.ts'
 export type { HttpOptions, NodeOptions } from './options/node-options.ts'
 export type { LastError } from './plugin/error-text.ts'
+export {
+  type ActivityCommands,
+  type ActivityContext,
+  type ActivityDefinition,
+  type ActivityPage,
+  type ActivityResult,
+  type AnyActivity,
+  defineActivity,
+  type GiveUpReason,
+} from './readers/activity/define-activity.ts'
 export type { RefusedCommand } from './readers/dead-letters/refused-commands.ts'
+export { PermanentError, RetryAfterError } from './readers/handler/call-errors.ts'
+export type { RateLimit } from './readers/handler/call-limits.ts'
 export {
   type AnyHandler,
   type AnyHandlerFunction,
@@ -189,7 +202,9 @@ export {
   type HandlerContext,
   type HandlerDefinition,
   type HandlerFunction,
+  type NodeHandlerContext,
 } from './readers/handler/define-handler.ts'
+export type { ReadContext } from './readers/handler/read-context.ts'
 export {
   type After,
   type Again,
@@ -250,6 +265,7 @@ export type {
   ParkedSelection,
   ParkedSummary,
 } from './readers/query/thread/parked-operations.ts'
+export type { CallStatus, FanOutProgress } from './readers/reactions/call-status.ts'
 export type { ReactionStatus } from './readers/reactions/reaction-status.ts'
 export type { TlsFiles } from './server/tls-files.ts'
 export { checkAppends } from './store/check-append.ts'

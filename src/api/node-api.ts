@@ -17,11 +17,12 @@ import type { Append, AppendResult } from '../store/shared-store.ts'
 import type { ClusterActivity, Flow, Speed, SpeedItem } from './activity.ts'
 import type { ArchiveApi } from './archive-api.ts'
 import type { NodeStatus, PlacementStatus, SharedSettings } from './cluster-status.ts'
-import type { ConsumeOptions, ConsumersApi, ParkedEventsApi } from './consumers-api.ts'
+import type { ConsumeOptions, ConsumersApi } from './consumers-api.ts'
 import type { Deletion } from './deletion.ts'
 import type { ForgetOptions, LostKeys, SubjectReport } from './erasure-reports.ts'
 import type { Explanation } from './explanation.ts'
 import type { FailuresApi } from './failures-api.ts'
+import type { HandlersApi } from './handlers-api.ts'
 import type { InspectionApi, SystemStats } from './inspection.ts'
 import type { LeftBehindApi } from './left-behind-api.ts'
 import type { ProcessesApi } from './processes-api.ts'
@@ -303,8 +304,8 @@ export interface NodeApi extends InspectionApi, MemberApi {
   ): Promise<readonly EventEnvelope[]>
   /** Manages queries. */
   readonly queries: QueriesApi
-  /** Manages the events that handlers have parked. */
-  readonly handlers: ParkedEventsApi
+  /** Pauses and resumes handlers and activities, and manages the events that they have parked. */
+  readonly handlers: HandlersApi
   /** Manages the refused commands and failed events of processes. */
   readonly processes: ProcessesApi
   /** Manages the failures of queries, handlers, processes and consumers on all nodes. */

@@ -9,13 +9,17 @@ import { archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/re
 import { formatIds } from '../../core/format.ts'
 import { abbreviationText } from '../../readers/process/time-zone.ts'
 import type { StatusSources } from '../status-sources.ts'
+import { findCallProblem } from './handler-calls.ts'
 
 function checkReactionHealth(sources: StatusSources): Finding[] {
   const { reactions } = sources
   const lost = reactions.filter(reaction => reaction.lost.length > 0)
-  const others = reactions.flatMap(({ kind, name, state, lag, lagSeconds, lastError, lost }): Finding[] => {
+  const others = reactions.flatMap((reaction): Finding[] => {
+    const { kind, name, state, lag, lagSeconds, lastError, lost } = reaction
     const waiting = archiveWaitOf({ state, lag, lastError }, `${kind} ${name}`, sources)
     if (waiting !== null) return [{ id: `${kind} ${name}`, ...waiting }]
+    const ofCalls = findCallProblem(reaction)
+    if (ofCalls !== undefined) return [ofCalls]
     if (state === 'running' && lost.length === 0 && lagSeconds > secondsBehindMax) {
       const todo = 'it is slower than the commands, or waits for what it calls'
       return [

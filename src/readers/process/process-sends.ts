@@ -22,7 +22,7 @@ import type { Reacted, Unlisted } from './process-aggregate.ts'
 /** The timeout of one attempt. Attempts are repeated indefinitely. */
 export const sendTimeoutMs = 10_000
 /** Rejections that indicate a bug. Either `rejected` must act on them, or an operator must. */
-const commandFaults: ReadonlySet<string> = new Set<ErrorCode>([
+export const commandFaults: ReadonlySet<string> = new Set<ErrorCode>([
   'UNKNOWN_COMMAND',
   'INVALID_COMMAND',
   'MESSAGE_TOO_LARGE',

@@ -11,14 +11,19 @@ import { type DefinitionCode, hashOfDefinition } from '../../plugin/code-hash.ts
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
 import { within } from '../../time/waiting.ts'
+import { activityInstance, activityProcess, endedInstancesKeptFor } from '../activity/activity-steps.ts'
+import type { AnyActivity } from '../activity/define-activity.ts'
 import { consumersAggregate } from '../consumer/consumer.ts'
 import { parkedAggregate } from '../dead-letters/parked-events.ts'
 import { refusedAggregate } from '../dead-letters/refused-commands.ts'
 import { findDefinitionFields } from '../definition-fields.ts'
+import type { HandlerSettings } from '../handler/define-handler.ts'
 import { type AnyHandler, type AnyHandlerFunction, normalizeHandler } from '../handler/define-handler.ts'
-import { type HandlerSettings, handlerKey, handlerReaction } from '../handler/handler-reaction.ts'
+import { handlerKey, handlerReaction } from '../handler/handler-reaction.ts'
+import { createHandlerRuntime, type HandlerRuntime } from '../handler/handler-runtime.ts'
 import { createHandlerThread, type HandlerThread } from '../handler/handler-thread.ts'
-import { type HandlerCall, runHandler } from '../handler/run-handler.ts'
+import type { CallHandler } from '../handler/run-handler.ts'
+import { runHandler } from '../handler/run-handler.ts'
 import { watchActionFields } from '../process/action-fields.ts'
 import { type AnyProcess, checkProcess } from '../process/define-process.ts'
 import { processAggregate } from '../process/process-aggregate.ts'
@@ -31,7 +36,7 @@ import type { Reaction, ReactionEnvironment } from './reaction.ts'
 import type { OwnReactionStatus, ReactionStatus } from './reaction-status.ts'
 
 /** A handler file, which runs on its own thread, or a definition in code, which runs on the main thread. */
-export type HostedHandler = PluginFile | AnyHandler | AnyHandlerFunction
+export type HostedHandler = PluginFile | AnyHandler | AnyHandlerFunction | AnyActivity
 
 export interface HostedProcess {
   readonly definition: AnyProcess
@@ -68,7 +73,7 @@ export interface HostedReactions {
   unloadedFiles(): readonly string[]
   /** Returns the identity, checkpoint keys and load state of each handler and process. */
   describe(): readonly {
-    readonly facts: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> &
+    readonly facts: Pick<OwnReactionStatus, 'name' | 'kind' | 'file' | 'isActivity'> &
       TimerWarnings & { readonly formerly: string }
     readonly keys: readonly string[]
     readonly own: Pick<OwnReactionStatus, 'state' | 'lastError'>
@@ -89,12 +94,17 @@ export interface HostedReactions {
     readonly formerly: string
     readonly keepFor?: string | undefined
   }[]
+  /** Returns the process name under which each loaded activity stores its results and its refused commands. */
+  activityProcesses(): readonly string[]
+  readonly runtime: Pick<HandlerRuntime, 'calls' | 'serveReads'>
   /** The timings of handlers, by name. */
   readonly timings: Timings
   /** Counts the commands of handlers, by handler name and target aggregate type. */
   readonly sentByHandlers: PairCounts
   /** Counts the events that arrived for ended instances, by process. */
   readonly passedOver: ReadonlyMap<string, number>
+  /** Like `instancesOf`, for the instances that hold the results of activities. */
+  readonly activityInstancesOf: HostedReactions['instancesOf']
   /** Returns the process instances that this event correlates to. `stored` is the process's original name. */
   instancesOf(
     event: EventEnvelope,
@@ -103,6 +113,9 @@ export interface HostedReactions {
 
 /** `start()` waits at most this long for slow files. */
 const startMsMax = 3000
+const activityMark = (settings: HandlerSettings | undefined): Pick<ReactionStatus, 'isActivity'> =>
+  settings?.activity === undefined ? {} : { isActivity: true }
+
 const inCode = 'a definition given in code'
 
 /** Throws INVALID_ARGUMENT for an invalid definition in code or a duplicate name. */
@@ -137,6 +150,8 @@ export function createHostedReactions(init: {
   const passedOver = new Map<string, number>()
   const actionFields = createSeenFields()
   const timings = createTimings()
+  const runtime = createHandlerRuntime(environment)
+  const { read } = runtime
   const sentByHandlers = createPairCounts()
 
   for (const hosted of init.handlers) {
@@ -151,6 +166,7 @@ export function createHostedReactions(init: {
       clock,
       log: environment.log,
       startThread: init.startThread,
+      read,
       onLoaded(info) {
         claim('handler', info, plugin.file)
         init.onHandlerLoaded(info, plugin.file)
@@ -161,13 +177,15 @@ export function createHostedReactions(init: {
     return thread
   }
 
-  function addInline(hosted: AnyHandler | AnyHandlerFunction): void {
+  function addInline(hosted: Exclude<HostedHandler, PluginFile>): void {
     const handler = normalizeHandler(hosted)
     claim('handler', handler, inCode)
     const onSent = (aggregateType: string): void => sentByHandlers.add(handler.name, aggregateType)
-    const handle = timed(handler.name, (call, signal) => runHandler(handler, call, { signal, clock, onSent }))
+    const handle = timed(handler.name, (call, signal) =>
+      runHandler(handler, call, { signal, clock, onSent, read }),
+    )
     const settings = { ...handler, unknownFields: findDefinitionFields('handler', hosted) }
-    const reaction = handlerReaction(() => handler, handle, environment)
+    const reaction = handlerReaction(() => handler, handle, environment, runtime)
     inline.push({ settings, reaction, hash: hashOfDefinition(hosted) })
   }
 
@@ -209,16 +227,15 @@ export function createHostedReactions(init: {
   }
 
   /** Wraps a handler to record its duration. */
-  function timed(
-    name: string,
-    handle: (call: HandlerCall, signal: AbortSignal) => Promise<void>,
-  ): typeof handle {
+  function timed(name: string, handle: CallHandler): CallHandler {
     return async (call, signal) => {
+      if (call.task !== undefined) return await handle(call, signal)
       const startedMs = clock.now()
       let end: 'done' | 'failed' = 'failed'
       try {
-        await handle(call, signal)
+        const result = await handle(call, signal)
         end = 'done'
+        return result
       } finally {
         timings.add(name, clock.now() - startedMs, end)
       }
@@ -230,6 +247,7 @@ export function createHostedReactions(init: {
       () => thread.settings() ?? info,
       timed(info.name, (call, signal) => thread.call(call, signal)),
       environment,
+      runtime,
     )
 
   /** Counts an event for an ended instance. That is usually intended, so it is logged only once. */
@@ -246,13 +264,21 @@ export function createHostedReactions(init: {
     ...inline.map(({ settings }) => settings),
   ]
 
+  const activities = (): readonly HandlerSettings[] =>
+    loadedHandlers().filter(({ activity }) => activity !== undefined)
+  const activityProcesses = (): readonly string[] =>
+    activities().map(({ formerly }) => activityProcess(formerly))
+
   return {
     aggregates,
+    runtime,
+    activityProcesses,
     async start() {
       const loaded = Promise.all(threads.map(thread => thread.start()))
       if (threads.length > 0) await within(clock, startMsMax, loaded)
     },
     async close() {
+      runtime.close()
       await Promise.all(threads.map(thread => thread.close()))
     },
     reactionsOf(context) {
@@ -300,13 +326,19 @@ export function createHostedReactions(init: {
         const stem = stemOf(thread.file)
         const { name, formerly, version } = thread.settings() ?? { name: stem, formerly: stem, version: 1 }
         return {
-          facts: { name, formerly, kind: 'handler', file: thread.file } as const,
+          facts: {
+            name,
+            formerly,
+            kind: 'handler',
+            file: thread.file,
+            ...activityMark(thread.settings()),
+          } as const,
           keys: [handlerKey({ formerly, version })],
           own: { state: thread.state(), lastError: thread.lastError() },
         }
       })
-      const ofInline = inline.map(({ settings: { name, formerly, version } }) => ({
-        facts: { name, formerly, kind: 'handler', file: null } as const,
+      const ofInline = inline.map(({ settings, settings: { name, formerly, version } }) => ({
+        facts: { name, formerly, kind: 'handler', file: null, ...activityMark(settings) } as const,
         keys: [handlerKey({ formerly, version })],
         own: running,
       }))
@@ -352,13 +384,21 @@ export function createHostedReactions(init: {
         fields: [...findDefinitionFields('process', definition), ...actionFields.of(formerly)],
       })),
     ],
-    ending: () =>
-      [...processes].flatMap(([formerly, { name, definition }]) =>
+    ending: () => [
+      ...[...processes].flatMap(([formerly, { name, definition }]) =>
         definition.restartOn === undefined ? [{ name, formerly, keepFor: definition.keepFor }] : [],
       ),
+      ...activityProcesses().map(name => ({ name, formerly: name, keepFor: endedInstancesKeptFor })),
+    ],
     timings,
     sentByHandlers,
     passedOver,
+    activityInstancesOf: event =>
+      activities().flatMap(({ formerly, filter }) => {
+        if (!passesFilter(filter, event, environment.renamed)) return []
+        const stored = activityProcess(formerly)
+        return { name: stored, stored, id: activityInstance(formerly, event).id }
+      }),
     instancesOf: event =>
       [...processes].flatMap(([stored, { name, definition }]) => {
         if (!passesFilter(definition.filter ?? {}, event, environment.renamed)) return []

@@ -3,11 +3,12 @@ import type { Clock } from '../../core/clock.ts'
 import { type LastError, newestError } from '../../plugin/error-text.ts'
 import type { HeadHistory } from '../../time/head-history.ts'
 import type { TimerWarnings } from '../process/timer-notices.ts'
+import { type CallStatus, sumCallStatus } from './call-status.ts'
 import type { CursorStatus } from './cursor.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
 /** The status of a handler or process manager on the node that was asked. */
-export interface ReactionStatus extends TimerWarnings {
+export interface ReactionStatus extends TimerWarnings, CallStatus {
   readonly name: string
   /** The original name, if it was renamed. Ids and stored data keep using this name. */
   readonly formerly?: string
@@ -16,6 +17,8 @@ export interface ReactionStatus extends TimerWarnings {
    */
   readonly leftBehind?: readonly string[]
   readonly kind: 'handler' | 'process'
+  /** Set for a handler that is an activity. */
+  readonly isActivity?: true
   readonly file: string | null
   /**
    * `loading` means that its file or a checkpoint is still loading. `retrying` means that something failed; see
@@ -31,7 +34,7 @@ export interface ReactionStatus extends TimerWarnings {
   /** The number of pending timers in these partitions. */
   readonly timers: number
   /**
-   * The cluster-wide number of a process's refused commands that wait for an operator (see `processes.refused`), or
+   * The cluster-wide number of refused commands of a process or an activity that wait for an operator (see `processes.refused`), or
    * null if this node cannot tell.
    */
   readonly refused: number | null
@@ -74,7 +77,8 @@ export function createStatusOf({
     {
       formerly,
       ...info
-    }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file'> & TimerWarnings & { readonly formerly: string },
+    }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file' | 'isActivity'> &
+      TimerWarnings & { readonly formerly: string },
     keys: readonly string[],
     own: Pick<OwnReactionStatus, 'state' | 'lastError'>,
   ): OwnReactionStatus {
@@ -107,6 +111,7 @@ export function createStatusOf({
       parked: info.kind === 'handler' ? statuses.reduce((sum, { parked }) => sum + parked, 0) : 0,
       passedOver: info.kind === 'process' ? (passedOver.get(info.name) ?? 0) : 0,
       lost,
+      ...sumCallStatus(statuses),
       lastError: newestError([own.lastError, ...unnamed, ...statuses.map(({ lastError }) => lastError)]),
     }
   }
