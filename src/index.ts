@@ -246,6 +246,7 @@ export type {
   AnswerWithSchema,
   AnyAnswers,
   BuildProgress,
+  IncompleteReadModel,
   MessageCounts,
   QueryAnswers,
   QueryBuild,

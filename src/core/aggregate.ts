@@ -246,7 +246,7 @@ type Alone<One> = Exclude<One, readonly unknown[]>
 /** Requires that `apply` accepts every event that `handle` returns, in the form in which it arrives. */
 type Applies<State, Yielded, Known> = [JsonForm<Yielded>] extends [Known]
   ? unknown
-  : { readonly apply: (state: State, event: JsonForm<Yielded>) => State }
+  : { readonly apply: (state: State, event: NoInfer<JsonForm<Yielded>>) => State }
 
 /** The events as `handle` writes them, unless `apply` knows more events than those. */
 type Written<Yielded, Known extends DomainEvent> = [Yielded] extends [Known]

@@ -130,10 +130,10 @@ same<EventOf<typeof old>, BE>()
 defineAggregate({
   type: 'unknown',
   emptyState: { status: 'unopened', balance: 0 },
-  // @ts-expect-error: apply does not know Closed
   handle(_state: Account, _command: BC) {
     return { type: 'Closed', data: {} }
   },
+  // @ts-expect-error: apply does not know Closed
   apply(state: Account, _event: BE): Account {
     return state
   },

@@ -8,6 +8,7 @@ import {
   defineProcess,
   defineQuery,
   type EnvelopeOf,
+  type EnvelopesOf,
   type EventOf,
   type GlynNode,
   type JsonForm,
@@ -73,6 +74,7 @@ const room = defineAggregate({
   subject: ({ data }) => same<typeof data.until, string>(),
 })
 same<EventOf<typeof room>['data']['until'], Date>()
+same<EnvelopesOf<typeof room>['type'], 'Booked' | 'glyn.Forgotten'>()
 export const any: AnyAggregate = room
 
 // Tests may write events in either form.
