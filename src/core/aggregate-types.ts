@@ -2,8 +2,8 @@
 import type { Aggregate, AnyAggregate } from './aggregate.ts'
 import type { Command } from './command.ts'
 import type { DomainEvent, EnvelopeOf, ReceivedEvent } from './event.ts'
-import type { ForgottenEvent, RemovedEvent } from './event-filter.ts'
 import type { Outcome } from './outcome.ts'
+import type { ForgottenEvent, RemovedEvent } from './system-events.ts'
 
 /** The state of an aggregate: `StateOf<typeof bankAccount>`. */
 export type StateOf<Definition extends AnyAggregate> =

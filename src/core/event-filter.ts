@@ -5,7 +5,10 @@ import type { EventOf, SystemTypeOf } from './aggregate-types.ts'
 import { GlynError } from './errors.ts'
 import type { EventEnvelope } from './event.ts'
 import { showValue } from './format.ts'
-import { type Forgotten, forgottenEventType, type Removed, removedEventType } from './system-types.ts'
+import type { ForgottenEvent, RemovedEvent } from './system-events.ts'
+import { forgottenEventType, removedEventType } from './system-types.ts'
+
+export type { ForgottenEvent, RemovedEvent }
 
 /** Selects events by aggregate type and event type. An omitted list matches everything. */
 export interface EventFilter {
@@ -30,20 +33,6 @@ export interface AggregatesFilter<
 export type EitherFilter<Definition extends AnyAggregate, Type extends FilteredType<Definition>> =
   | (EventFilter & { readonly aggregates?: undefined })
   | AggregatesFilter<Definition, Type>
-
-/** Replaces an event whose data was erased. Readers receive it if their filter includes its type. */
-export interface ForgottenEvent {
-  readonly type: 'glyn.Forgotten'
-  readonly data: Forgotten
-}
-
-/**
- * A tombstone: the aggregate's earlier events no longer count. Readers receive it if their filter includes its type.
- */
-export interface RemovedEvent {
-  readonly type: 'glyn.Removed'
-  readonly data: Removed
-}
 
 /** The event types that an {@link AggregatesFilter} may list. */
 export type FilteredType<Definition extends AnyAggregate> =

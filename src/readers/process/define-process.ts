@@ -12,6 +12,7 @@ import {
   type ReaderEvents,
   withNamedFilter,
 } from '../../core/event-filter.ts'
+import type { JsonForm, UnlessJson } from '../../core/json-form.ts'
 import { keepForAllowed } from '../../core/retention.ts'
 import {
   checkAttempts,
@@ -24,7 +25,6 @@ import {
   invalidField,
 } from '../reactions/check-options.ts'
 import type { ProcessAction } from './actions.ts'
-import type { JsonState } from './process-types.ts'
 
 /** A command of the process that its aggregate refused. */
 export interface ProcessRejection {
@@ -111,6 +111,18 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
 
 /** Any process manager. Every definition is assignable to this type. */
 export type AnyProcess = ProcessDefinition<unknown>
+
+/**
+ * Refuses a state type that the stored state does not have. The compiler's message names the missing property, whose
+ * type is the JSON form.
+ */
+type JsonState<State, Call> = UnlessJson<
+  State,
+  Call,
+  {
+    readonly 'the state is stored as JSON, so declare a Date or a class as the string or object that it becomes': JsonForm<State>
+  }
+>
 
 /**
  * Validates the definition and returns it, typed. With `filter: { aggregates: [copy], eventTypes: ['Lent'] }` the event
