@@ -267,6 +267,7 @@ export type {
   ParkedSummary,
 } from './readers/query/thread/parked-operations.ts'
 export type { CallStatus, FanOutProgress } from './readers/reactions/call-status.ts'
+export type { PausedBy } from './readers/reactions/pauses.ts'
 export type { ReactionStatus } from './readers/reactions/reaction-status.ts'
 export type { TlsFiles } from './server/tls-files.ts'
 export { checkAppends } from './store/check-append.ts'
