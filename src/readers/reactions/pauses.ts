@@ -4,6 +4,7 @@ import { type CheckpointPositions, formatCheckpointKey } from './checkpoint-keys
 import type { Checkpointer } from './checkpointer.ts'
 import type { Restores } from './restores.ts'
 
+/** What has paused a handler: an operator, or the restore of the cluster. */
 export type PausedBy = 'operator' | 'restore'
 
 /** The stored value is the index in this list. */
