@@ -22,6 +22,7 @@ export type {
   ParkedEventOutcome,
   ParkedEventSelection,
   ParkedEventsApi,
+  ProjectionSettings,
   PulledEvents,
 } from './api/consumers-api.ts'
 export type { Deletion } from './api/deletion.ts'
@@ -92,6 +93,16 @@ export type {
   Subscription,
 } from './api/node-api.ts'
 export type { ProcessesApi, RefusedOutcome, RefusedSelection } from './api/processes-api.ts'
+export type {
+  CheckpointStore,
+  OpenedProjection,
+  PartitionProgress,
+  Project,
+  ProjectionPage,
+  ProjectionState,
+  ProjectionsApi,
+  ProjectOptions,
+} from './api/projections-api.ts'
 export type { ParkedApi, ParkedOptions, QueriesApi, SqlApi, SqlOptions } from './api/queries-api.ts'
 export type {
   Found,
@@ -107,6 +118,12 @@ export { type Client, type ConnectOptions, connect } from './client/connect.ts'
 export { createPeerClient } from './client/create-peer-client.ts'
 export type { ClientTls } from './client/http-calls.ts'
 export type { PeerClient, PeerClientOptions } from './client/peer-client.ts'
+export {
+  type PostgresConnection,
+  type PostgresPool,
+  postgresCheckpoints,
+} from './client/projection/postgres-checkpoints.ts'
+export { waitForProjection } from './client/projection/wait-for-projection.ts'
 export {
   type Aggregate,
   type AnyAggregate,

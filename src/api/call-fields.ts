@@ -85,6 +85,20 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
     null,
     { create: true, concurrency: true, max: true, timeoutMs: true, onError: true, signal: true },
   ],
+  project: [
+    {
+      name: true,
+      filter: true,
+      store: true,
+      handle: true,
+      needsEnded: true,
+      until: true,
+      max: true,
+      timeoutMs: true,
+      signal: true,
+      onError: true,
+    },
+  ],
   heads: [read],
 
   status: [{ brief: true, own: true, ...read }],
@@ -131,6 +145,11 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
     nack: [null, null, { event: true, error: true, ...read }],
     extend: [null, null, { leaseMs: true, ...read }],
   },
+  projections: {
+    open: [null, { filter: true, progress: true }, { needsEnded: true, ...read }],
+    read: [null, { filter: true, progress: true }, { max: true, waitMs: true, ...read }],
+    report: [null, { filter: true, progress: true, error: true }, read],
+  },
   failures: {
     list: [{ limit: true, ...read }],
     retry: [failures, read],
@@ -148,7 +167,7 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
 }
 
 /** `withDefinitions` refuses a misspelt option of these calls, so that option is not ignored. */
-const refusingCalls = new Set(['execute', 'loadAggregate', 'loadEvents', 'query', 'subscribe'])
+const refusingCalls = new Set(['execute', 'loadAggregate', 'loadEvents', 'query', 'subscribe', 'project'])
 
 type AnyRow = readonly (AnyFieldNames | 'refused' | null)[]
 interface AnyTable {

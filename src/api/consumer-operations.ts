@@ -28,6 +28,10 @@ export const consumerStatus = schemaOf<ConsumerStatus>()(
     order: order.exactOptional(),
     maxAttempts: count(),
     created: time(),
+    projection: z
+      .object({ needsEnded: z.boolean() })
+      .exactOptional()
+      .describe('Present if the consumer mirrors the checkpoint of a read model in another database.'),
     state: z.enum(['running', 'retrying']).describe('`retrying`: an event failed and is tried again.'),
     lag: count().describe('Entries that are not done, from the first event on that it wants.'),
     lagSeconds: z

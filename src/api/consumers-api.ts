@@ -7,7 +7,7 @@ import type { ConsumerDefinition } from '../readers/consumer/consumer.ts'
 import type { ParkedEvent } from '../readers/dead-letters/parked-events.ts'
 import type { ParkedSelection, ReadOptions } from './queries-api.ts'
 
-export type { ConsumerDefinition } from '../readers/consumer/consumer.ts'
+export type { ConsumerDefinition, ProjectionSettings } from '../readers/consumer/consumer.ts'
 export type { ParkedEvent } from '../readers/dead-letters/parked-events.ts'
 export type { HandlerContext } from '../readers/handler/define-handler.ts'
 

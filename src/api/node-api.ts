@@ -26,6 +26,7 @@ import type { HandlersApi } from './handlers-api.ts'
 import type { InspectionApi, SystemStats } from './inspection.ts'
 import type { LeftBehindApi } from './left-behind-api.ts'
 import type { ProcessesApi } from './processes-api.ts'
+import type { Project, ProjectionsApi } from './projections-api.ts'
 import type { QueriesApi, ReadOptions } from './queries-api.ts'
 import type { FoundList, Story } from './story-api.ts'
 import type { TokensApi } from './tokens-api.ts'
@@ -155,7 +156,7 @@ export interface Subscription<Envelope extends EventEnvelope = EventEnvelope>
   /**
    * Returns the position token to resume from. It covers whole commands only, so the events of a partly delivered
    * command are redelivered. Saving it after processing an event gives at-least-once processing, even if you save it in
-   * the same transaction. To count each event once, store the event's `id` there too, and skip known ids.
+   * the same transaction. To count each event once in a database, use `project`.
    */
   token(): string
   /**
@@ -197,6 +198,8 @@ export interface NodeSubscribers {
 export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggregateStats'> {
   /** Named consumers: external clients that share the processing of events. */
   readonly consumers: ConsumersApi
+  /** The calls that `project` makes. */
+  readonly projections: ProjectionsApi
   /**
    * Asks a query on the responding node. With the position token `after`, waits until the query has processed that
    * command, and throws QUERY_LAGGING on timeout. It also waits for a read model that is being built, unless `partial` is
@@ -333,6 +336,8 @@ export interface NodeApi extends InspectionApi, MemberApi {
     handle: HandlerFunction<Event>,
     options?: ConsumeOptions,
   ): Promise<void>
+  /** Keeps a read model in your own database, in which each event counts exactly once. See {@link Project}. */
+  readonly project: Project
   /**
    * Streams committed events from `from`, ordered per partition. A token ahead of the log waits for the log. The events
    * of one entry are consecutive. See {@link SubscribeOptions} for when the stream ends. It throws SHUTTING_DOWN when

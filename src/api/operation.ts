@@ -120,7 +120,10 @@ type MethodsOf<Api> = {
 }[keyof Api & string]
 
 /** A method name of {@link MemberApi}, such as `status` or `consumers.pull`. */
-export type MemberMethod = MethodsOf<MemberApi> | `consumers.${MethodsOf<ConsumersApi>}`
+export type MemberMethod =
+  | MethodsOf<MemberApi>
+  | `consumers.${MethodsOf<ConsumersApi>}`
+  | `projections.${MethodsOf<MemberApi['projections']>}`
 
 /** `status`, `queries.parked`. */
 export type Method =

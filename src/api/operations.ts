@@ -8,6 +8,7 @@ import { leftBehindOperations } from './left-behind-operations.ts'
 import type { NodeApi } from './node-api.ts'
 import { argumentsOf, type Call, type MemberMethod, type Operation } from './operation.ts'
 import { processOperations } from './process-operations.ts'
+import { projectionOperations } from './projection-operations.ts'
 import { queryOperations } from './query-operations.ts'
 import { storyOperations } from './story-operations.ts'
 import { tokenOperations } from './token-operations.ts'
@@ -19,6 +20,7 @@ const all = {
   ...processOperations,
   ...leftBehindOperations,
   ...consumerOperations,
+  ...projectionOperations,
   ...failureOperations,
   ...storyOperations,
   ...clusterOperations,
@@ -68,6 +70,7 @@ export type CalledApi = Pick<
   | 'failures'
   | 'leftBehind'
   | 'consumers'
+  | 'projections'
   | 'tokens'
   | 'archive'
 >

@@ -17,6 +17,7 @@ import { withHardDeadline } from '../time/waiting.ts'
 import { consumeEvents } from './consume.ts'
 import type { ClientTls } from './http-calls.ts'
 import type { PeerClient } from './peer-client.ts'
+import { createProject } from './projection/run-projection.ts'
 import { callRetrying } from './retrying.ts'
 import { watchClient } from './watch-client.ts'
 
@@ -67,6 +68,8 @@ export interface Client
     TypedInspection {
   /** As on a node. */
   readonly consume: NodeApi['consume']
+  /** Keeps a read model in your own database, in which each event counts exactly once. As on a node. */
+  readonly project: NodeApi['project']
   /** The target that the client was connected to. */
   readonly target: string
   /** Disconnects. Calls in flight fail, although a command among them may have been executed. */
@@ -111,10 +114,10 @@ async function openClient(target: string | readonly string[], options: ConnectOp
     })
   if (kind.type === 'peer') {
     const open = (): Promise<PeerClient> => openPeer(targets, options)
-    if (lazy) return toClient(name, (await import('./lazy-client.ts')).createLazyClient(open))
+    if (lazy) return toClient(name, (await import('./lazy-client.ts')).createLazyClient(open), options)
     const opening = callRetrying(open, { timeoutMs, signal })
     try {
-      return toClient(name, await inTime(() => opening))
+      return toClient(name, await inTime(() => opening), options)
     } catch (error) {
       // The error is already reported. Close a connection that succeeds late.
       opening.then(late => late.close()).catch(() => undefined)
@@ -129,7 +132,7 @@ async function openClient(target: string | readonly string[], options: ConnectOp
       ? { socketPath: kind.path }
       : { url: targets, ...(token === undefined ? {} : { token }), ...(tls === undefined ? {} : { tls }) },
   )
-  if (lazy) return toClient(name, opened)
+  if (lazy) return toClient(name, opened, options)
   try {
     await inTime(() => opened.status(signal === undefined ? { timeoutMs } : { timeoutMs, signal }))
   } catch (error) {
@@ -140,10 +143,13 @@ async function openClient(target: string | readonly string[], options: ConnectOp
       throw error
     }
   }
-  return toClient(name, opened)
+  return toClient(name, opened, options)
 }
 
-function toClient(target: string, { close, ...calls }: PeerClient): Client {
+/** A failing projection must not go unnoticed, so a client without a log emits a process warning. */
+const processWarnings: Pick<Log, 'warn'> = { warn: (_, message) => process.emitWarning(message) }
+
+function toClient(target: string, { close, ...calls }: PeerClient, { log }: ConnectOptions): Client {
   const closed = new AbortController()
   return {
     ...withDefinitions(calls),
@@ -152,6 +158,13 @@ function toClient(target: string, { close, ...calls }: PeerClient): Client {
         ...options,
         signal: signal === undefined ? closed.signal : AbortSignal.any([closed.signal, signal]),
       }),
+    project: createProject({
+      projections: calls.projections,
+      clock: systemClock,
+      random: Math.random,
+      log: log ?? processWarnings,
+      closed: closed.signal,
+    }),
     target,
     async close() {
       closed.abort()

@@ -43,6 +43,7 @@ export type RemoteNode = Pick<
   | 'failures'
   | 'leftBehind'
   | 'consumers'
+  | 'projections'
   | 'tokens'
   | 'archive'
   | 'subscribe'

@@ -28,6 +28,7 @@ import { createErasureApi } from '../features/erasure/index.ts'
 import { startHandlers } from '../features/handlers/index.ts'
 import { startLeftBehind } from '../features/left-behind/index.ts'
 import { startMessages } from '../features/messages/index.ts'
+import { startProjections } from '../features/projections/index.ts'
 import { createQueriesApi, type NodeQueries } from '../features/queries/index.ts'
 import { createRunningCopies, startRetention } from '../features/retention/index.ts'
 import { createResumeReactions, type StoreGate } from '../features/shared-store/index.ts'
@@ -170,6 +171,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       ...subscriptions,
       ...backup,
       ...consumers.api,
+      ...startProjections({ ...context, ...consumers, ...subscriptions, heads: backup.heads, listConsumers }),
       ...deadLetters.api,
       handlers: { ...deadLetters.api.handlers, ...pauses },
       leftBehind: startLeftBehind({ ...context, ...commands, leaders: consumers.leaders }),

@@ -64,6 +64,8 @@ export interface ConsumerReader extends LeaderReader {
   readonly kind: 'consumer'
   /** A consumer in the global order keeps all checkpoints in one partition. Use `reportedConsumers` for its progress. */
   readonly order: ConsumerDefinition['order']
+  /** True for a projection that could not be rebuilt without the events that `ends` and `carry` remove. */
+  readonly needsEnded: boolean
 }
 
 export interface ReaderView {
@@ -186,6 +188,7 @@ function consumerReader(reactions: ReaderSources['reactions'], consumer: StoredC
     name,
     filter,
     order,
+    needsEnded: consumer.projection?.needsEnded === true,
     checkpoint: async partition => (await owner(partition)?.status())?.places?.get(partition),
     hasParked: (aggregate, partition) => mayHaveParked(owner(partition), aggregate),
     owner,

@@ -36,6 +36,7 @@ export const simulateFields = {
   ordered: true,
   ends: true,
   consumers: true,
+  projections: true,
   forgets: true,
   clockJumps: true,
   upgrades: true,

@@ -98,6 +98,8 @@ export interface SimulateOptions {
    * Workers of named consumers read all events, and fail at some of them. If the seed is the only option, it decides.
    */
   readonly consumers?: boolean
+  /** Two instances of `project` copy all events into a database that fails at times. Defaults to false. */
+  readonly projections?: boolean
   /**
    * Clients also write personal data, and subjects are forgotten during the faults. Ignored with your own `aggregates`.
    * If the seed is the only option, it decides.
@@ -324,6 +326,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
       options.aggregates === undefined &&
       (options.ends ?? (hasOnlySeed(options) && dice.apart('what goes').chance(0.1))),
     consumers: options.consumers ?? (hasOnlySeed(options) && dice.apart('consumers').chance(0.25)),
+    projections: options.projections ?? false,
     forgets:
       options.aggregates === undefined &&
       (options.forgets ?? (hasOnlySeed(options) && dice.apart('forgetting').chance(0.25))),

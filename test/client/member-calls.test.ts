@@ -101,6 +101,9 @@ const questions = (lease = ''): Readonly<Record<MemberMethod, readonly unknown[]
   'consumers.dropParked': ['mail', { all: true }],
   'consumers.reset': ['mail', { from: 'start' }],
   'consumers.remove': ['mail'],
+  'projections.open': ['revenue', { filter: {}, progress: [] }],
+  'projections.read': ['revenue', { filter: {}, progress: [] }, { max: 1 }],
+  'projections.report': ['revenue', { filter: {}, progress: [] }],
 })
 
 async function ask(node: MemberApi, method: MemberMethod, lease = ''): Promise<unknown> {
@@ -117,8 +120,8 @@ async function ask(node: MemberApi, method: MemberMethod, lease = ''): Promise<u
 
 /** Returns a list that receives the node's own result for each later call of the method. */
 function recordResults(node: MemberApi, method: MemberMethod): unknown[] {
-  const name = method.replace('consumers.', '')
-  const owner = name === method ? node : node.consumers
+  const [group = '', name = group] = method.split('.')
+  const owner: object = name === method ? node : Reflect.get(node, group)
   const call: (...parameters: unknown[]) => Promise<unknown> = Reflect.get(owner, name)
   const results: unknown[] = []
   Reflect.set(owner, name, async (...parameters: unknown[]) => {

@@ -20,6 +20,19 @@ const failingWorld: PlantedBug['world'] = { ...smallWorld, reacts: true, faults:
 
 export const featureBugs: readonly PlantedBug[] = [
   {
+    name: 'projection-ignores-conflict',
+    what: 'a projection handles events although another instance has moved the checkpoint',
+    seedsMax: 3,
+    world: { ...smallWorld, projections: true },
+    changes: [
+      {
+        file: 'src/client/projection/run-projection.ts',
+        find: 'if (isSaved && events.length > 0)',
+        replace: 'if (events.length > 0)',
+      },
+    ],
+  },
+  {
     name: 'event-in-plain-text',
     what: 'an event of a subject is stored without encryption',
     seedsMax: 3,

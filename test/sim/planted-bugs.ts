@@ -29,6 +29,7 @@ export interface PlantedBug {
     | 'ordered'
     | 'ends'
     | 'consumers'
+    | 'projections'
     | 'forgets'
     | 'clockJumps'
     | 'upgrades'

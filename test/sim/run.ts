@@ -20,6 +20,7 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
   npm run sim -- --seeds 200 --world archive          small clusters with an archive, a key copy and --keep-local
   npm run sim -- --seeds 200 --world ends             small clusters that remove events
   npm run sim -- --seeds 200 --world consumers        small clusters with named consumers
+  npm run sim -- --seeds 200 --world projections      small clusters with a read model in another database
   npm run sim -- --seeds 200 --world erasure          small clusters that encrypt personal data and forget subjects`
 
 const values = parseFlags(usage, {

@@ -77,6 +77,17 @@ export const worlds = {
       restores: dice.chance(0.25),
     }
   },
+  /** Two instances of a projection write to a database that fails and is restored, while events are removed. */
+  projections(seed: number): SimulateOptions {
+    const dice = createDice(seed).apart('world')
+    return {
+      ...smallCluster(seed),
+      projections: true,
+      ordered: false,
+      ends: dice.chance(0.4),
+      restores: dice.chance(0.25),
+    }
+  },
   /** Personal data is encrypted, and subjects are forgotten while members are down, join or leave. */
   erasure(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')

@@ -61,6 +61,15 @@ export function checkBound(field: keyof typeof bounds, value: number): number {
   throw invalid(field, value, `1 to ${bounds[field]}`)
 }
 
+/** Throws INVALID_ARGUMENT for the consumer of a projection, whose position only the projection may change. */
+export function refuseProjection({ name, projection }: StoredConsumer): void {
+  if (projection === undefined) return
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `consumer ${name} belongs to a projection, whose checkpoint is in its own database. It cannot be pulled or reset. Use another name.`,
+  )
+}
+
 /** Describes how the definitions differ. Returns null if they are equal. */
 export function differenceOf(known: StoredConsumer, wanted: WantedConsumer): string | null {
   const fields = ['from', 'filter', 'order', 'maxAttempts'] as const

@@ -23,7 +23,7 @@ const waitMsMax = 5000
 const retryDelayMs = 250
 
 /** The requests whose answers name the partitions that they cover. */
-type CoveringType = 'parked' | 'handleParked' | 'leftBehind'
+type CoveringType = 'parked' | 'handleParked' | 'leftBehind' | 'progress'
 
 export interface ConsumerLeaders {
   /** Asks one member about the partitions that it leads. */
@@ -116,7 +116,9 @@ export function createConsumerLeaders(needs: ConsumerLeadersNeeds): ConsumerLead
       // A final attempt with too little time would only hide the real cause.
       if (clock.now() + retryDelayMs >= untilMs)
         throw noLeader(
-          'name' in body ? `${body.kind ?? 'consumer'} ${body.name}` : 'what was left behind',
+          'name' in body
+            ? `${('kind' in body && body.kind) || 'consumer'} ${body.name}`
+            : 'what was left behind',
           failure,
           `, for partition ${[...missing].join(', ')}`,
         )

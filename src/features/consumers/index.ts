@@ -7,6 +7,8 @@ import { type ConsumerLeaders, type ConsumerLeadersNeeds, createConsumerLeaders 
 import { type ConsumerList, type ConsumerListNeeds, createConsumerList } from './consumer-list.ts'
 import { type ConsumersApiNeeds, createConsumersApi } from './consumers-api.ts'
 
+export type { ConsumerLeaders } from './consumer-leaders.ts'
+export type { ConsumerList } from './consumer-list.ts'
 export { type ConsumerHealthSources, consumersCheck } from './health-checks.ts'
 
 export type ConsumersNeeds = Omit<

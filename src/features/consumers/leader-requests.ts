@@ -1,6 +1,7 @@
 // The requests that a node serves for the partitions that it leads. Their names and bodies are protocol.
 
 import { notLeader } from '../../aggregates/leaderships.ts'
+import { parseToken } from '../../core/token.ts'
 import type { ConsumerReport } from '../../readers/consumer/consumer-host.ts'
 import type { Pulled, PullOptions, Settlement } from '../../readers/consumer/consumer-partition.ts'
 import type { LeftBehindAnswer, LeftBehindRequest } from '../../readers/reactions/left-behind.ts'
@@ -20,6 +21,12 @@ export interface LeaderRequests extends ParkedRequests {
     readonly lease: string
     readonly settlement: Settlement
   }): Promise<void>
+  /** Records the committed progress of a projection. */
+  progress(body: {
+    readonly name: string
+    readonly token: string
+    readonly error?: string | undefined
+  }): Promise<{ readonly partitions: readonly number[] }>
   /** Returns the reports by consumer name. */
   report(body: object): Promise<Readonly<Record<string, ConsumerReport>>>
   /** Lists, drops or hands over the state of handlers and processes whose files were deleted. */
@@ -44,6 +51,17 @@ export function createLeaderRequests({ engine, reactions, list }: LeaderRequests
       const status = engine.status(body.partition)
       if (status?.role !== 'leader') throw notLeader(body.partition, status)
       await reactions.consumers.settle(body.partition, body)
+    },
+    async progress({ name, token, error }) {
+      const consumer = await list.find(name)
+      // The local list may still have an ordinary consumer of this name. The caller asks again for missing partitions.
+      if (consumer.projection === undefined) return { partitions: [] }
+      return {
+        partitions: await reactions.consumers.recordProgress(consumer, {
+          positions: parseToken(token),
+          error,
+        }),
+      }
     },
     async report() {
       const known = await list.known()

@@ -11,7 +11,14 @@ import { isTime, readingsThrough, type StoredConsumer } from '../../readers/cons
 import { checkReactionName } from '../../readers/reactions/check-options.ts'
 import { canPark } from '../../readers/reactions/reaction.ts'
 import { checkTokenOrder } from '../ordering/index.ts'
-import { allowedFrom, checkNew, differenceOf, invalid, type WantedConsumer } from './check-consumer.ts'
+import {
+  allowedFrom,
+  checkNew,
+  differenceOf,
+  invalid,
+  refuseProjection,
+  type WantedConsumer,
+} from './check-consumer.ts'
 import type { ConsumerList } from './consumer-list.ts'
 import { type ConsumerStatusNeeds, listStatuses } from './consumer-status.ts'
 
@@ -98,7 +105,9 @@ export function createManagementApi(
         await store(name, wanted, { ...options, replaces: false })
       }
       // Another client may have created the consumer first.
-      const differing = differenceOf(await list.find(name), wanted)
+      const found = await list.find(name)
+      refuseProjection(found)
+      const differing = differenceOf(found, wanted)
       if (differing === null) return await statusOf(name)
       throw new GlynError(
         'INVALID_ARGUMENT',
@@ -109,7 +118,9 @@ export function createManagementApi(
       const { from, filter, backfill } = Object(change) as typeof change
       if (from === undefined && filter === undefined)
         throw invalid('from', undefined, `${allowedFrom}; or only a filter, to go on where it is`)
-      const { maxAttempts, ...known } = await list.find(name)
+      const found = await list.find(name)
+      refuseProjection(found)
+      const { maxAttempts, ...known } = found
       const position = from ?? (await currentTokenOf(name))
       if (backfill !== undefined && known.order !== undefined)
         throw invalid(

@@ -9,7 +9,7 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { PullOptions, Settlement } from '../../readers/consumer/consumer-partition.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
-import { checkBound, defaults } from './check-consumer.ts'
+import { checkBound, defaults, refuseProjection } from './check-consumer.ts'
 import { type ConsumerLeaders, noLeader } from './consumer-leaders.ts'
 import type { ConsumerList } from './consumer-list.ts'
 
@@ -34,7 +34,7 @@ export function createPullApi(needs: PullNeeds): Pick<ConsumersApi, 'pull' | 'ac
     name: string,
     { max, leaseMs, timeoutMs, signal }: PullOptions & { timeoutMs: number; signal: AbortSignal | undefined },
   ): Promise<PulledEvents> {
-    await list.find(name)
+    refuseProjection(await list.find(name))
     const untilMs = clock.now() + timeoutMs
     for (;;) {
       let failure: unknown

@@ -72,6 +72,14 @@ export function createBlockerFinder(needs: BlockerFinderNeeds): BlockerFinder {
     const reads = (filter: EventFilter): boolean =>
       process === undefined && readsType(filter, first.aggregate)
     const consumers = (await readers.consumers('current')).filter(({ filter }) => reads(filter))
+    const needing = purpose === 'delete' ? [] : consumers.filter(({ needsEnded }) => needsEnded)
+    if (needing.length > 0)
+      return lasts.map(() =>
+        needing.map(({ name }) => ({
+          text: `projection ${name} needs them for a rebuild, until it declares needsEnded: false`,
+          nodes: [],
+        })),
+      )
     const byPartition = consumers.filter(({ order }) => order === undefined)
     const queries = answers.flatMap(({ answer }) => (typeof answer === 'string' ? [] : answer.queries))
     const hasEventFilter = [...queries, ...readers.reactions(), ...consumers].some(

@@ -1,6 +1,7 @@
 // Serves named consumers across all partitions that this node leads. A client gets events from the next partition that
 // has some and is not leased, or waits until there is one.
 import type { Clock } from '../../core/clock.ts'
+import type { Positions } from '../../core/position.ts'
 import { newestError } from '../../plugin/error-text.ts'
 import type { ParkedOwner } from '../dead-letters/parked-events.ts'
 import type { PartitionReactions } from '../reactions/partition-reactions.ts'
@@ -45,6 +46,11 @@ export interface ConsumerHost {
     partition: number,
     settled: { readonly name: string; readonly lease: string; readonly settlement: Settlement },
   ): Promise<void>
+  /** Records the progress of a projection, and returns the partitions for which it did. */
+  recordProgress(
+    consumer: StoredConsumer,
+    progress: { readonly positions: Positions; readonly error: string | undefined },
+  ): Promise<readonly number[]>
   report(consumer: StoredConsumer): Promise<ConsumerReport>
   /** Drops the state of consumers that are not in the list. */
   forgetOthers(list: Consumers): void
@@ -143,6 +149,14 @@ export function createConsumerHost(init: {
       const partition = init.led().get(id)?.openConsumer(name)
       if (partition === undefined) throw leaseEnded(lease)
       await partition.settle(lease, settlement)
+    },
+
+    async recordProgress(consumer, { positions, error }) {
+      const partitions = [...(await openAll(consumer))]
+      await Promise.all(
+        partitions.map(([id, partition]) => partition.recordProgress(positions.get(id) ?? 0, error)),
+      )
+      return partitions.map(([id]) => id)
     },
 
     async report(consumer) {

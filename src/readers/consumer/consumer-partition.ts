@@ -98,6 +98,11 @@ export interface ConsumerPartition extends ParkedOwner {
    * the lease.
    */
   settle(lease: string, settlement: Settlement): Promise<void>
+  /**
+   * Records that a projection has committed everything up to this index, and why it is failing, if it is. The position
+   * never moves back. Throws OUTCOME_UNKNOWN.
+   */
+  recordProgress(index: number, error: string | undefined): Promise<void>
   status(): Promise<ConsumerPartitionStatus>
 }
 
@@ -132,13 +137,15 @@ export function createConsumerPartition(init: {
     listId: { owner: key, partition },
     term,
   })
-  const reader = ordered ?? createConsumerReader({ ...init, position: init.positions[key], parked })
+  const partitionReader = createConsumerReader({ ...init, position: init.positions[key], parked })
+  const reader = ordered ?? partitionReader
   const turns = createOneAtATime()
   const lastError = createErrorMemory(clock)
   const leases = new Leases(`${partition}.${term}.${consumer.generation}`, clock)
   const retries = new Retries(clock)
   let lastPullMs = now()
   let isOpen = false
+  let isProjectionFailing = false
 
   async function open(): Promise<void> {
     if (isOpen) return
@@ -315,6 +322,15 @@ export function createConsumerPartition(init: {
         onChange()
       }
     },
+    recordProgress: (index, error) =>
+      turns.run(async () => {
+        lastPullMs = now()
+        isProjectionFailing = error !== undefined
+        if (error !== undefined) lastError.remember({ message: error, stack: null })
+        await open()
+        // Storing a position can append an entry, which the projection skips and reports. That must not cause another one.
+        if (await partitionReader.skipThrough(Math.min(index, init.commitIndex()))) await persistPosition(1)
+      }),
     async status() {
       if (!turns.isBusy && !retries.isWaiting) await tryExclusively(hasNext)
       const lag = reader.lag()
@@ -323,7 +339,7 @@ export function createConsumerPartition(init: {
         places: isOpen ? reader.positions() : null,
         lagMs: lag === 0 ? 0 : Math.max(0, clock.wallTime() - (waitingSinceMs() ?? clock.wallTime())),
         isLeased: leases.isActive,
-        isRetrying: retries.failing !== undefined,
+        isRetrying: retries.failing !== undefined || isProjectionFailing,
         parked: parked.count,
         silentMs: now() - lastPullMs,
         lastError: lastError.last,
@@ -385,6 +401,7 @@ export const emptyConsumerPartition = (consumer: StoredConsumer): ConsumerPartit
   async settle(lease) {
     throw leaseEnded(lease)
   },
+  recordProgress: async () => {},
   status: async () => ({
     lag: 0,
     places: new Map(),

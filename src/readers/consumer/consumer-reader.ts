@@ -65,6 +65,12 @@ export interface ConsumerReader {
   keep(performed: number): Promise<boolean>
 }
 
+/** The reader of a consumer that is not in the global order. */
+export interface PartitionReader extends ConsumerReader {
+  /** Marks all events up to this index as done. Returns false if the consumer wanted none of them. */
+  skipThrough(index: number): Promise<boolean>
+}
+
 export function createConsumerReader(init: {
   readonly consumer: StoredConsumer
   readonly partition: number
@@ -78,7 +84,7 @@ export function createConsumerReader(init: {
   readonly position: number | undefined
   readonly commitIndex: () => number
   readonly signal: AbortSignal
-}): ConsumerReader {
+}): PartitionReader {
   const { consumer, partition, environment, checkpointer, parked, commitIndex, signal } = init
   const { store, clock } = environment
   const { filter } = consumer
@@ -183,6 +189,13 @@ export function createConsumerReader(init: {
         doneInEntry = last
         position = Math.max(position ?? 0, last.index - 1)
       } else position = last.index
+    },
+    async skipThrough(index) {
+      if (index <= (position ?? 0)) return false
+      const [first] = await findAfter(position ?? 0, 1)
+      if (index <= (position ?? 0)) return false
+      position = index
+      return first === undefined || first.index <= index
     },
     async keep(performed) {
       checkpointer.note(key, position ?? 0, { performed, passed: 0 })

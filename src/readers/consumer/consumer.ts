@@ -24,6 +24,14 @@ export interface ConsumerDefinition {
   readonly maxAttempts: number
   /** When the consumer was created, in ISO 8601. */
   readonly created: string
+  /** Present if `project` created the consumer. Its position then mirrors a checkpoint in another database, and it cannot be pulled. */
+  readonly projection?: ProjectionSettings
+}
+
+/** What a projection has declared to the cluster. */
+export interface ProjectionSettings {
+  /** Whether it blocks the removal of events by `ends` and `carry`. */
+  readonly needsEnded: boolean
 }
 
 /**

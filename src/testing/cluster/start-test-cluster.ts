@@ -2,13 +2,15 @@
 
 import { watchCallFields } from '../../api/call-fields.ts'
 import type { GlynNode } from '../../api/glyn-node.ts'
+import type { ProjectOptions } from '../../api/projections-api.ts'
 import { warnOfUnknownFields } from '../../api/warn-unknown-fields.ts'
+import { checkProjection } from '../../client/projection/check-projection.ts'
 import { parseDelay } from '../../core/delay.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import { pause, withHardDeadline } from '../../time/waiting.ts'
 import { checkOptions, invalid } from './check-options.ts'
-import { createConsumerActivity } from './consumer-activity.ts'
+import { type ConsumerActivity, createConsumerActivity } from './consumer-activity.ts'
 import { createIdleTime, patienceMs, positionOf } from './idle-time.ts'
 import { loadApplication, toHostedQuery } from './load-application.ts'
 import { createNodeHandle } from './node-handle.ts'
@@ -93,16 +95,57 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
           runHandler(run, `consumer ${consumer}`, context.signal, () => handle(event, context)),
         )
       const loop = whileUp(name, node.consume(consumer, tracked, consumeOptions))
-      sleepers.add(activity)
-      // Ending the loop takes virtual time, too. Its error reaches the caller through `nextItem`.
-      const finish = (): void => void Promise.allSettled([driver.drive(loop)])
-      consumeOptions?.signal?.addEventListener('abort', finish)
-      try {
-        await nextItem(loop)
-      } finally {
-        sleepers.delete(activity)
-        consumeOptions?.signal?.removeEventListener('abort', finish)
+      await runLoop(loop, { activity, sleepers, signal: consumeOptions?.signal })
+    }
+  }
+
+  /** Lets a client's loop run in the background until its signal aborts. */
+  async function runLoop(
+    loop: Promise<void>,
+    {
+      activity,
+      sleepers,
+      signal,
+    }: Pick<Machine, 'sleepers'> & {
+      readonly activity: ConsumerActivity
+      readonly signal: AbortSignal | undefined
+    },
+  ): Promise<void> {
+    sleepers.add(activity)
+    // Ending the loop takes virtual time, too. Its error reaches the caller through `nextItem`.
+    const finish = (): void => void Promise.allSettled([driver.drive(loop)])
+    signal?.addEventListener('abort', finish)
+    try {
+      await nextItem(loop)
+    } finally {
+      sleepers.delete(activity)
+      signal?.removeEventListener('abort', finish)
+    }
+  }
+
+  /** Each call of the user's database stops virtual time, like a handler. */
+  function projectOn(name: TestNodeName): GlynNode['project'] {
+    return async (input: unknown) => {
+      const { node, internals, sleepers, run } = runningNode(name)
+      const options = input as ProjectOptions<unknown>
+      const { store, signal, until } = checkProjection(input)
+      const label = `projection ${options.name}`
+      const activity = createConsumerActivity(clock, () => positionOf(internals))
+      let attempt = 0
+      const tracked: typeof store = {
+        load: projection => userCalls.run(label, () => store.load(projection)),
+        save: (transaction, change) => store.save(transaction, change),
+        async transaction(work, limit) {
+          attempt += 1
+          await activity.track(attempt, () =>
+            runHandler(run, label, limit.signal, () => store.transaction(work, limit)),
+          )
+          attempt = 0
+        },
       }
+      const loop = whileUp(name, node.project({ ...options, store: tracked }))
+      if (until !== undefined) return await call(loop)
+      await runLoop(loop, { activity, sleepers, signal })
     }
   }
 
@@ -178,7 +221,10 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       next: item => nextItem(whileUp(name, item)),
     })
     const close = async (): Promise<void> => await (closing ?? cluster.stop(name))
-    return watchCallFields({ ...handle, consume: consumeOn(name), close }, warnOfUnknownFields)
+    return watchCallFields(
+      { ...handle, consume: consumeOn(name), project: projectOn(name), close },
+      warnOfUnknownFields,
+    )
   }
 
   function checkOpen(): void {

@@ -8,6 +8,7 @@ import { isSystemType } from '../../core/system-types.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import { type ConsumerWatch, createConsumerWatch } from './consumer-watch.ts'
 import { createOperator, type OperatorInit } from './operator.ts'
+import { createSimulatedProjection } from './simulated-projection.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
 import type { Trace, TraceSubject } from './trace.ts'
 
@@ -39,7 +40,7 @@ interface Consumer {
 
 export function createSimulatedConsumers(
   init: OperatorInit & {
-    readonly plan: Pick<SimulationPlan, 'consumers' | 'ordered' | 'upgrades'>
+    readonly plan: Pick<SimulationPlan, 'consumers' | 'projections' | 'ends' | 'ordered' | 'upgrades'>
     readonly oracle: () => CommitOracle
     readonly trace: Trace
     readonly isRestored: (row: StoredEvent) => boolean
@@ -56,6 +57,9 @@ export function createSimulatedConsumers(
   // The older release cannot create a consumer with a global order.
   const ordered = plan.ordered && !plan.upgrades ? [define('auditor', { order: 'cluster' })] : []
   const consumers = plan.consumers ? [define('mailer'), ...ordered] : []
+  const projection = plan.projections
+    ? createSimulatedProjection({ ...init, dice: dice.apart('projection') })
+    : undefined
   let isFixed = false
 
   const failsAt = (event: string): boolean => !isFixed && dice.apart(event).chance(failingShare)
@@ -136,10 +140,12 @@ export function createSimulatedConsumers(
 
   return {
     committed(rows) {
-      if (consumers.length === 0 || rows.some(({ aggregateType }) => isSystemType(aggregateType))) return
+      if (rows.some(({ aggregateType }) => isSystemType(aggregateType))) return
+      projection?.committed(rows.flatMap(init.oracle().toCurrent))
       for (const { watch } of consumers) watch.committed(rows.flatMap(init.oracle().toCurrent))
     },
     async start() {
+      if (projection !== undefined) await projection.start()
       for (const consumer of consumers) {
         await operator.until(`consumer ${consumer.name} is created`, async api => {
           await api.consumers.create(consumer.name, consumer.definition, options)
@@ -149,16 +155,21 @@ export function createSimulatedConsumers(
       }
     },
     async fixWorkers() {
+      projection?.heal()
       for (const consumer of consumers)
         await operator.until('each event is handled or listed', api => findUnlisted(api, consumer))
       isFixed = true
       for (const consumer of consumers) void retryDeadLetters(consumer)
     },
     async finish() {
+      if (projection !== undefined) await projection.finish()
       for (const consumer of consumers)
         await operator.until('the consumers catch up', api => findUnfinished(api, consumer))
     },
     findBlocker(stored) {
+      const isRead = projection !== undefined && !isSystemType(stored.aggregateType)
+      if (isRead && !init.oracle().toCurrent(stored).every(projection.hasHandled))
+        return `the projection has not handled ${eventIdOf(stored)}`
       for (const { name, watch } of consumers) {
         const lacked = init
           .oracle()
@@ -168,6 +179,7 @@ export function createSimulatedConsumers(
       }
       return null
     },
-    handledCount: () => consumers.reduce((sum, { watch }) => sum + watch.handledCount(), 0),
+    handledCount: () =>
+      consumers.reduce((sum, { watch }) => sum + watch.handledCount(), projection?.handledCount() ?? 0),
   }
 }

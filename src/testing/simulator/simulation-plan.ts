@@ -55,6 +55,8 @@ export interface SimulationPlan {
   readonly ends: boolean
   /** Whether workers of named consumers read all events. */
   readonly consumers: boolean
+  /** Whether a projection copies all events into another database. */
+  readonly projections: boolean
   /** Whether clients write personal data, and subjects are forgotten during the faults. */
   readonly forgets: boolean
   /** Whether wall clocks jump by seconds, hours and years under load. */
@@ -111,7 +113,7 @@ export interface SimulationReport {
   readonly timersFired: number
   /** The number of events that were removed because of `ends`, `carry` and `keepFor`. */
   readonly removed: number
-  /** The number of events that named consumers handled. */
+  /** The number of events that named consumers and the projection handled. */
   readonly consumed: number
   /** The number of subjects that were forgotten. */
   readonly forgotten: number

@@ -476,7 +476,7 @@ export async function runSimulation(
     if (!isViolated()) await orderPhases.rebuild()
     if (!isViolated()) await orderPhases.rebuildRows(init.agreeing)
     // Removals and the checkpoints of consumers may have been committed meanwhile.
-    if ((ends.hasRules || plan.consumers) && !isViolated())
+    if ((ends.hasRules || plan.consumers || plan.projections) && !isViolated())
       await converge(convergenceMsMax, 'the cluster stays whole', () => null)
     if (!isViolated()) {
       const differs = findDifference(converging())

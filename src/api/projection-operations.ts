@@ -1,0 +1,115 @@
+// The HTTP routes that `project` uses.
+import { z } from 'zod'
+import { event } from './event-schemas.ts'
+import { type Operation, timeoutMs } from './operation.ts'
+import type { OpenedProjection, PartitionProgress, ProjectionPage } from './projections-api.ts'
+import { count, named, schemaOf } from './schema-of.ts'
+
+const partitionProgress = schemaOf<PartitionProgress>()(
+  'PartitionProgress',
+  z.object({
+    partition: count(),
+    index: count().describe('The last entry that was read.'),
+    hash: z.string().describe('Identifies that entry. It is opaque.'),
+    handledIndex: count().describe('The last entry that had events for the projection, or 0.'),
+    handledHash: z.string(),
+  }),
+)
+
+const state = {
+  filter: z.object({
+    aggregateTypes: z.array(z.string()).exactOptional(),
+    eventTypes: z.array(z.string()).exactOptional(),
+  }),
+  progress: z
+    .array(partitionProgress)
+    .describe('The `progress` of the last page that the database has committed. It is empty at first.'),
+}
+
+const common = {
+  group: 'consumers',
+  right: 'consume',
+  body: { json: named('ProjectionState', z.object(state)) },
+  errors: ['HISTORY_TRUNCATED', 'ENTITY_NOT_FOUND'],
+} as const
+
+export const projectionOperations = {
+  'PUT /v1/projections/:name': {
+    ...common,
+    id: 'openProjection',
+    isForFilter: true,
+    summary: 'Registers a read model in your own database as a named consumer',
+    description:
+      'Call it at each start, and when the checkpoint in the database has moved back. A caller without `operate` also needs the `events` permission for the filter.',
+    parameters: [
+      {
+        name: 'needsEnded',
+        description: '`false` if the read model is correct without the events that retention removes.',
+        schema: { type: 'boolean', default: true },
+      },
+      timeoutMs,
+    ],
+    answers: {
+      200: {
+        json: schemaOf<OpenedProjection>()(
+          'OpenedProjection',
+          z.object({ heads: z.string().describe('Covers everything acknowledged before the call.') }),
+        ),
+      },
+    },
+    errors: ['HISTORY_TRUNCATED'],
+    call: { method: 'projections.open', anyMember: true },
+  },
+  'POST /v1/projections/:name/read': {
+    ...common,
+    id: 'readProjection',
+    summary: 'Returns the events after the checkpoint of a projection',
+    description: 'Store the returned `progress` in the same transaction as the effects of the events.',
+    parameters: [
+      {
+        name: 'max',
+        description: 'The maximum number of events. The events of one command are never split.',
+        schema: { type: 'integer', minimum: 1, default: 1000 },
+      },
+      {
+        name: 'waitMs',
+        description: 'How many milliseconds to wait for events. It is limited to half of `timeoutMs`.',
+        schema: { type: 'integer', minimum: 1, default: 2000 },
+      },
+      timeoutMs,
+    ],
+    answers: {
+      200: {
+        json: schemaOf<ProjectionPage>()(
+          'ProjectionPage',
+          z.object({
+            isVerified: z.literal(true).describe('The node has compared the hashes with its history.'),
+            events: z.array(event).describe('Whole commands, upcast.'),
+            progress: z.array(partitionProgress),
+          }),
+        ),
+      },
+    },
+    call: { method: 'projections.read', anyMember: true },
+  },
+  'POST /v1/projections/:name/report': {
+    ...common,
+    id: 'reportProjection',
+    summary: 'Reports the committed progress of a projection',
+    description: 'The cluster uses it for the lag in `status`, and to decide when events may be removed.',
+    parameters: [timeoutMs],
+    body: {
+      json: named(
+        'ProjectionReport',
+        z.object({ ...state, error: z.string().optional().describe('Why the projection is failing.') }),
+      ),
+    },
+    answers: { 200: { json: named('ReportedProjection', z.object({ reported: z.string() })) } },
+    call: {
+      method: 'projections.report',
+      anyMember: true,
+      toBody: (_, { args }) => ({ reported: args[0] }),
+      fromBody: () => undefined,
+    },
+  },
+} satisfies Readonly<Record<string, Operation>>

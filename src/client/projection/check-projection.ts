@@ -1,0 +1,63 @@
+// Validates the options of `project`, and fills in their defaults.
+import { checkPositive } from '../../api/check-arguments.ts'
+import { checkOptionNames, type OptionNames } from '../../api/check-option-names.ts'
+import { type ProjectOptions, projectionPageEvents } from '../../api/projections-api.ts'
+import { GlynError } from '../../core/errors.ts'
+import { checkEventFilter, type EventFilter, withNamedFilter } from '../../core/event-filter.ts'
+import { showValue } from '../../core/format.ts'
+import { checkReactionName } from '../../readers/reactions/check-options.ts'
+
+type Input = ProjectOptions<unknown> & { readonly filter?: EventFilter }
+
+export type Projection = Input & Required<Pick<Input, 'filter' | 'needsEnded' | 'max' | 'timeoutMs'>>
+
+const optionNames: OptionNames<Input> = {
+  name: true,
+  filter: true,
+  store: true,
+  handle: true,
+  needsEnded: true,
+  until: true,
+  max: true,
+  timeoutMs: true,
+  signal: true,
+  onError: true,
+}
+
+const invalid = (field: string, value: unknown, allowed: string): GlynError =>
+  new GlynError('INVALID_ARGUMENT', `project: ${field} is ${showValue(value, 80)}; allowed: ${allowed}`)
+
+/** Throws INVALID_ARGUMENT or NON_POSITIVE_ARGUMENT. */
+export function checkProjection(input: unknown): Projection {
+  if (typeof input !== 'object' || input === null)
+    throw invalid('the argument', input, 'an object { name, filter, store, handle }')
+  checkOptionNames('project', input, optionNames)
+  const options = withNamedFilter(input) as Input
+  const { name, filter = {}, store, handle, needsEnded = true, until, onError } = options
+  checkReactionName('consumer', name)
+  checkProjectionFilter(filter)
+  const missing = (['load', 'transaction', 'save'] as const).find(key => typeof store?.[key] !== 'function')
+  if (missing !== undefined)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `project: store has no function ${missing}. Pass a checkpoint store, such as postgresCheckpoints(pool).`,
+    )
+  if (typeof handle !== 'function') throw invalid('handle', handle, 'a function (events, transaction)')
+  if (typeof needsEnded !== 'boolean') throw invalid('needsEnded', needsEnded, 'true or false')
+  if (until !== undefined && until !== 'now') throw invalid('until', until, "'now', or nothing")
+  if (onError !== undefined && typeof onError !== 'function') throw invalid('onError', onError, 'a function')
+  const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? 30_000)
+  return { ...options, filter, needsEnded, max: checkPageEvents(options.max), timeoutMs }
+}
+
+export function checkProjectionFilter(filter: EventFilter): void {
+  const isObject = typeof filter === 'object' && filter !== null && !Array.isArray(filter)
+  if (!isObject || Object.keys(filter).some(key => key !== 'aggregateTypes' && key !== 'eventTypes'))
+    throw invalid('filter', filter, 'an object with aggregates or aggregateTypes, and eventTypes')
+  checkEventFilter(filter)
+}
+
+export function checkPageEvents(max: number = projectionPageEvents.default): number {
+  if (checkPositive('max', max) <= projectionPageEvents.max) return max
+  throw invalid('max', max, `1 to ${projectionPageEvents.max}`)
+}

@@ -1,0 +1,84 @@
+// Identifies log entries across restores, which reuse their positions.
+//
+// An entry's hash is written `<chain hash>/<restore>`. The chain hash covers the whole log up to the entry, but is empty
+// within a run of removed entries. The time of the last restore up to the entry tells two histories apart in that case.
+import { LRUCache } from 'lru-cache'
+import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
+import type { CallOptions, MemberCalls } from '../../cluster/member-calls.ts'
+import type { Position } from '../../core/position.ts'
+import { entryRefOf } from '../../core/record.ts'
+import { tokenOf } from '../../core/token.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import type { SharedFeed } from '../../pubsub/shared-feed.ts'
+import { readRestored } from '../../readers/reactions/restores.ts'
+import { readWithFetch } from '../../store/read-with-fetch.ts'
+import type { LocalStore } from '../../store/store.ts'
+
+const hashBytes = 8
+/** Every call verifies all partitions, most of which have not moved. */
+const cachedMax = 10_000
+
+export interface EntryHashesNeeds {
+  readonly members: MemberCalls
+  readonly host: Pick<AggregateHost, 'head'>
+  readonly store: Pick<LocalStore, 'log' | 'readAggregate' | 'fetch'>
+  readonly feed: Pick<Feed, 'readableThrough'>
+  readonly sharedFeed: Pick<SharedFeed, 'log' | 'headOf' | 'refresh' | 'onTruncated'> | undefined
+}
+
+export interface EntryHashes {
+  /** Returns null if the cluster has not committed such an entry. It never mistakes a lagging replica for a shorter log. */
+  of(position: Position, options: CallOptions): Promise<string | null>
+  /** Discards a cached hash that may have changed. Only a shared store can lose entries while a node runs. */
+  refresh(position: Position): void
+}
+
+export function isSameEntry(one: string, other: string | null): boolean {
+  if (other === null) return false
+  const [chain, restore] = one.split('/')
+  const [otherChain, otherRestore] = other.split('/')
+  return restore === otherRestore && (chain === otherChain || chain === '' || otherChain === '')
+}
+
+export function createEntryHashes({ members, host, store, feed, sharedFeed }: EntryHashesNeeds): EntryHashes {
+  const cache = new LRUCache<string, string>({ max: cachedMax })
+  sharedFeed?.onTruncated(() => cache.clear())
+
+  const readLocal = async ({ partition, index }: Position): Promise<string> =>
+    await readWithFetch(store, () => {
+      const chain = store.log(partition).hash(index)?.subarray(0, hashBytes) ?? []
+      const restore = readRestored(store, { partition, throughIndex: index }).at(-1)
+      return `${Buffer.from(chain).toString('hex')}/${restore?.timeMs ?? ''}`
+    })
+
+  const onLeader = members.method<Position, string | null>(
+    'projections.hash',
+    async position =>
+      position.index > (await host.head(position.partition)) ? null : await readLocal(position),
+    { partitionOf: ({ partition }) => partition },
+  )
+
+  async function read(position: Position, options: CallOptions): Promise<string | null> {
+    const { partition, index } = position
+    if (sharedFeed === undefined)
+      return index <= feed.readableThrough(partition)
+        ? await readLocal(position)
+        : await onLeader.onLeader(partition, position, options)
+    if (index > sharedFeed.headOf(partition) && index > ((await sharedFeed.refresh()).get(partition) ?? 0))
+      return null
+    const [row] = (await sharedFeed.log.read(partition, { afterIndex: index - 1, limit: 1 })).rows
+    return row === undefined ? null : `${entryRefOf(row).hash.toString(16)}/`
+  }
+
+  return {
+    async of(position, options) {
+      if (position.index === 0) return ''
+      const hash = cache.get(tokenOf(position)) ?? (await read(position, options))
+      if (hash !== null) cache.set(tokenOf(position), hash)
+      return hash
+    },
+    refresh(position) {
+      if (sharedFeed !== undefined) cache.delete(tokenOf(position))
+    },
+  }
+}

@@ -1,0 +1,147 @@
+// Implements `open`, `read` and `report`. Each first verifies the caller's progress against the history.
+import { checkPositive } from '../../api/check-arguments.ts'
+import { callTimeoutMs } from '../../api/glyn-node.ts'
+import type { NodeApi } from '../../api/node-api.ts'
+import { timeoutMsMax } from '../../api/operation.ts'
+import type { PartitionProgress, ProjectionState, ProjectionsApi } from '../../api/projections-api.ts'
+import type { ReadOptions } from '../../api/queries-api.ts'
+import { checkPageEvents, checkProjectionFilter } from '../../client/projection/check-projection.ts'
+import { isProgress, positionsOf } from '../../client/projection/checkpoint.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { EventFilter } from '../../core/event-filter.ts'
+import { showValue } from '../../core/format.ts'
+import type { Positions } from '../../core/position.ts'
+import { formatToken, parseToken } from '../../core/token.ts'
+import { checkReactionName } from '../../readers/reactions/check-options.ts'
+import { hasPassed } from '../../store/ordered-reader.ts'
+import { withHardDeadline } from '../../time/waiting.ts'
+import type { EntryHashes } from './entry-hashes.ts'
+import { advanceProgress, verifyProgress } from './progress.ts'
+import { type PageNeeds, readPage } from './read-page.ts'
+import { createRegistry, type Deadline, type RegistryNeeds } from './registry.ts'
+import type { FindRemoval } from './removal-search.ts'
+
+const defaultWaitMs = 2000
+/** How long an idle read waits for the leaders to confirm that this node is not cut off. */
+const confirmMs = 2000
+const messageCharactersMax = 2000
+
+export interface ProjectionsApiNeeds extends PageNeeds, RegistryNeeds, Pick<NodeApi, 'heads'> {
+  readonly partitions: number
+  readonly hashes: EntryHashes
+  readonly findRemoval: FindRemoval
+}
+
+export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi {
+  const { clock, hashes } = needs
+  const registry = createRegistry(needs)
+
+  /** Throws UNAVAILABLE if a partition has no leader that this node can reach. */
+  const headsWithin = ({ timeoutMs, signal }: Deadline): Promise<string> =>
+    withHardDeadline(clock, timeoutMs, ended => needs.heads({ signal: ended }), {
+      late: () => new GlynError('UNAVAILABLE', 'this node cannot reach the leader of every partition'),
+      outer: signal,
+    })
+
+  async function refuseRemovals(
+    { name, filter }: { readonly name: string; readonly filter: EventFilter },
+    { from, to }: { readonly from: Positions; readonly to: Positions },
+    call: Deadline,
+  ): Promise<void> {
+    const found = await Promise.all(
+      [...to].map(([partition, throughIndex]) =>
+        needs.findRemoval({ partition, afterIndex: from.get(partition) ?? 0, throughIndex, filter }, call),
+      ),
+    )
+    const type = found.find(one => one !== null)
+    if (type === undefined) return
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `projection ${name} needs all events of ${type}, but retention has removed some since its checkpoint. Set needsEnded: false if its read model is correct without them, or leave ${type} out of its filter.`,
+    )
+  }
+
+  return {
+    async open(name, state, { needsEnded = true, ...options } = {}) {
+      const call = checkCall(name, state, options)
+      if (typeof needsEnded !== 'boolean') throw invalid('needsEnded', needsEnded, 'true or false')
+      const { filter } = state
+      registry.checkLevel(name)
+      const from = positionsOf(await verifyProgress({ name, progress: state.progress }, needs, call))
+      const heads = await headsWithin(call)
+      if (needsEnded) await refuseRemovals({ name, filter }, { from, to: parseToken(heads) }, call)
+      await registry.register({ name, filter, needsEnded, from }, call)
+      return { heads }
+    },
+
+    async read(name, state, { max, waitMs = defaultWaitMs, ...options } = {}) {
+      const call = checkCall(name, state, options)
+      const limits = {
+        max: checkPageEvents(max),
+        waitMs: Math.min(checkPositive('waitMs', waitMs), call.timeoutMs / 2),
+      }
+      const { filter } = state
+      const { needsEnded } = await registry.find(name, filter, call)
+      const before = await verifyProgress({ name, progress: state.progress }, needs, call)
+      const from = positionsOf(before)
+      const page = await readPage(needs, { ...limits, from, filter, signal: call.signal })
+      // A node that is cut off would otherwise return empty pages, and the client would never try another one.
+      if (hasPassed(from, page.positions)) await headsWithin({ ...call, timeoutMs: confirmMs })
+      // A release can slip in between the check in `open` and the registration.
+      if (needsEnded) await refuseRemovals({ name, filter }, { from, to: page.positions }, call)
+      const progress = await advanceProgress(before, page, hashes, call)
+      await confirmUnchanged(
+        name,
+        before.filter(one => one.index !== page.positions.get(one.partition)),
+        call,
+      )
+      return { isVerified: true, events: page.events, progress }
+    },
+
+    async report(name, state, options = {}) {
+      const call = checkCall(name, state, options)
+      const { error } = state
+      if (error !== undefined && typeof error !== 'string') throw invalid('error', error, 'a string')
+      await registry.find(name, state.filter, call)
+      const token = formatToken(
+        positionsOf(await verifyProgress({ name, progress: state.progress }, needs, call)),
+      )
+      await needs.leaders.askAll(
+        'progress',
+        { name, token, error: error?.slice(0, messageCharactersMax) },
+        call,
+      )
+    },
+  }
+
+  /** A shared store can lose entries between the verification and the read. */
+  async function confirmUnchanged(
+    name: string,
+    progress: readonly PartitionProgress[],
+    call: Deadline,
+  ): Promise<void> {
+    for (const position of progress) hashes.refresh(position)
+    const now = await verifyProgress({ name, progress }, needs, call)
+    if (now.some(({ index }, at) => index !== progress[at]?.index))
+      throw new GlynError('UNAVAILABLE', 'the store lost entries during this read. Read again.')
+  }
+}
+
+const invalid = (field: string, value: unknown, allowed: string): GlynError =>
+  new GlynError('INVALID_ARGUMENT', `projection: ${field} is ${showValue(value, 80)}; allowed: ${allowed}`)
+
+function checkCall(
+  name: string,
+  state: ProjectionState,
+  { timeoutMs = callTimeoutMs, signal }: ReadOptions,
+): Deadline {
+  checkReactionName('consumer', name)
+  const { filter, progress } = Object(state) as ProjectionState
+  checkProjectionFilter(filter)
+  if (!isProgress(progress) || positionsOf(progress).size !== progress.length)
+    throw invalid('progress', progress, 'an empty list, or the progress of a page')
+  return {
+    timeoutMs: Math.min(timeoutMsMax, checkPositive('timeoutMs', timeoutMs)),
+    ...(signal && { signal }),
+  }
+}

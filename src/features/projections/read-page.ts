@@ -1,0 +1,85 @@
+// Reads one page of whole commands from a subscription.
+import type { NodeApi } from '../../api/node-api.ts'
+import { InvariantError } from '../../core/assert.ts'
+import type { Clock } from '../../core/clock.ts'
+import type { EventBatch, EventEnvelope } from '../../core/event.ts'
+import type { EventFilter } from '../../core/event-filter.ts'
+import type { Positions } from '../../core/position.ts'
+import { formatToken, parseToken } from '../../core/token.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import { copyEnvelope } from '../../store/event-envelope.ts'
+import { hasPassed } from '../../store/ordered-reader.ts'
+
+/** A page of this size still fits a frame of the mesh after one more command of the largest size. */
+const pageBytesMax = 1024 * 1024
+/**
+ * A page ends this long after its first entry. That keeps a stalled partition from delaying the others, and limits the
+ * transactions that only move the checkpoint over excluded events.
+ */
+const lingerMs = 100
+
+export interface PageNeeds extends Pick<NodeApi, 'subscribe'> {
+  readonly clock: Clock
+  readonly feed: Pick<Feed, 'heads'>
+}
+
+export interface PageRequest {
+  readonly from: Positions
+  readonly filter: EventFilter
+  readonly max: number
+  readonly waitMs: number
+  readonly signal: AbortSignal | undefined
+}
+
+export interface Page {
+  readonly events: readonly EventEnvelope[]
+  readonly positions: Positions
+}
+
+export async function readPage({ subscribe, clock, feed }: PageNeeds, request: PageRequest): Promise<Page> {
+  const { from, filter, max, signal } = request
+  signal?.throwIfAborted()
+  const leaving = new AbortController()
+  const leave = (): void => leaving.abort()
+  const start = formatToken(from) || 'start'
+  const batches = subscribe({ from: start, filter, upcast: true, signal: leaving.signal }).batches?.()
+  if (batches === undefined) throw new InvariantError('the subscriptions of a node have batches')
+  const events: EventEnvelope[] = []
+  let positions = new Map(from)
+  let bytes = 0
+
+  /** Returns false if the page is full before the end of the batch. */
+  function add(batch: EventBatch): boolean {
+    for (const event of batch.events) {
+      const { partition, index } = event.position
+      const isNextCommand = positions.get(partition) !== index
+      if (isNextCommand && (events.length >= max || bytes >= pageBytesMax)) return false
+      // Other subscribers share the objects of a batch, and `handle` may run in this process.
+      events.push(copyEnvelope(event))
+      bytes += Buffer.byteLength(JSON.stringify(event))
+      positions.set(partition, index)
+    }
+    positions = new Map(parseToken(batch.end))
+    return true
+  }
+
+  let heads: Positions | undefined
+  let cancel = clock.after(request.waitMs, leave)
+  signal?.addEventListener('abort', leave)
+  try {
+    for await (const batch of batches) {
+      if (heads === undefined) {
+        heads = feed.heads()
+        cancel()
+        cancel = clock.after(lingerMs, leave)
+      }
+      if (!add(batch) || events.length >= max) break
+      if (events.length > 0 && hasPassed(positions, heads)) break
+    }
+  } finally {
+    cancel()
+    signal?.removeEventListener('abort', leave)
+  }
+  signal?.throwIfAborted()
+  return { events, positions }
+}

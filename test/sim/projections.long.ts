@@ -1,0 +1,17 @@
+// A projection into another database, in clusters with faults.
+import t from 'tap'
+import { simulate } from '../../src/testing/index.ts'
+import { worlds } from './worlds.ts'
+
+const seeds = 8
+t.setTimeout(900_000)
+
+t.test('the database gets every event once and in whole commands, before the event is removed', async t => {
+  let total = 0
+  for (let seed = 1; seed <= seeds; seed += 1) {
+    const { violation, story, consumed } = await simulate(worlds.projections(seed))
+    t.equal(violation, null, `seed ${seed}`, { story })
+    total += consumed
+  }
+  t.ok(total > 100, `${total} events were handled`)
+})
