@@ -29,6 +29,11 @@ interface ChainEnd {
 /** `onBytes` receives all verified bytes in order, so that the caller can copy them. */
 export interface ReadBackupOptions {
   readonly onBytes?: (bytes: Buffer) => Promise<void>
+  /**
+   * Saves the time of decoding each entry. The backup is still verified, but its summary counts no events or commands,
+   * and has neither their hash nor the times of lost ranges.
+   */
+  readonly skipsContent?: boolean
 }
 
 /**
@@ -39,9 +44,9 @@ export interface ReadBackupOptions {
 export async function* readBackup(
   source: AsyncIterable<Uint8Array>,
   name: string,
-  { onBytes = async () => {} }: ReadBackupOptions = {},
+  { onBytes = async () => {}, skipsContent = false }: ReadBackupOptions = {},
 ): AsyncGenerator<BackupPart, void, undefined> {
-  const parser = new BackupParser(name)
+  const parser = new BackupParser(name, skipsContent)
   const frames = readFrames(source)
   for (let step = await frames.next(); ; step = await frames.next()) {
     if (step.done === true) return parser.finish(step.value)
@@ -68,6 +73,7 @@ interface InBody {
 
 class BackupParser {
   readonly #name: string
+  readonly #skipsContent: boolean
   readonly #sha256 = createHash('sha256').update(backupMagic)
   readonly #chainEnds = new Map<number, ChainEnd>()
   readonly #content = createContentHash()
@@ -78,7 +84,8 @@ class BackupParser {
   #partition = 1
   #bytesRead = backupMagic.length
 
-  constructor(name: string) {
+  constructor(name: string, skipsContent: boolean) {
+    this.#skipsContent = skipsContent
     this.#name = name
   }
 
@@ -160,7 +167,7 @@ class BackupParser {
         throw this.#damaged(frame.offset, 'its content, or the entry before it, does not fit its hash', at)
       this.#chainEnds.set(partition, { index: entry.index, hash: entry.hash })
       this.#counts.entries += 1
-      this.#addContent(partition, entry)
+      if (!this.#skipsContent) this.#addContent(partition, entry)
     }
     return { type: 'entries', partition, entries }
   }

@@ -7,7 +7,7 @@ import { toFileError } from '../../platform/file-error.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import type { BackupHeader, BackupPart, BackupSummary } from './backup-contents.ts'
 import { partOf } from './backup-series.ts'
-import { readBackup } from './read-backup.ts'
+import { type ReadBackupOptions, readBackup } from './read-backup.ts'
 
 export interface BackupProgress {
   readonly onProgress?: (header: BackupHeader, entries: number) => void
@@ -83,9 +83,7 @@ export async function verifyBackup(file: string, options: BackupProgress = {}): 
 export async function readToEnd(
   source: AsyncIterable<Uint8Array>,
   name: string,
-  options: BackupProgress & {
-    readonly onBytes?: (bytes: Buffer) => Promise<void>
-  },
+  options: BackupProgress & ReadBackupOptions,
 ): Promise<BackupSummary> {
   let header: BackupHeader | null = null
   let count = 0
