@@ -1,6 +1,7 @@
 // `check` tests new application code against a real history, before the code is deployed.
 import { createReadStream, existsSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
+import { setFlagsFromString } from 'node:v8'
 import { Command } from 'commander'
 import { controlSocketName } from '../../api/control-socket.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -67,6 +68,7 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
     const report = await untilStopped(io, 'the check is incomplete', async signal => {
       const progress = createReadProgress(io, 'check', { isJson: flags.json })
       let source: Source | undefined
+      const restoreHeap = keepYoungHeapSmall()
       try {
         source = await (flags.backup === undefined
           ? openNode(io, flags)
@@ -81,6 +83,7 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
           onProgress: progress.onCount,
         })
       } finally {
+        restoreHeap()
         progress.stop()
         await source?.close?.()
       }
@@ -91,6 +94,15 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
     if (flags.json === true) await writeJson(io.stdout, { ok, isComplete, ...report })
     else await writeLine(io.stdout, asCalled(io, formatReport(io, report, ok)))
   })
+}
+
+/**
+ * V8 keeps doubling its young generation while pages of events pass through it, up to more than 100 MB, although the
+ * check retains nothing. Returns a function that restores the default.
+ */
+function keepYoungHeapSmall(): () => void {
+  setFlagsFromString('--semi-space-growth-factor=1')
+  return () => setFlagsFromString('--semi-space-growth-factor=2')
 }
 
 const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]

@@ -60,6 +60,7 @@ export const fromBackup =
     let total = 0
     try {
       const summary = await readToEnd(open(signal), name, {
+        skipsContent: true,
         onPart(part) {
           signal.throwIfAborted()
           if (part.type === 'entries') addEntries(reading, part.partition, part.entries)

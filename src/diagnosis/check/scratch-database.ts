@@ -2,7 +2,8 @@
 import Sqlite, { type Database, type Statement } from 'better-sqlite3'
 
 const cacheKibibytes = 4096
-const pageRowsMax = 500
+/** Larger pages outlive two garbage collections, and then fill the old generation. */
+const pageRowsMax = 200
 const pageCharactersMax = 1024 * 1024
 
 /**

@@ -35,6 +35,8 @@ type CountedKind = Omit<EventKind, 'events' | 'aggregates'> & { events: number; 
 const columns =
   'partition, entry, offset, aggregate_type, aggregate_id, sequence, type, version, data, metadata, command_id, time_ms'
 
+const withoutOrigin = { metadata: '{}', commandId: '' }
+
 const toEvent = (row: Row): StoredEvent => ({
   partition: row[0],
   index: row[1],
@@ -99,8 +101,11 @@ export class ScratchHistory {
     const latestMs = Math.max(timeMs, this.#latestMs.get(partition) ?? 0)
     this.#latestMs.set(partition, latestMs)
     this.#copied.set(aggregateType, (this.#copied.get(aggregateType) ?? 0) + 1)
-    if (isLikeSealed(data)) this.#encryptedTypes.add(aggregateType)
-    const { index, offset, sequence, type, version, metadata, commandId } = event
+    const isEncrypted = isLikeSealed(data)
+    if (isEncrypted) this.#encryptedTypes.add(aggregateType)
+    const { index, offset, sequence, type, version } = event
+    // Steps can outnumber the events, and no check reads these fields of a step.
+    const { metadata, commandId } = isSystemType(aggregateType) && !isEncrypted ? withoutOrigin : event
     this.#insert.run(
       partition,
       index,

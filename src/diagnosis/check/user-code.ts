@@ -54,8 +54,8 @@ export interface UserCode {
   /** Runs synchronous work. Throws {@link CodeStalled}. */
   run(work: () => void): void
   /**
-   * Visits all items, or those up to the first for which `visit` returns false. Reading a page does not count towards
-   * the deadline. Throws {@link CodeStalled}, which names the item, and the reason of the signal.
+   * Visits all items, or those up to the first for which `visit` returns false. The first page may need a long sort, and
+   * does not count towards the deadline. Throws {@link CodeStalled}, which names the item, and the reason of the signal.
    */
   each<Item>(
     pages: Iterable<readonly Item[]>,
@@ -85,26 +85,40 @@ export function createUserCode({
     }
   }
 
-  return {
-    run,
-    async each(pages, nameOf, visit) {
-      for (const page of pages) {
-        let next = 0
-        let isStopped = false
-        const slice = (): void => {
-          const untilMs = performance.now() + sliceMs
-          do {
-            isStopped = visit(page[next] as (typeof page)[number]) === false
-            next += 1
-          } while (next < page.length && !isStopped && performance.now() < untilMs)
-        }
-        while (next < page.length) {
-          run(slice, () => ` at ${nameOf(page[next] as (typeof page)[number])}`)
-          await turn()
-          signal.throwIfAborted()
-          if (isStopped) return
-        }
+  async function each<Item>(
+    pages: Iterable<readonly Item[]>,
+    nameOf: (item: Item) => string,
+    visit: (item: Item) => boolean | undefined,
+  ): Promise<void> {
+    const items = itemsOf(pages)
+    try {
+      let step = items.next()
+      // A slice spans many pages, because each deadline costs a thread.
+      const slice = (): void => {
+        const untilMs = performance.now() + sliceMs
+        do step = step.done === true || visit(step.value) === false ? items.return() : items.next()
+        while (step.done !== true && performance.now() < untilMs)
       }
-    },
+      while (step.done !== true) {
+        run(slice, () => (step.done === true ? '' : ` at ${nameOf(step.value)}`))
+        await turn()
+        signal.throwIfAborted()
+      }
+    } finally {
+      items.return()
+    }
+  }
+
+  return { run, each }
+}
+
+/** Reads the pages outside of application code, so that the progress that they report is not discarded. */
+function* itemsOf<Item>(pages: Iterable<readonly Item[]>): Generator<Item, void, undefined> {
+  const iterator = pages[Symbol.iterator]()
+  const read = (): IteratorResult<readonly Item[]> => insideUserCode.exit(() => iterator.next())
+  try {
+    for (let page = read(); page.done !== true; page = read()) yield* page.value
+  } finally {
+    iterator.return?.()
   }
 }
