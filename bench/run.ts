@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { buildPackage } from '../test/support/build-package.ts'
 import { exitWithUsageError, parseFlags } from '../test/support/parse-flags.ts'
 import { postgresIsMissing } from '../test/support/postgres-server.ts'
+import type { CheckResult } from './check.ts'
 import type { CostsResult } from './costs.ts'
 import type { FailoverResult } from './failover.ts'
 import type { GrowthResult } from './growth.ts'
@@ -58,11 +59,12 @@ const partNames: readonly string[] = [
     'threads',
     'orders',
     'costs',
+    'check',
     'history',
   ]),
 ]
 
-const usage = `  npm run bench                       raw limit, one node, three nodes, failover, visibility, isolation, rebuild, streams, queries, timers, growth, joining, threads, orders, costs: some 40 minutes
+const usage = `  npm run bench                       raw limit, one node, three nodes, failover, visibility, isolation, rebuild, streams, queries, timers, growth, joining, threads, orders, costs, check: some 40 minutes
   npm run bench -- --peers            Emmett, Restate and NATS JetStream too; installs them into bench/peers/node_modules, except nats-server
   npm run bench -- --quick            a second per figure, three kills: to see that it works
   npm run bench -- --rounds 1         how often the parts are measured, one after the other; 3 if left out, the median counts
@@ -127,6 +129,9 @@ async function bench(): Promise<number> {
     joining: flags.quick
       ? { events: 50_000, rounds: 1, restMs: 1000, durationMs: 2000 }
       : { events: 200_000, rounds: 3, restMs: 5000, durationMs: 20_000 },
+    check: flags.quick
+      ? { orders: 500, eventsPerAggregate: 50 }
+      : { orders: 10_000, eventsPerAggregate: 1000 },
     costs: { share: flags.quick ? 0.1 : 1 },
     orders: flags.quick ? { warmUpMs: 1000, durationMs: 2000 } : { warmUpMs: 10_000, durationMs: 20_000 },
     growth: flags.quick
@@ -163,6 +168,7 @@ async function bench(): Promise<number> {
   let threads: ThreadsResult | null = null
   let orders: OrdersResult | null = null
   let costs: CostsResult | null = null
+  let check: CheckResult | null = null
   let history: HistoryResult | null = null
   let failures = 0
   const attempt = async <Result>(name: string, file: string, timeoutMs?: number): Promise<Result | null> => {
@@ -212,6 +218,7 @@ async function bench(): Promise<number> {
     if (isWanted('threads')) threads = await attempt<ThreadsResult>('threads', 'threads.ts')
     if (isWanted('orders')) orders = await attempt<OrdersResult>('orders', 'orders.ts')
     if (isWanted('costs')) costs = await attempt<CostsResult>('costs', 'costs.ts')
+    if (isWanted('check')) check = await attempt<CheckResult>('check', 'check.ts')
     if (flags.only.includes('history') && !isInterrupted)
       history = await attempt<HistoryResult>('history', 'history.ts', historyTimeoutMs)
     const report: BenchReport = {
@@ -234,6 +241,7 @@ async function bench(): Promise<number> {
       threads,
       orders,
       costs,
+      check,
       history,
       ratios: ratiosOf(measured, { rebuild, streams, joining }),
       notes,

@@ -37,6 +37,8 @@ export interface BenchSettings {
   readonly orders: { readonly warmUpMs: number; readonly durationMs: number }
   /** Of the sizes at which costs are measured. */
   readonly costs: { readonly share: number }
+  /** The history that `check` is timed on, and the shorter of the two aggregate lengths at which its memory is measured. */
+  readonly check: { readonly orders: number; readonly eventsPerAggregate: number }
   readonly growth: {
     readonly clusters: readonly { readonly nodes: number; readonly partitions: number }[]
     readonly simulatedNodes: readonly number[]

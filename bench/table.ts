@@ -1,5 +1,6 @@
 // The result as people read it.
 import Table from 'cli-table3'
+import type { CheckResult } from './check.ts'
 import type { CostsResult } from './costs.ts'
 import type { Departure, FailoverResult } from './failover.ts'
 import type { GrowthResult } from './growth.ts'
@@ -37,6 +38,7 @@ export interface BenchReport {
   readonly orders: OrdersResult | null
   readonly history: HistoryResult | null
   readonly costs: CostsResult | null
+  readonly check: CheckResult | null
   readonly ratios: readonly Ratio[]
   /** What was not measured, or failed, and why. */
   readonly notes: readonly string[]
@@ -67,6 +69,7 @@ export function formatReport(report: BenchReport): string {
     threads,
     orders,
     costs,
+    check,
     history,
     ratios,
     notes,
@@ -116,6 +119,7 @@ export function formatReport(report: BenchReport): string {
     ...(orders === null ? [] : [formatOrders(orders)]),
     ...(history === null ? [] : [formatHistory(history)]),
     ...(costs === null ? [] : [formatCosts(costs)]),
+    ...(check === null ? [] : [formatCheck(check)]),
     ...(timers === null ? [] : [formatTimers(timers)]),
     ...(growth === null ? [] : [formatGrowth(growth)]),
     ...(joining === null ? [] : [formatJoining(joining)]),
@@ -203,6 +207,40 @@ function formatCosts({ costs }: CostsResult): string {
       what,
       ...sizes.flatMap(({ size, cost }) => [size.toLocaleString('en'), `${shown(cost)} ${unit}`]),
     ])
+  return table.toString()
+}
+
+function formatCheck({ orders, events, times, memory }: CheckResult): string {
+  const table = new Table({
+    ...plain,
+    head: [
+      `check of ${orders.toLocaleString('en')} orders (${events.toLocaleString('en')} events)`,
+      'baseline',
+      'measured',
+      'ratio',
+      'goal',
+      '',
+    ],
+    colAligns: ['left', 'right', 'right', 'right', 'right', 'left'],
+  })
+  const row = (what: string, baseline: number, measured: number, goal: number): void => {
+    const ratio = measured / baseline
+    table.push([
+      what,
+      baseline.toFixed(2),
+      measured.toFixed(2),
+      ratio.toFixed(2),
+      `≤ ${goal}`,
+      ratio <= goal ? 'reached' : 'missed',
+    ])
+  }
+  for (const { source, exportSeconds, checkSeconds } of times)
+    row(`seconds from ${source}, against export`, exportSeconds, checkSeconds, 4)
+  const [short, long] = memory
+  if (short !== undefined && long !== undefined) {
+    const [from, to] = [short, long].map(one => one.eventsPerAggregate.toLocaleString('en'))
+    row(`MB with ${to} events per aggregate, against ${from}`, short.bytes / 1e6, long.bytes / 1e6, 1.5)
+  }
   return table.toString()
 }
 

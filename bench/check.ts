@@ -1,0 +1,139 @@
+// Measures `glyn-node check` with `examples/orders`: its time against an `export`, and its memory as aggregates grow.
+import { execFile } from 'node:child_process'
+import { appendFileSync, cpSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { createControlClient } from '../src/client/control-client.ts'
+import { executable } from '../test/support/executable.ts'
+import { eventually, partitions, startChildNode } from './nodes.ts'
+import { type CleanUp, runPart } from './settings.ts'
+
+export interface CheckResult {
+  readonly orders: number
+  readonly events: number
+  readonly times: readonly {
+    readonly source: string
+    readonly exportSeconds: number
+    readonly checkSeconds: number
+  }[]
+  /** The peak resident memory of the check, before and after the aggregates have grown tenfold. */
+  readonly memory: readonly { readonly eventsPerAggregate: number; readonly bytes: number }[]
+}
+
+const example = fileURLToPath(new URL('../examples/orders/config', import.meta.url))
+const articles = 200
+const longAggregates = 20
+const inFlight = 128
+const rounds = 3
+
+/** On Linux, `maxRSS` includes the peak of the parent process. */
+const printPeak = `data:text/javascript,${encodeURIComponent(`
+  import { existsSync, readFileSync, writeSync } from 'node:fs'
+  import { isMainThread } from 'node:worker_threads'
+  if (isMainThread) process.on('exit', () => {
+    const own = existsSync('/proc/self/status') && /VmHWM:\\s*(\\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))
+    writeSync(2, '\\npeak ' + (own ? own[1] : process.resourceUsage().maxRSS))
+  })`)}`
+
+/** Runs the executable, and throws if it fails. */
+async function runCommand(...argv: readonly string[]) {
+  const beganAt = performance.now()
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, [
+    '--import',
+    printPeak,
+    executable,
+    ...argv,
+  ])
+  const kibibytes = /peak (\d+)$/.exec(stderr)?.[1]
+  if (kibibytes === undefined) throw new Error(`${argv[0]} did not report its memory: ${stderr}`)
+  return { stdout, seconds: (performance.now() - beganAt) / 1000, bytes: Number(kibibytes) * 1024 }
+}
+
+async function repeat(count: number, work: (number: number) => Promise<void>): Promise<void> {
+  let next = 0
+  const worker = async (): Promise<void> => {
+    while (next < count) {
+      next += 1
+      await work(next)
+    }
+  }
+  await Promise.all(Array.from({ length: inFlight }, worker))
+}
+
+const median = (values: readonly number[]): number =>
+  values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0
+
+async function startShop(folder: string, name: string, cleanUp: CleanUp) {
+  const [old, next] = [join(folder, `${name}-old`), join(folder, `${name}-new`)]
+  for (const config of [old, next]) cpSync(example, config, { recursive: true })
+  for (const file of ['aggregates/order.ts', 'aggregates/stock.ts', 'queries/orders.ts'])
+    appendFileSync(join(next, file), 'export const release = 2\n')
+  const node = await startChildNode(folder, name, cleanUp, [], partitions, old)
+  const client = createControlClient({ socketPath: node.control })
+  cleanUp(() => client.close())
+  const source = ['--data-dir', join(folder, name)]
+  return {
+    node,
+    client,
+    source,
+    async execute(type: string, id: string, command: string, data: unknown): Promise<void> {
+      const outcome = await client.execute(type, id, { type: command, data }, { timeoutMs: 30_000 })
+      if (outcome.type === 'rejected') throw new Error(`${command} for ${id}: ${outcome.message}`)
+    },
+    check: () => runCommand('check', '--config', next, '--against', old, '--json', ...source),
+  }
+}
+
+type Shop = Awaited<ReturnType<typeof startShop>>
+
+async function measureTimes(shop: Shop, folder: string, orders: number) {
+  const { execute, client } = shop
+  const sku = (number: number): string => `article-${number % articles}`
+  await repeat(articles, number => execute('stock', sku(number), 'Restock', { quantity: 1_000_000 }))
+  await repeat(orders, async number => {
+    await execute('order', `order-${number}`, 'PlaceOrder', { sku: sku(number), quantity: 1 })
+    await execute('order', `order-${number}`, 'PayOrder', {})
+  })
+  await eventually(`${orders} confirmed orders`, async () => {
+    const counts = (await client.query('orders', 'count', {})) as { status: string; orders: number }[]
+    const confirmed = counts.find(({ status }) => status === 'confirmed')?.orders
+    return confirmed === orders ? null : `${confirmed}`
+  })
+  let events = 0
+  async function compare(source: string): Promise<CheckResult['times'][number]> {
+    const exports: number[] = []
+    const checks: number[] = []
+    for (let round = 0; round < rounds; round += 1) {
+      const file = join(folder, 'events.ndjson')
+      exports.push((await runCommand('export', file, ...shop.source)).seconds)
+      rmSync(file)
+      const { seconds, stdout } = await shop.check()
+      checks.push(seconds)
+      events = (JSON.parse(stdout) as { readonly events: number }).events
+    }
+    return { source, exportSeconds: median(exports), checkSeconds: median(checks) }
+  }
+  const running = await compare('a running node')
+  await shop.node.signal('SIGTERM')
+  const stopped = await compare('a data directory')
+  return { orders, events, times: [running, stopped] }
+}
+
+async function measureMemory(shop: Shop, shortest: number): Promise<CheckResult['memory']> {
+  const memory: CheckResult['memory'][number][] = []
+  for (const eventsPerAggregate of [shortest, shortest * 10]) {
+    const missing = eventsPerAggregate - (memory.at(-1)?.eventsPerAggregate ?? 0)
+    await repeat(missing * longAggregates, number =>
+      shop.execute('stock', `article-${number % longAggregates}`, 'Restock', { quantity: 1 }),
+    )
+    memory.push({ eventsPerAggregate, bytes: (await shop.check()).bytes })
+  }
+  return memory
+}
+
+await runPart<CheckResult>(async ({ folder, check }, cleanUp) => {
+  const times = await measureTimes(await startShop(folder, 'orders', cleanUp), folder, check.orders)
+  const memory = await measureMemory(await startShop(folder, 'stock', cleanUp), check.eventsPerAggregate)
+  return { ...times, memory }
+})
