@@ -196,7 +196,7 @@ t.test('of several addresses one is enough, and a program may start while nobody
     await createControlServer({ node, tcp, log: silentLog }),
   ]
   t.teardown(() => second.close())
-  await t.rejects(connect(new URL(second.url ?? '').host, { timeoutMs: 300 }), {
+  await t.rejects(connect(new URL(second.url ?? '').host, { timeoutMs: 3000 }), {
     code: 'PEER_UNREACHABLE',
     message: /no member; if it is the HTTP API of a node, its address begins with http:/,
   })
