@@ -61,7 +61,7 @@ export function checkFeatures(
         : []
     if (level >= feature.level) return []
     const remedy =
-      'Upgrade glyn-node on all members first, and wait until `glyn-node status` shows the higher level.'
+      'Upgrade all members first, and wait until `glyn-node status` shows the higher level.'
     return [
       finding(
         isNew ? 'failed' : 'warning',
