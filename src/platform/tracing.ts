@@ -54,8 +54,10 @@ export function traced<Result>(
   const { context, trace, SpanKind, SpanStatusCode } = tracing.api
   const active = context.active()
   const above = parseTraceparent(parent)
-  // If the application has an active span in the same trace, that span is the closer parent.
-  const isNear = above === undefined || trace.getSpanContext(active)?.traceId === above.traceId
+  // If the application has an active span in the same trace, that span is the closer parent. Inside a node, the
+  // active span is only the one whose commit happened to wake this work.
+  const isNear =
+    above === undefined || (kind === 'entry' && trace.getSpanContext(active)?.traceId === above.traceId)
   const outer = isNear ? active : trace.setSpanContext(active, above)
   const span = tracing.tracer.startSpan(name, { kind: SpanKind[kinds[kind]], attributes }, outer)
   return context.with(trace.setSpan(outer, span), async () => {

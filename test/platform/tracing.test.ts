@@ -4,7 +4,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type Context, context, ROOT_CONTEXT, type Span, type SpanOptions, trace } from '@opentelemetry/api'
 import t from 'tap'
-import { defineHandler, type GlynNode } from '../../src/index.ts'
+import { defineActivity, defineHandler, type GlynNode, send } from '../../src/index.ts'
 import { add, createPlace } from '../readers/reactions/on-a-node.ts'
 import { eventually } from '../support/eventually.ts'
 
@@ -111,4 +111,20 @@ t.test('with an SDK each step is a span', async t => {
   t.strictSame(new Set(batch?.links), new Set([execute?.traceId]), 'it links')
   t.not(batch?.traceId, execute?.traceId, 'and is a trace of its own')
   await eventually(() => spans.every(({ isEnded }) => isEnded), 'all have ended')
+
+  await node.close()
+  const charge = defineActivity({
+    name: 'charge',
+    handle: ({ aggregate }) =>
+      aggregate.id === 'paid' ? send('counter', 'charged', { type: 'Add', data: { by: 1 } }) : [],
+  })
+  node = await place.start({ partitions: 1, handlers: [charge] })
+  await add(node, 'paid')
+  await eventually(() => find('decide Add').length === 4, 'the command of the activity is decided')
+  const [, , paid, charged] = find('decide Add')
+  const [call] = find('handle charge')
+  t.equal(call?.parent, paid?.spanId, 'the event leads to the call of an activity')
+  const [recorded] = find('decide Record')
+  t.equal(recorded?.parent, call?.spanId, 'the call to the recording of its result')
+  t.equal(charged?.parent, recorded?.spanId, 'and that to its command')
 })
