@@ -315,7 +315,10 @@ export function arrange(
     // Guard against cycles, which only a broken history can contain.
     if (ordered.has(box) || open.has(box.id)) return
     open.add(box.id)
-    for (const id of [box.because, box.told]) {
+    // The steps of an instance keep their order, even within one millisecond.
+    const previous =
+      box.kind === 'step' ? box.id.replace(/\d+$/, sequence => `${Number(sequence) - 1}`) : null
+    for (const id of [previous, box.because, box.told]) {
       const cause = id === null ? undefined : known.get(id)
       if (cause !== undefined) addAfterCauses(cause)
     }
