@@ -18,6 +18,7 @@ import {
   storedSend,
   withoutTarget,
 } from './instance-timers.ts'
+import { checkStepSize } from './step-size.ts'
 
 /** The inputs of an instance, as commands. */
 export type InstanceCommand =
@@ -288,6 +289,7 @@ export function processAggregate(
       ...setTimers(instance, actions, timeMs, event),
       ...(actions.ends ? { ended: true as const } : {}),
     }
+    checkStepSize(data, actions)
     return { type: reactedType, data }
   }
 }

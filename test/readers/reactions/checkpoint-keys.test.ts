@@ -19,6 +19,8 @@ const stored: Readonly<Record<string, CheckpointKey>> = {
   'process/pay/timers': { type: 'process', name: 'pay', part: 'timers' },
   'process/pay/out': { type: 'process', name: 'pay', part: 'out' },
   'process/pay/unlisted': { type: 'process', name: 'pay', part: 'unlisted' },
+  'pause/mail/state': { type: 'pause', name: 'mail', part: 'state' },
+  'pause/mail/restore': { type: 'pause', name: 'mail', part: 'restore' },
   'consumer/crm/3': { type: 'consumer', name: 'crm', generation: 3 },
   'consumer/crm/3/7': { type: 'consumer', name: 'crm', generation: 3, partition: 7 },
   'formerly/handler/post/mail': { type: 'rename', kind: 'handler', name: 'post', formerly: 'mail' },
