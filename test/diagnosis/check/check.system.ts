@@ -271,6 +271,9 @@ t.test('other broken releases', async t => {
     ),
     [/^process hold: the unknown field skip in after is ignored$/],
   )
+  t.match(await failuresOf(edited(shop, ['processes', "{ name: 'hold' })]", "{ nmae: 'hold' })]"])), [
+    /^process hold: the unknown field nmae in after\(\) is ignored$/,
+  ])
   const alone = await world.cli(`check --config ${write(edited(shop, ['handlers', "'mail'", "'email'"]))}`)
   t.match(
     alone.out,
