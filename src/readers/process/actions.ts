@@ -64,8 +64,6 @@ export interface End {
 /** An action of a process manager. Create it with `send`, `after`, `at`, `every`, `cancel` or `end`. */
 export type ProcessAction = Send | After | CancelTimer | End
 
-/** The limit per reaction, because one log entry holds all of its actions. */
-const actionsMax = 100
 /** Every timer fires slightly late, so a lower limit would skip timers at random. */
 const skipAfterMsMin = 1000
 /** The pattern excludes `__proto__`, because timer names are keys in an instance's state. */
@@ -279,8 +277,7 @@ export const noActions: Actions = { sends: [], timers: [], cancelled: [], ends: 
 
 /** Groups actions by kind. Throws INVALID_ARGUMENT if they are invalid. */
 export function sortActions(actions: unknown): Actions {
-  if (!Array.isArray(actions) || actions.length > actionsMax)
-    throw invalid('the actions', actions, `a list of at most ${actionsMax}`)
+  if (!Array.isArray(actions)) throw invalid('the actions', actions, 'a list')
   const sends: Send[] = []
   const timers: After[] = []
   const cancelled: string[] = []
