@@ -118,9 +118,13 @@ const isParked = (failure: Failure): failure is Failure & DeadLetter => failure.
 
 const namesOf = (all: readonly { readonly name: string }[]): readonly string[] => all.map(({ name }) => name)
 
-const reactionsOf = async ({ status }: Pick<NodeApi, 'status'>, wanted: 'handler' | 'process') => ({
-  names: namesOf((await status()).reactions.filter(({ kind }) => kind === wanted)),
-})
+const reactionsOf = async ({ status }: Pick<NodeApi, 'status'>, wanted: 'handler' | 'process') => {
+  const { reactions } = await status()
+  // The refused commands of an activity are listed under a process name of their own.
+  const activities = wanted === 'process' ? reactions.filter(({ isActivity }) => isActivity === true) : []
+  const names = namesOf(reactions.filter(({ kind }) => kind === wanted))
+  return { names: [...names, ...activities.map(({ name }) => `activity.${name}`)] }
+}
 
 export const deadLetterOwners = {
   query: {

@@ -33,16 +33,15 @@ const idOfOwner = ({ kind, name }: Pick<FailuresOf, 'kind' | 'name'>): string =>
 
 export function Failures(props: {
   readonly list: FailureList
-  /** Shows only this owner, such as `query mails`. */
-  readonly wanted?: string
+  /** Shows all failures of each owner at once. */
+  readonly isExpanded?: boolean
   readonly onDone: () => void
 }): JSX.Element {
-  const { list, wanted, onDone } = props
-  const owners = list.owners.filter(owner => wanted === undefined || idOfOwner(owner) === wanted)
+  const { list, isExpanded = false, onDone } = props
   return (
     <>
-      {owners.map(owner => (
-        <OwnerFailures key={idOfOwner(owner)} owner={owner} isAlone={wanted !== undefined} onDone={onDone} />
+      {list.owners.map(owner => (
+        <OwnerFailures key={idOfOwner(owner)} owner={owner} isAlone={isExpanded} onDone={onDone} />
       ))}
       {list.silent.length > 0 && (
         <p class="dim">Without {list.silent.join(', ')}, which did not answer: there may be more.</p>

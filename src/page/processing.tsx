@@ -1,12 +1,13 @@
 // The view of queries, handlers, processes and consumers, with their failures and lag.
 import type { ComponentChildren, JSX } from 'preact'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
-import type { FailureList } from '../api/failures-api.ts'
+import { describeKind, describeState, describeWork } from '../api/describe-calls.ts'
+import type { FailureList, FailuresOf } from '../api/failures-api.ts'
 import type { NodeStatus } from '../api/node-api.ts'
 import type { QueryStatus } from '../api/queries-api.ts'
 import { formatDuration } from '../core/format.ts'
 import { call, usePolled } from './calls.ts'
-import { Failure, Section, useDoing } from './elements.tsx'
+import { confirm, Failure, Section, useDoing } from './elements.tsx'
 import { Failures } from './failures.tsx'
 import { formatCount, formatNumber, formatRate, formatSince } from './format.ts'
 import { Lag, rememberLags } from './lag.tsx'
@@ -53,7 +54,11 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
   const shownConsumers = consumers.filter(({ name }) => isShown('consumer', name))
   const isWhole = wanted === undefined
   const { answer, error } = failures
-  const isFailing = answer?.owners.some(({ kind, name }) => isShown(kind, name)) === true
+  // The refused commands of an activity are listed under a process name of their own.
+  const isOfShownActivity = ({ kind, name }: FailuresOf): boolean =>
+    kind === 'process' &&
+    shownReactions.some(one => one.isActivity === true && name === `activity.${one.formerly ?? one.name}`)
+  const owners = answer?.owners.filter(one => isShown(one.kind, one.name) || isOfShownActivity(one)) ?? []
   return (
     <main class="single">
       <h1 class="unseen">Processing</h1>
@@ -63,9 +68,9 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
         </p>
       )}
       {error !== null && <Failure error={error} />}
-      {answer !== null && isFailing && (
+      {answer !== null && owners.length > 0 && (
         <Section id="failures" title="What fails" about="on all nodes">
-          <Failures list={answer} onDone={onDone} {...(wanted === undefined ? {} : { wanted })} />
+          <Failures list={{ ...answer, owners }} isExpanded={!isWhole} onDone={onDone} />
         </Section>
       )}
       {(isWhole || shownQueries.length > 0) && (
@@ -89,7 +94,7 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
           {reactions.length === 0 && <p class="dim">There are none.</p>}
           <ul class="workers">
             {shownReactions.map(reaction => (
-              <ReactionItem key={`${reaction.kind} ${reaction.name}`} reaction={reaction} />
+              <ReactionItem key={`${reaction.kind} ${reaction.name}`} reaction={reaction} refresh={refresh} />
             ))}
           </ul>
         </Section>
@@ -213,17 +218,67 @@ function QueryItem({
   )
 }
 
-function ReactionItem(props: { readonly reaction: NodeStatus['reactions'][number] }): JSX.Element {
-  const { kind, name, state, lag, timers, lastError } = props.reaction
-  const isBad = state !== 'running' && state !== 'loading'
+function ReactionItem(props: {
+  readonly reaction: NodeStatus['reactions'][number]
+  readonly refresh: () => void
+}): JSX.Element {
+  const { reaction, refresh } = props
+  const { kind, name, state, lag, timers, partitions, lastError, pausedBy, waitsFor } = reaction
+  const doing = useDoing()
+  const may = useMay()
+  const isFailing = state !== 'running' && state !== 'loading'
+  const isPaused = pausedBy !== undefined
+  // Only the leader of a partition knows of a pause, so a node that leads none offers both actions.
+  const labels = partitions === 0 ? ['Pause', 'Resume'] : [isPaused ? 'Resume' : 'Pause']
+  const change = (label: string): void =>
+    void doing.run(async () => {
+      if (pausedBy === 'restore') {
+        const isSure = await confirm({
+          title: `Resume ${name}?`,
+          text: 'This cluster was restored. Resume only if the old cluster is stopped and this one may call outside services. Calls since the restore point can be repeated.',
+          action: 'Resume',
+        })
+        if (!isSure) return ''
+      }
+      await call(`v1/handlers/${encodeURIComponent(name)}/${label.toLowerCase()}`, { method: 'POST' })
+      refresh()
+      return label === 'Resume'
+        ? 'It is resumed on all nodes.'
+        : 'It is paused on all nodes. Running calls will finish.'
+    })
   return (
     <li>
-      <ReaderSummary
-        {...{ kind, name, isBad, lag }}
-        state={`${kind}, ${state}`}
-        more={timers > 0 ? [formatCount(timers, 'timer')] : []}
-      />
-      {isBad && <LastError error={lastError} />}
+      <div class="worker">
+        <ReaderSummary
+          kind={kind}
+          name={name}
+          lag={lag}
+          isBad={isFailing || isPaused || waitsFor !== undefined}
+          state={`${describeKind(reaction)}, ${describeState(reaction)}`}
+          more={timers > 0 ? [formatCount(timers, 'timer')] : []}
+        >
+          {describeWork(reaction, Date.now()).map(line => (
+            <p key={line}>{line}</p>
+          ))}
+        </ReaderSummary>
+        {kind === 'handler' && may('operate') && (
+          <span class="buttons">
+            {labels.map(label => (
+              <button
+                key={label}
+                type="button"
+                disabled={doing.isBusy}
+                aria-label={`${label} ${name}`}
+                onClick={() => change(label)}
+              >
+                {label}
+              </button>
+            ))}
+          </span>
+        )}
+      </div>
+      {doing.said}
+      {isFailing && <LastError error={lastError} />}
     </li>
   )
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { createControlClient } from '../../src/client/control-client.ts'
-import { createWorkplace, eventually, repository, settled } from '../e2e/real-node.ts'
+import { ask, createWorkplace, eventually, repository, settled } from '../e2e/real-node.ts'
 import { runCli } from '../support/memory-io.ts'
 import { freePort } from '../support/postgres-server.ts'
 import { startBrowser } from './start-browser.ts'
@@ -204,6 +204,21 @@ t.test('from a red line to the event that causes it, put aside, and the orders b
   await invoice.getByRole('button', { name: 'Drop', exact: false }).first().click()
   await page.getByRole('dialog').getByRole('button', { name: 'Drop' }).click()
   await invoice.waitFor({ state: 'detached' })
+})
+
+t.test('an operator pauses and resumes a handler', async t => {
+  const page = await openPage(t)
+  await view(page, 'Processing')
+  await page.getByRole('button', { name: 'Pause receipt' }).click()
+  await page.getByText('It is paused on all nodes.').waitFor()
+  const statuses = () =>
+    Promise.all([first, second, third].map(({ dataDir }) => ask(['status', '--data-dir', dataDir])))
+  const isPaused = async (): Promise<boolean> =>
+    (await statuses()).some(({ reactions }) => reactions.some(({ pausedBy }) => pausedBy === 'operator'))
+  t.ok(await isPaused())
+  await page.getByRole('button', { name: 'Resume receipt' }).click()
+  await page.getByText('It is resumed on all nodes.').waitFor()
+  t.notOk(await isPaused())
 })
 
 t.test('somebody retries what the query of each node could not do', async t => {

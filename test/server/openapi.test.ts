@@ -188,6 +188,7 @@ t.test('a running node answers as the document says', async t => {
     'GET /v1/queries/{name}/parked': '/v1/queries/none/parked',
     'GET /v1/processes/{name}/refused': '/v1/processes/none/refused',
     'POST /v1/queries/{name}/-/pause': '/v1/queries/none/-/pause',
+    'POST /v1/handlers/{name}/pause': '/v1/handlers/none/pause',
     'DELETE /v1/members/{peerId}': '/v1/members/nobody',
   }
   for (const [route, path] of Object.entries(failing)) t.match(await call(route, path), [{ error: {} }])

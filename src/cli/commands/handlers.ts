@@ -1,8 +1,11 @@
-// `handlers` shows the status of event handlers and manages their parked events.
+// `handlers` shows the status of event handlers and activities, pauses and resumes them, and manages their parked events.
 import { Command } from 'commander'
+import { describeState } from '../../api/describe-calls.ts'
+import { suggesting } from '../../api/suggest.ts'
 import { GlynError } from '../../core/errors.ts'
+import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
-import { type CommandContext, write, writeJson } from '../io.ts'
+import { type CommandContext, write, writeJson, writeLine } from '../io.ts'
 import { showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
@@ -10,6 +13,7 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 const examples = `
 Examples:
   $ glyn-node handlers                     all of them, as far as this node runs them
+  $ glyn-node handlers pause charge        stops new calls in the whole cluster
   $ glyn-node handlers parked              events that they failed at too often
   $ glyn-node handlers retry mail acc-1    hands that of this aggregate to the handler again
 
@@ -18,7 +22,7 @@ A handler parks events with onError: 'park'.`
 export function createHandlersCommand(context: CommandContext): Command {
   const { io } = context
   const handlers = new Command('handlers')
-    .description('Shows the event handlers, and the events that they have parked.')
+    .description('Shows, pauses and resumes event handlers and activities, and manages their parked events.')
     .option('--json', 'JSON for programs')
     .allowExcessArguments()
     .addHelpText('after', examples)
@@ -34,7 +38,7 @@ export function createHandlersCommand(context: CommandContext): Command {
       if (flags.json === true) return await writeJson(io.stdout, found)
       const rows = found.map(each => [
         each.name,
-        each.state,
+        describeState(each),
         String(each.lag),
         String(each.parked ?? 'unknown'),
         showText(each.lastError?.message ?? ''),
@@ -44,7 +48,32 @@ export function createHandlersCommand(context: CommandContext): Command {
       await write(io.stdout, rows.length === 0 ? none : formatTable(io, head, rows))
     })
   })
+  handlers.addCommand(createPauseCommand(context, 'pause')).addCommand(createPauseCommand(context, 'resume'))
   return addDeadLetterCommands(handlers, context, deadLetters)
+}
+
+const descriptions = {
+  pause:
+    'Stops new calls of a handler or an activity in the whole cluster, also across restarts. Running calls finish.',
+  resume: 'Ends the pause of a handler or an activity, including the pause after a restore.',
+}
+
+function createPauseCommand({ io }: CommandContext, action: 'pause' | 'resume'): Command {
+  return new Command(action)
+    .description(descriptions[action])
+    .argument('<handler>', 'the name of the handler or the activity')
+    .addHelpText('after', `\nExamples:\n  $ glyn-node handlers ${action} charge`)
+    .action(async (name: string, _: object, command: Command) => {
+      const flags = command.optsWithGlobals<TargetFlags & { readonly json?: boolean }>()
+      await withControlClient(io, flags, async client => {
+        const outcome = await suggesting({ ENTITY_NOT_FOUND: name }, client.handlers[action](name))
+        if (flags.json === true) return await writeJson(io.stdout, outcome)
+        const text = outcome.isPaused
+          ? `${name} is paused, and its running calls will finish. Resume it with: glyn-node handlers resume ${name}`
+          : `${name} is resumed.`
+        await writeLine(io.stdout, asCalled(io, text))
+      })
+    })
 }
 
 const deadLetters: DeadLetterCommandSpec = {
@@ -68,7 +97,8 @@ Examples:
 An event at which it fails again is parked again.`,
   },
   drop: {
-    description: 'Gives up parked events for ever. What waits behind them is handed to the handler.',
+    description:
+      'Drops parked events permanently, and continues with the later events of their aggregates. An activity records the result of onGiveUp.',
     examples: `
 Examples:
   $ glyn-node handlers drop mail acc-1

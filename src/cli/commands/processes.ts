@@ -58,7 +58,8 @@ const deadLetters: DeadLetterCommandSpec = {
   owner: 'process',
   listed: 'refused',
   list: {
-    description: 'Lists commands of processes that were refused, and events that processes failed at.',
+    description:
+      'Lists the refused commands of processes and activities, and the events at which processes failed.',
     examples: `
 Examples:
   $ glyn-node processes refused            of every process

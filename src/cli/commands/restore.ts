@@ -188,6 +188,8 @@ async function printReport(io: Io, directory: string, report: Report): Promise<v
     ...describeOldKeys(report.keys),
     ...warnings.map(warning => `\n${paint('red', 'WARNING:')} ${warning}`),
     ...(warnings.length === 0 ? [] : ['']),
+    'Activities start paused, so that a copy of a cluster calls no outside service.',
+    'If you have any, resume each with: glyn-node handlers resume <name>',
     ...(isMixed === true
       ? []
       : ['If the old cluster ran with --archive and --keys-to, add them to this command.']),

@@ -1,5 +1,6 @@
 // `status` shows the node, its cluster, its queries, handlers and processes, and their problems.
 import { Command } from 'commander'
+import { describeKind, describeState, describeWork } from '../../api/describe-calls.ts'
 import { describeProblems } from '../../api/describe-problems.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import type { QueryStatus } from '../../api/queries-api.ts'
@@ -214,19 +215,27 @@ function formatQueries(io: Io, { queries }: NodeStatus): string {
 
 function formatReactions(io: Io, { reactions }: NodeStatus): string {
   const paint = createPaint(io, io.stdout)
-  return formatTable(
+  const table = formatTable(
     io,
     ['reaction', 'kind', 'state', 'runs for', 'behind', 'timers', 'last error'],
-    reactions.map(({ name, kind, state, partitions, lag, timers, lastError }) => [
-      name,
-      kind,
-      state === 'running' ? state : paint('yellow', state),
-      `${partitions} partitions`,
-      String(lag),
-      kind === 'process' ? String(timers) : '',
-      lastError === null ? '' : `${lastError.message} (${lastError.time})`,
-    ]),
+    reactions.map(reaction => {
+      const { name, kind, partitions, lag, timers, lastError } = reaction
+      const state = describeState(reaction)
+      return [
+        name,
+        describeKind(reaction),
+        state === 'running' ? state : paint('yellow', state),
+        `${partitions} partitions`,
+        String(lag),
+        kind === 'process' ? String(timers) : '',
+        lastError === null ? '' : `${lastError.message} (${lastError.time})`,
+      ]
+    }),
   )
+  const work = reactions.flatMap(reaction =>
+    describeWork(reaction, Date.now()).map(line => `${reaction.name}: ${line}`),
+  )
+  return work.length === 0 ? table : `${table}\n${formatLines(work)}`
 }
 
 function formatSeconds(seconds: number): string {
