@@ -2,6 +2,7 @@
 import { z } from 'zod'
 import type { ConsumerStatus, ParkedEvent, ParkedEventOutcome, PulledEvents } from './consumers-api.ts'
 import { aggregateKey, event } from './event-schemas.ts'
+import type { PauseOutcome } from './handlers-api.ts'
 import { handlingDeadLetters, type Operation, timeoutMs } from './operation.ts'
 import { lastError } from './query-schemas.ts'
 import { count, named, schemaOf, time } from './schema-of.ts'
@@ -145,8 +146,29 @@ const common = { selection, outcome: handled, errors: notFound }
 const ofConsumer = handlingDeadLetters({ ...common, group: 'consumers' })
 const ofHandler = handlingDeadLetters({ ...common, group: 'handlers' })
 
-/** The routes for events that handlers have parked. */
+const pauseOutcome = schemaOf<PauseOutcome>()(
+  'PauseOutcome',
+  z.object({ name: z.string(), isPaused: z.boolean() }),
+)
+
+const pausing = (action: 'pause' | 'resume', summary: string): Operation => ({
+  id: `${action}Handler`,
+  group: 'handlers',
+  right: 'operate',
+  summary,
+  description:
+    'It applies to the whole cluster. After a failure it may apply to some partitions, so repeat it.',
+  audited: [],
+  parameters: [timeoutMs],
+  answers: { 200: { json: pauseOutcome } },
+  errors: ['ENTITY_NOT_FOUND', 'UNAVAILABLE'],
+  call: { method: `handlers.${action}` },
+})
+
+/** The routes that pause handlers and activities, and manage the events that they have parked. */
 export const handlerOperations = {
+  'POST /v1/handlers/:name/pause': pausing('pause', 'Stops new calls of a handler or an activity'),
+  'POST /v1/handlers/:name/resume': pausing('resume', 'Ends the pause of a handler or an activity'),
   'GET /v1/handlers/:name/parked': {
     ...listed,
     id: 'getParkedEventsOfHandler',

@@ -78,7 +78,7 @@ const commands: readonly { readonly name: string; readonly summary: string; read
   },
   {
     name: 'handlers',
-    summary: 'list event handlers, and what they have parked: retry or drop it',
+    summary: 'list, pause and resume handlers and activities; retry or drop parked events',
     load: async context => (await import('./commands/handlers.ts')).createHandlersCommand(context),
   },
   {

@@ -10,7 +10,7 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
   if (state === 'failed' || state === 'stopped') return undefined
   const id = `handler ${name}`
   const who = `${reaction.isActivity === true ? 'activity' : 'handler'} ${name}`
-  const resume = `resume it with handlers.resume('${name}') of a node`
+  const resume = `resume it with glyn-node handlers resume ${name}`
   if (pausedBy === 'operator') return { id, what: `${who} is paused, ${lag} entries behind`, todo: resume }
   if (pausedBy === 'restore')
     return {
