@@ -86,7 +86,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   {
     name: 'broken-releases-are-stopped',
     holds: '`check` fails for code that does not fit the history, and passes harmless changes',
-    promisedIn: ['check.md'],
+    promisedIn: ['check.md', 'deploying.md'],
     tests: ['test/diagnosis/check/releases.test.ts', 'test/diagnosis/check/check.system.ts'],
   },
   {
