@@ -30,7 +30,7 @@ function isWritable(path: string): boolean {
 }
 
 /** Returns a cheap function that throws EVENT_STORE_ERROR once the scratch disk has become nearly full. */
-export function createSpaceGuard(measure: DiskOf = diskOf): () => void {
+export function createSpaceGuard(measure: DiskOf = diskOf, advice = spaceAdvice): () => void {
   const directory = scratchDirectory()
   const initial = measure(directory)
   let nextMs = 0
@@ -40,7 +40,7 @@ export function createSpaceGuard(measure: DiskOf = diskOf): () => void {
     if (disk !== null && isNearlyFull(disk) && initial.freeBytes - disk.freeBytes > negligibleBytes)
       throw new GlynError(
         'EVENT_STORE_ERROR',
-        `The disk of the scratch files in ${directory} is nearly full. ${spaceAdvice}`,
+        `The disk of the scratch files in ${directory} is nearly full. ${advice}`,
       )
     nextMs = performance.now() + measureEveryMs
   }
