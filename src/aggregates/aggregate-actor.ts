@@ -47,6 +47,8 @@ export interface AggregateActor {
   stateBytes: number
   /** The size last reported to the cache. */
   cachedBytes: number
+  /** Whether its last command asked to keep it out of the cache. */
+  skipsCache: boolean
   readonly commandIds: CommandIds
   /** The sequence of the last removal event, committed or proposed, or 0 if there is none. */
   removedSequence: number
@@ -153,6 +155,7 @@ export function newActor(
     onReleased: [],
     stateBytes: snapshot?.state.length ?? 256,
     cachedBytes: 0,
+    skipsCache: false,
     commandIds: new CommandIds({ unreadThrough: snapshot?.sequence ?? 0, recentMax }),
     removedSequence: 0,
     loss: undefined,

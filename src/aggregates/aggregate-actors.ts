@@ -152,7 +152,7 @@ export function createAggregateActors(init: {
     const { name } = actor
     leadership.actors.delete(name)
     const bytes = actorBytes(actor)
-    if (actor.isStale || !isCurrent(leadership)) {
+    if (actor.isStale || !isCurrent(leadership) || (actor.skipsCache && actor.cachedBytes === 0)) {
       if (idle.peek(name) === actor) idle.delete(name)
     } else if (idle.get(name) !== actor || bytes !== actor.cachedBytes) {
       // The cache computes sizes only on insertion, and the actor's size has changed.

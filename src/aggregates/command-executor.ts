@@ -102,6 +102,7 @@ export function createCommandExecutor(
     others = noOthers,
   ): Promise<Outcome> {
     const { commandId, behind } = envelope
+    actor.skipsCache = envelope.skipsCache === true
     if (behind !== undefined && actor.lastDecided !== behind) throw new NotNext()
     const same = proposals.find(leadership, actor, envelope)
     if (same !== undefined) {

@@ -136,6 +136,8 @@ export interface CommandEnvelope extends CommandOptions {
    * without events is then logged before the reply, so that no other attempt can take effect later.
    */
   readonly retry?: boolean
+  /** Keeps the aggregate out of the cache unless it is already there, so that a fan-out does not displace the busy ones. */
+  readonly skipsCache?: true
   /** The id of the same caller's previous command, which may still be in flight. This field never leaves the node. */
   readonly behind?: string
 }

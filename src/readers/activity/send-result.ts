@@ -20,6 +20,8 @@ import type { StepStore } from './step-store.ts'
 
 /** The number of aggregates to which one step sends at once. */
 const sendersPerStepMax = 256
+/** The targets of a step with this many stay out of the cache, which keeps the memory of a fan-out flat. */
+const fanOutTargetsMin = 100
 /** A command is listed once its target has been failing for this long, which allows for a deployment in progress. */
 const brokenMs = 50_000
 /** With more failing aggregates than this, further commands are listed at once. */
@@ -63,7 +65,7 @@ export async function sendStep(context: SendContext, step: FoundStep): Promise<v
       try {
         for (const sending of sendings) {
           signal.throwIfAborted()
-          await sendOne(context, sending)
+          await sendOne(context, sending, byTarget.size >= fanOutTargetsMin && sending === sendings.at(-1))
         }
       } catch (error) {
         failures.push(error)
@@ -89,14 +91,15 @@ export async function listLateResult(context: SendContext, step: FoundStep): Pro
 const sendingsOf = (step: FoundStep): readonly Sending[] =>
   (step.sends ?? []).map(({ aggregate, command }, ordinal) => ({ aggregate, command, step, ordinal }))
 
-async function sendOne(context: SendContext, sending: Sending): Promise<void> {
+async function sendOne(context: SendContext, sending: Sending, skipsCache: boolean): Promise<void> {
   const { environment, process, steps, brokenSince } = context
   const { aggregate, command, step, ordinal } = sending
   const commandId = outputId(process, steps.instance.id, { sequence: step.sequence, ordinal })
   const metadata = withRestore(step.metadata, step.restore)
   let outcome: Outcome
   try {
-    outcome = await environment.send({ aggregate, command, commandId, metadata, keepsOutcome: true }, options)
+    const envelope = { aggregate, command, commandId, metadata, keepsOutcome: true }
+    outcome = await environment.send(skipsCache ? { ...envelope, skipsCache } : envelope, options)
   } catch (error) {
     if (!hasCode(error, ...targetFaults)) throw error
     if (!isBroken(context, aggregate)) throw error

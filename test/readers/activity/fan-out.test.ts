@@ -145,3 +145,18 @@ t.test('react may return as many actions as fit into a step, and its error point
     t.match(await problemsOf(node), /process refunds/)
   }),
 )
+
+t.test('a fan-out does not fill the cache of aggregates, and evicts none from it', t =>
+  onVirtualTime(t, async world => {
+    const applied = []
+    const counting = { ...order, apply: (state, event) => applied.push(event.data.note) && state }
+    const activity = refunds({ handle: () => ids(100).map(id => record(id, id)) })
+    const node = await startShop(world, activity, { aggregates: [counting] })
+    await pay(node, 'o1')
+    await cancel(node)
+    await world.advance(500)
+    applied.length = 0
+    for (const id of ['o1', 'o2']) await node.loadAggregate('order', id)
+    t.same(applied, ['o2'], 'only the aggregate that was not cached before is replayed')
+  }),
+)
