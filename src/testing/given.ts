@@ -117,7 +117,7 @@ export function given<Definition extends AnyAggregate>(
   return createGiven(aggregate, { ...memberAfter(aggregate, events), others: new Map() })
 }
 
-function memberAfter(definition: AnyAggregate, events: readonly DomainEvent[]): Member {
+export function memberAfter(definition: AnyAggregate, events: readonly DomainEvent[]): Member {
   checkAggregate(definition)
   warnOfDefinition('aggregate', definition)
   // A test may also pass envelopes that it has read from a node.

@@ -78,7 +78,7 @@ export function createStepStore(init: {
   }
 }
 
-function checkSize(data: ActivityStep, commands: number): void {
+export function checkSize(data: ActivityStep, commands: number): void {
   const bytes = Buffer.byteLength(JSON.stringify(data))
   if (bytes <= limits.dataBytesMax) return
   throw invalidResult(
