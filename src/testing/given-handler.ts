@@ -1,16 +1,20 @@
 // Tests an event handler by calling it as a node does, including redelivery after a crash.
 
+import { GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { passesFilter } from '../core/event-filter.ts'
 import { systemClock } from '../platform/system-clock.ts'
+import { isActivity } from '../readers/activity/define-activity.ts'
 import {
   type AnyHandler,
   type AnyHandlerFunction,
+  type NormalHandler,
   normalizeHandler,
 } from '../readers/handler/define-handler.ts'
 import { runHandler } from '../readers/handler/run-handler.ts'
 import { compare } from './compare.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
+import { type GivenDefinitions, givenReads } from './given-reads.ts'
 import { warnOfDefinition } from './test-warnings.ts'
 
 /** A handler under test. The test itself must check the handler's side effects. */
@@ -32,12 +36,26 @@ export interface GivenHandler {
   thenHandled(eventTypes: readonly string[]): void
 }
 
-/** Starts a test of an event handler. Throws INVALID_ARGUMENT if `handler` is not a handler. */
-export function givenHandler(handler: AnyHandler | AnyHandlerFunction): GivenHandler {
+/**
+ * Starts a test of an event handler. `history` is not delivered, but `load` and `query` see it, as well as the events of
+ * each `when`. Throws INVALID_ARGUMENT if `handler` is not a handler.
+ */
+export function givenHandler(
+  handler: AnyHandler | AnyHandlerFunction,
+  history: readonly QueryEvent[] = [],
+  definitions: GivenDefinitions = {},
+): GivenHandler {
+  if (isActivity(handler as unknown))
+    throw new GlynError('INVALID_ARGUMENT', `${handler.name} is an activity. Test it with givenActivity`)
   const normal = normalizeHandler(handler)
   warnOfDefinition('handler', handler)
   const { signal } = new AbortController()
-  let known: readonly EventEnvelope[] = []
+  const known = [...history]
+  const reads = givenReads('givenHandler', () => known, definitions)
+  const reading: NormalHandler = {
+    ...normal,
+    handle: (event, context) => normal.handle(event, { ...context, ...reads }),
+  }
   let handled: string[] = []
 
   async function deliver(events: readonly EventEnvelope[]): Promise<void> {
@@ -45,7 +63,7 @@ export function givenHandler(handler: AnyHandler | AnyHandlerFunction): GivenHan
     for (const event of events) {
       if (!passesFilter(normal.filter, event)) continue
       const call = { event, attempt: 1, idempotencyKey: `${normal.name}:${event.id}` }
-      await runHandler(normal, call, { signal, clock: systemClock })
+      await runHandler(reading, call, { signal, clock: systemClock })
       handled.push(event.type)
     }
   }
@@ -53,10 +71,10 @@ export function givenHandler(handler: AnyHandler | AnyHandlerFunction): GivenHan
   const self: GivenHandler = {
     async when(events) {
       const before = known.length
-      known = toEnvelopes([...known, ...events])
-      await deliver(known.slice(before))
+      known.push(...events)
+      await deliver(toEnvelopes(known).slice(before))
     },
-    whenRedelivered: () => deliver(known),
+    whenRedelivered: () => deliver(toEnvelopes(known).slice(history.length)),
     thenHandled(eventTypes) {
       compare(handled, eventTypes, { what: `what ${normal.name} has handled`, from: self.thenHandled })
     },

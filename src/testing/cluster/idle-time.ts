@@ -120,7 +120,7 @@ function* workOf({ parts, queries }: NodeInternals): Generator<string> {
   }
   if (!parts.dataPartitions().every(hasLeader)) yield 'a partition has no leader'
   for (const reaction of parts.reactions.status())
-    if (hasWork(reaction)) yield describe(reaction.kind, reaction)
+    if (hasWork(reaction) && reaction.pausedBy === undefined) yield describe(reaction.kind, reaction)
   for (const query of queries.status())
     if (hasWork(query) || query.building !== null) yield describe('query', query)
 }

@@ -100,9 +100,15 @@ function toQuery(value: unknown, stem?: string): NormalQuery {
 }
 
 function toHandler(value: unknown, stem?: string): AnyHandler {
-  const { name, handle } = normalizeHandler(value, stem)
+  const { name, handle, callbacks } = normalizeHandler(value, stem)
   warnOfDefinition('handler', value as object)
-  return typeof value === 'function' ? { name, handle } : { ...(value as AnyHandler), handle }
+  if (typeof value === 'function') return { name, handle }
+  // An activity may be an instance of a class, whose methods a copy would lose.
+  const methods = callbacks && {
+    onGiveUp: callbacks.onGiveUp?.bind(callbacks),
+    rejected: callbacks.rejected?.bind(callbacks),
+  }
+  return { ...(value as AnyHandler), ...methods, handle }
 }
 
 function toProcess(value: unknown): AnyProcess {

@@ -3,6 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
+import type { ReadContext } from '../../readers/handler/read-context.ts'
 import { nativeTimeout } from '../../time/native-timers.ts'
 import type { TimeDriver } from './time-driver.ts'
 
@@ -74,6 +75,16 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
       }
     },
   }
+}
+
+/** `load` and `query` need virtual time, so the clock runs while a handler waits for them. */
+export function withWaitingReads<Context extends object>(context: Context, calls: UserCalls): Context {
+  const { load, query } = context as ReadContext
+  const waiting: ReadContext = {
+    load: (aggregate, id) => calls.wait(load(aggregate, id)),
+    query: (target, question, parameters) => calls.wait(query(target, question, parameters)),
+  }
+  return { ...context, ...waiting }
 }
 
 const stalledError = (label: string, ioTimeoutMs: number): GlynError =>
