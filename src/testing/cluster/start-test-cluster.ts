@@ -8,6 +8,7 @@ import { checkProjection } from '../../client/projection/check-projection.ts'
 import { parseDelay } from '../../core/delay.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
+import { isActivity } from '../../readers/activity/define-activity.ts'
 import { pause, withHardDeadline } from '../../time/waiting.ts'
 import { checkOptions, invalid } from './check-options.ts'
 import { type ConsumerActivity, createConsumerActivity } from './consumer-activity.ts'
@@ -15,7 +16,7 @@ import { createIdleTime, patienceMs, positionOf } from './idle-time.ts'
 import { loadApplication, toHostedQuery } from './load-application.ts'
 import { createNodeHandle } from './node-handle.ts'
 import type { TestCluster, TestClusterOptions, TestNodeName } from './test-cluster.ts'
-import { createUserCalls } from './user-calls.ts'
+import { createUserCalls, withWaitingReads } from './user-calls.ts'
 import { createVirtualWorld, type Machine } from './virtual-world.ts'
 
 /** No time is skipped for this long after a fault or a repair, so that failure detectors and health checks notice it. */
@@ -59,7 +60,12 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       handlers: application.handlers.map((handler): typeof handler => ({
         ...handler,
         handle: (event, context) =>
-          runHandler(run, `handler ${handler.name}`, context.signal, () => handler.handle(event, context)),
+          runHandler(
+            run,
+            `${isActivity(handler) ? 'activity' : 'handler'} ${handler.name}`,
+            context.signal,
+            () => handler.handle(event, withWaitingReads(context, userCalls)),
+          ),
       })),
       onLeft: () => kill(name),
       onFatal(error) {
@@ -70,17 +76,17 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     }
   }
 
-  async function runHandler(
+  async function runHandler<Result>(
     run: Run,
     label: string,
     signal: AbortSignal,
-    work: () => unknown,
-  ): Promise<void> {
+    work: () => Result | Promise<Result>,
+  ): Promise<Result> {
     run.handling += 1
     const onFinish = (): void => {
       run.handling -= 1
     }
-    await userCalls.run(label, work, { signal, onFinish })
+    return await userCalls.run(label, work, { signal, onFinish })
   }
 
   /** The consumer's function is treated like a handler, and the loop like a subscription. */
