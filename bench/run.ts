@@ -9,6 +9,7 @@ import { postgresIsMissing } from '../test/support/postgres-server.ts'
 import type { CheckResult } from './check.ts'
 import type { CostsResult } from './costs.ts'
 import type { FailoverResult } from './failover.ts'
+import type { Figure } from './goals.ts'
 import type { GrowthResult } from './growth.ts'
 import type { HistoryResult } from './history.ts'
 import type { JoiningResult } from './joining.ts'
@@ -60,11 +61,13 @@ const partNames: readonly string[] = [
     'orders',
     'costs',
     'check',
+    'activities',
+    'fan-out',
     'history',
   ]),
 ]
 
-const usage = `  npm run bench                       raw limit, one node, three nodes, failover, visibility, isolation, rebuild, streams, queries, timers, growth, joining, threads, orders, costs, check: some 40 minutes
+const usage = `  npm run bench                       raw limit, one node, three nodes, failover, visibility, isolation, rebuild, streams, queries, timers, growth, joining, threads, orders, costs, check, activities, fan-out: some 40 minutes
   npm run bench -- --peers            Emmett, Restate and NATS JetStream too; installs them into bench/peers/node_modules, except nats-server
   npm run bench -- --quick            a second per figure, three kills: to see that it works
   npm run bench -- --rounds 1         how often the parts are measured, one after the other; 3 if left out, the median counts
@@ -132,6 +135,9 @@ async function bench(): Promise<number> {
     check: flags.quick
       ? { orders: 500, eventsPerAggregate: 50 }
       : { orders: 10_000, eventsPerAggregate: 1000 },
+    activities: flags.quick
+      ? { calls: 1000, limitMs: 11_000, fanOut: 10_000 }
+      : { calls: 12_000, limitMs: 30_000, fanOut: 100_000 },
     costs: { share: flags.quick ? 0.1 : 1 },
     orders: flags.quick ? { warmUpMs: 1000, durationMs: 2000 } : { warmUpMs: 10_000, durationMs: 20_000 },
     growth: flags.quick
@@ -169,6 +175,8 @@ async function bench(): Promise<number> {
   let orders: OrdersResult | null = null
   let costs: CostsResult | null = null
   let check: CheckResult | null = null
+  let activities: readonly Figure[] | null = null
+  let fanOut: readonly Figure[] | null = null
   let history: HistoryResult | null = null
   let failures = 0
   const attempt = async <Result>(name: string, file: string, timeoutMs?: number): Promise<Result | null> => {
@@ -219,6 +227,8 @@ async function bench(): Promise<number> {
     if (isWanted('orders')) orders = await attempt<OrdersResult>('orders', 'orders.ts')
     if (isWanted('costs')) costs = await attempt<CostsResult>('costs', 'costs.ts')
     if (isWanted('check')) check = await attempt<CheckResult>('check', 'check.ts')
+    if (isWanted('activities')) activities = await attempt<Figure[]>('activities', 'activities.ts')
+    if (isWanted('fan-out')) fanOut = await attempt<Figure[]>('fan-out', 'fan-out.ts')
     if (flags.only.includes('history') && !isInterrupted)
       history = await attempt<HistoryResult>('history', 'history.ts', historyTimeoutMs)
     const report: BenchReport = {
@@ -242,6 +252,8 @@ async function bench(): Promise<number> {
       orders,
       costs,
       check,
+      activities,
+      fanOut,
       history,
       ratios: ratiosOf(measured, { rebuild, streams, joining }),
       notes,

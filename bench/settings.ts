@@ -39,6 +39,8 @@ export interface BenchSettings {
   readonly costs: { readonly share: number }
   /** The history that `check` is timed on, and the shorter of the two aggregate lengths at which its memory is measured. */
   readonly check: { readonly orders: number; readonly eventsPerAggregate: number }
+  /** The number of timed calls, how long the rate limit is observed, and the number of commands in the larger fan-out. */
+  readonly activities: { readonly calls: number; readonly limitMs: number; readonly fanOut: number }
   readonly growth: {
     readonly clusters: readonly { readonly nodes: number; readonly partitions: number }[]
     readonly simulatedNodes: readonly number[]

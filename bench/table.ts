@@ -3,6 +3,7 @@ import Table from 'cli-table3'
 import type { CheckResult } from './check.ts'
 import type { CostsResult } from './costs.ts'
 import type { Departure, FailoverResult } from './failover.ts'
+import { type Figure, formatFigures } from './goals.ts'
 import type { GrowthResult } from './growth.ts'
 import type { HistoryResult } from './history.ts'
 import type { JoiningResult, JoiningRound } from './joining.ts'
@@ -39,6 +40,8 @@ export interface BenchReport {
   readonly history: HistoryResult | null
   readonly costs: CostsResult | null
   readonly check: CheckResult | null
+  readonly activities: readonly Figure[] | null
+  readonly fanOut: readonly Figure[] | null
   readonly ratios: readonly Ratio[]
   /** What was not measured, or failed, and why. */
   readonly notes: readonly string[]
@@ -70,6 +73,8 @@ export function formatReport(report: BenchReport): string {
     orders,
     costs,
     check,
+    activities,
+    fanOut,
     history,
     ratios,
     notes,
@@ -120,6 +125,8 @@ export function formatReport(report: BenchReport): string {
     ...(history === null ? [] : [formatHistory(history)]),
     ...(costs === null ? [] : [formatCosts(costs)]),
     ...(check === null ? [] : [formatCheck(check)]),
+    ...(activities === null ? [] : [formatFigures('activities', activities)]),
+    ...(fanOut === null ? [] : [formatFigures('fan-out', fanOut)]),
     ...(timers === null ? [] : [formatTimers(timers)]),
     ...(growth === null ? [] : [formatGrowth(growth)]),
     ...(joining === null ? [] : [formatJoining(joining)]),
