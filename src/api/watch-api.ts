@@ -1,0 +1,147 @@
+// The types of live queries, and the parts that nodes and clients share. This file also runs in browsers.
+import { GlynError, messageOf } from '../core/errors.ts'
+
+/** Options of a live query. */
+export interface WatchOptions {
+  /**
+   * A position token, or `now` for every command that was acknowledged before the watch starts. The first answer includes
+   * the effects of those commands.
+   */
+  readonly after?: string
+  /** How long to wait for the first answer. Default 10 000. */
+  readonly timeoutMs?: number
+  /** Ends the watch without an error. */
+  readonly signal?: AbortSignal
+}
+
+/** One state of a watched answer. */
+export interface WatchUpdate<Answer = unknown> {
+  /** The whole answer. */
+  readonly answer: Answer
+  /** The position token of the read model that gave the answer. See `coversToken`. */
+  readonly token: string
+  /** False if only the token has moved. `answer` is then the same value as in the previous update. */
+  readonly isChanged: boolean
+}
+
+/** A {@link WatchUpdate} whose answer is still JSON text. */
+export interface JsonUpdate {
+  /** The whole answer as JSON. */
+  readonly json: string
+  /** The position token of the read model that gave the answer. */
+  readonly token: string
+  /** False if only the token has moved. */
+  readonly isChanged: boolean
+}
+
+/** Live queries by name. `GlynNode` and `Client` add definitions and their types. */
+export interface WatchApi {
+  /**
+   * Yields the current answer to a question, and a new one whenever it changes. A slow reader gets only the newest update.
+   * The iterable can be used once. It throws what `query` throws, and OVERLOADED if the node has too many watches.
+   */
+  watch(
+    name: string,
+    question: string,
+    parameters: Readonly<Record<string, unknown>>,
+    options?: WatchOptions,
+  ): AsyncIterable<WatchUpdate>
+}
+
+/** What the servers of a node need to forward a live query. */
+export interface WatchJsonApi {
+  /**
+   * Like `watch`, but does not parse the answers. With `failover`, which clients set because they retry on other nodes, the
+   * wait for a read model that is being built is short.
+   */
+  watchJson(
+    name: string,
+    question: string,
+    parameters: Readonly<Record<string, unknown>>,
+    options?: WatchOptions & { readonly failover?: boolean },
+  ): AsyncIterable<JsonUpdate>
+}
+
+/** The default of `timeoutMs`. */
+export const watchTimeoutMs = 10_000
+
+/** The parameters travel in a URL, and are sent to the query's thread for every run. */
+const parameterCharactersMax = 4096
+
+/** Returns the parameters as JSON, sorted by name so that identical watches are recognised. Throws INVALID_ARGUMENT. */
+export function encodeWatchParameters(parameters: unknown): string {
+  if (typeof parameters !== 'object' || parameters === null || Array.isArray(parameters))
+    throw new GlynError('INVALID_ARGUMENT', 'the parameters of a watch must be an object, such as {}')
+  let json: string
+  try {
+    json = JSON.stringify(Object.fromEntries(Object.entries(parameters).sort(([a], [b]) => (a < b ? -1 : 1))))
+  } catch (cause) {
+    throw new GlynError('INVALID_ARGUMENT', `parameters are not JSON: ${messageOf(cause)}`, { cause })
+  }
+  if (json.length <= parameterCharactersMax) return json
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `the parameters of a watch have ${json.length} characters as JSON; allowed: ${parameterCharactersMax}`,
+  )
+}
+
+/** Parses each answer once, and reuses it while only the token moves. */
+export async function* parseUpdates(updates: AsyncIterable<JsonUpdate>): AsyncGenerator<WatchUpdate> {
+  let answer: unknown
+  for await (const { json, token, isChanged } of updates) {
+    if (isChanged) answer = JSON.parse(json)
+    yield { answer, token, isChanged }
+  }
+}
+
+/** An answer as JSON, and the position token at which it was given. */
+export interface TimedAnswer {
+  readonly json: string
+  readonly token: string
+}
+
+/** A mailbox for one reader that holds only the newest answer, so a slow reader needs no queue. */
+export class LatestAnswer {
+  #newest: TimedAnswer | undefined
+  #delivered: TimedAnswer | undefined
+  #failure: { readonly error: unknown } | undefined
+  #isClosed = false
+  #wake = (): void => {}
+
+  get newest(): TimedAnswer | undefined {
+    return this.#newest
+  }
+
+  put(answer: TimedAnswer): void {
+    this.#newest = answer
+    this.#wake()
+  }
+
+  /** The reader still gets the newest answer, and then the error. */
+  fail(error: unknown): void {
+    this.#failure ??= { error }
+    this.#wake()
+  }
+
+  /** Ends the reader's loop at once, without an error. */
+  close(): void {
+    this.#isClosed = true
+    this.#wake()
+  }
+
+  async *read(): AsyncGenerator<JsonUpdate> {
+    while (!this.#isClosed) {
+      const newest = this.#newest
+      const isChanged = newest?.json !== this.#delivered?.json
+      if (newest !== undefined && (isChanged || newest.token !== this.#delivered?.token)) {
+        this.#delivered = newest
+        yield { json: newest.json, token: newest.token, isChanged }
+        continue
+      }
+      if (this.#failure !== undefined) throw this.#failure.error
+      await new Promise<void>(resolve => {
+        this.#wake = resolve
+      })
+    }
+  }
+}

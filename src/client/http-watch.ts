@@ -1,0 +1,53 @@
+// Live queries over HTTP. Each watch has its own connection, because watches would otherwise fill the pool of ordinary calls.
+import { streamHeartbeatMs } from '../api/media-types.ts'
+import type { WatchApi } from '../api/watch-api.ts'
+import { graceMs } from './call-client.ts'
+import { createHttpCalls, type HttpTarget } from './http-calls.ts'
+import { readServerSentEvents } from './server-sent-events.ts'
+import {
+  explainUnsupported,
+  toWatchMessages,
+  watchHeaders,
+  watchPath,
+  watchResuming,
+} from './watch-resuming.ts'
+
+export function createHttpWatch(
+  target: HttpTarget,
+  client: {
+    /** The URL that ordinary calls use now. A watch tries it first. */
+    currentUrl(): string
+    readonly closed: AbortSignal
+  },
+): WatchApi['watch'] {
+  const urls = [target.url ?? []].flat()
+  return (name, question, parameters, options = {}) => {
+    const first = Math.max(0, urls.indexOf(client.currentUrl()))
+    return watchResuming(
+      {
+        nodes: Math.max(1, urls.length),
+        closed: client.closed,
+        async *open(connection) {
+          const url = urls[(first + connection.attempt) % urls.length]
+          const calls = createHttpCalls(url === undefined ? target : { ...target, url })
+          try {
+            const body = await calls.stream({
+              method: 'GET',
+              path: watchPath(name, question, parameters, connection),
+              headers: watchHeaders,
+              beginMsMax: connection.timeoutMs + graceMs,
+              silenceMsMax: 2 * streamHeartbeatMs,
+              signal: connection.signal,
+            })
+            yield* toWatchMessages(readServerSentEvents(body))
+          } catch (error) {
+            throw explainUnsupported(calls.explain(error), calls.name)
+          } finally {
+            await calls.close()
+          }
+        },
+      },
+      options,
+    )
+  }
+}

@@ -1,0 +1,164 @@
+// A live query that continues after a lost connection, on any node. This file also runs in browsers.
+import { eventStream } from '../api/media-types.ts'
+import {
+  encodeWatchParameters,
+  LatestAnswer,
+  parseUpdates,
+  type WatchOptions,
+  type WatchUpdate,
+  watchTimeoutMs,
+} from '../api/watch-api.ts'
+import type { Clock } from '../core/clock.ts'
+import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError } from '../core/errors.ts'
+import { backoffMs, pause, startTimer } from '../time/waiting.ts'
+
+/** How long all nodes may be down, as during a restart, before a watch gives up. */
+const reconnectMsDefault = 60_000
+/** How long one node may take for its first answer when there is another node to try. */
+const attemptMsMax = 3000
+const backoff = { backoffMsMin: 50, backoffMsMax: 2000 }
+const realClock: WatchClock = { now: () => performance.now(), after: startTimer }
+
+type WatchClock = Pick<Clock, 'now' | 'after'>
+
+export interface WatchMessage {
+  readonly token: string
+  /** The whole answer. It is omitted if only the token has moved, but never in the first message of a connection. */
+  readonly json?: string
+}
+
+export interface WatchConnection {
+  /** The last token that the watch has received, or else the caller's `after`. */
+  readonly after: string | undefined
+  /** How long the node should try to give its first answer. */
+  readonly timeoutMs: number
+  /** Counts the connections of this watch from 0, so that the source can take the nodes in turn. */
+  readonly attempt: number
+  readonly signal: AbortSignal
+}
+
+export interface WatchSource {
+  /** The number of nodes that the source can try. */
+  readonly nodes: number
+  readonly reconnectMsMax?: number
+  /** Aborted when the client closes. The watch then throws the reason. */
+  readonly closed?: AbortSignal
+  readonly clock?: WatchClock
+  /** Makes one connection, which may end or throw at any time. It must have its own deadlines. */
+  open(connection: WatchConnection): AsyncIterable<WatchMessage>
+}
+
+/** Reads in the background and keeps only the newest answer. Ends quietly when the signal aborts. */
+export async function* watchResuming(
+  source: WatchSource,
+  options: WatchOptions,
+): AsyncGenerator<WatchUpdate> {
+  const { signal } = options
+  const { closed } = source
+  if (signal?.aborted === true) return
+  closed?.throwIfAborted()
+  const mailbox = new LatestAnswer()
+  const stop = new AbortController()
+  const end = (): void => {
+    signal?.removeEventListener('abort', end)
+    closed?.removeEventListener('abort', end)
+    if (closed?.aborted === true && signal?.aborted !== true) mailbox.fail(closed.reason)
+    else mailbox.close()
+    stop.abort()
+  }
+  signal?.addEventListener('abort', end)
+  closed?.addEventListener('abort', end)
+  receive(source, { ...options, signal: stop.signal }, mailbox).catch((error: unknown) => mailbox.fail(error))
+  try {
+    yield* parseUpdates(mailbox.read())
+  } finally {
+    end()
+  }
+}
+
+async function receive(
+  source: WatchSource,
+  { after, signal, timeoutMs = watchTimeoutMs }: WatchOptions & { readonly signal: AbortSignal },
+  mailbox: LatestAnswer,
+): Promise<void> {
+  const { clock = realClock, reconnectMsMax = reconnectMsDefault } = source
+  if (!Number.isInteger(timeoutMs) || timeoutMs < 1)
+    throw new GlynError(
+      'NON_POSITIVE_ARGUMENT',
+      `timeoutMs is ${String(timeoutMs)}; allowed: a whole number of 1 or more`,
+    )
+  let deadlineMs = clock.now() + timeoutMs
+  let failures = 0
+  for (let attempt = 0; !signal.aborted; attempt += 1) {
+    const patienceMs = source.nodes > 1 ? Math.min(timeoutMs, attemptMsMax) : timeoutMs
+    const leftMs = Math.max(1, Math.ceil(Math.min(patienceMs, deadlineMs - clock.now())))
+    const before = mailbox.newest
+    let error: unknown = new GlynError('UNAVAILABLE', 'the node ended the watch without an answer')
+    try {
+      // Passing the last token as `after` is what prevents an older answer from another node.
+      const connection = { after: before?.token ?? after, timeoutMs: leftMs, attempt, signal }
+      for await (const { token, json = mailbox.newest?.json } of source.open(connection))
+        if (json !== undefined) mailbox.put({ json, token })
+    } catch (thrown) {
+      error = thrown
+    }
+    if (mailbox.newest !== before) {
+      deadlineMs = clock.now() + reconnectMsMax
+      failures = 0
+    }
+    failures += 1
+    const delayMs = backoffMs(failures, backoff, Math.random)
+    // During an upgrade, another node may support watches.
+    const mayTryAnother = isUnsupported(error) && (before !== undefined || failures < source.nodes)
+    const mayRetry = isGlynError(error) && (error.retryable || mayTryAnother)
+    if (!mayRetry || clock.now() + delayMs >= deadlineMs) throw error
+    await pause(clock, delayMs, signal)
+  }
+}
+
+/** The error for a node whose release has no live queries. */
+export const unsupportedWatch = (node: string, cause: unknown): GlynError =>
+  new GlynError(
+    'INVALID_ARGUMENT',
+    `${node} runs glyn-node 0.4.0 or older, which has no live queries. Upgrade the node, or poll with query`,
+    { cause, details: { unsupported: 'watch' } },
+  )
+
+const isUnsupported = (error: unknown): boolean =>
+  isGlynError(error) && (error.details as { unsupported?: unknown } | undefined)?.unsupported === 'watch'
+
+// The following code is for sources that use HTTP.
+
+export const watchHeaders = { accept: eventStream, 'glyn-failover': 'true' } as const
+
+/** Returns the path and query string of one connection. Throws INVALID_ARGUMENT for bad parameters. */
+export function watchPath(
+  name: string,
+  question: string,
+  parameters: unknown,
+  { after, timeoutMs }: Pick<WatchConnection, 'after' | 'timeoutMs'>,
+): string {
+  const query = new URLSearchParams({
+    parameters: encodeWatchParameters(parameters),
+    timeoutMs: String(timeoutMs),
+    ...(after === undefined ? {} : { after }),
+  })
+  return `/v1/watch/${encodeURIComponent(name)}/${encodeURIComponent(question)}?${query}`
+}
+
+/** Replaces the error with which an older node refuses the route. */
+export const explainUnsupported = (error: unknown, node: string): unknown =>
+  hasCode(error, 'INVALID_ARGUMENT') && error.message.startsWith('there is no GET ')
+    ? unsupportedWatch(node, error)
+    : error
+
+/** Converts parsed server-sent events, and throws the error of a `failure` event. */
+export async function* toWatchMessages(
+  events: AsyncIterable<{ readonly event: string; readonly data: string; readonly id: string }>,
+): AsyncGenerator<WatchMessage> {
+  for await (const { event, data, id } of events) {
+    if (event === 'failure') throw fromErrorBody((JSON.parse(data) as { readonly error: ErrorBody }).error)
+    if (event === 'message') yield { token: id, json: data }
+    else if (event === 'token') yield { token: id }
+  }
+}

@@ -1,0 +1,142 @@
+// Live queries: `watch` yields the answer to a question again whenever it changes.
+import { checkPositive } from '../../api/check-arguments.ts'
+import { withSuggestion } from '../../api/suggest.ts'
+import {
+  encodeWatchParameters,
+  type JsonUpdate,
+  parseUpdates,
+  type WatchApi,
+  type WatchJsonApi,
+  watchTimeoutMs,
+} from '../../api/watch-api.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { Positions } from '../../core/position.ts'
+import { formatToken, packedLevel, packToken } from '../../core/token.ts'
+import type { QueryHost } from '../../readers/query/query-host.ts'
+import type { ResolveAfter } from '../queries/index.ts'
+import { QueryWatches } from './query-watches.ts'
+import { watchLimits } from './watch-limits.ts'
+import { Watcher } from './watcher.ts'
+
+export interface LiveQueriesNeeds {
+  readonly clock: Clock
+  readonly queries: {
+    readonly host: Pick<QueryHost, 'askJson' | 'revisionOf' | 'onChange' | 'mayBeIncomplete'>
+  }
+  readonly resolveAfter: ResolveAfter
+  readonly state: () => Pick<ClusterState, 'level'>
+  /** Aborted when the node closes, which ends all watches. */
+  readonly closed: AbortSignal
+}
+
+type WatchArguments = Parameters<WatchJsonApi['watchJson']>
+
+export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonApi {
+  const { clock, closed } = needs
+  const { host } = needs.queries
+  const byQuery = new Map<string, QueryWatches>()
+  const kept = { characters: 0 }
+  const watchers = new Set<Watcher>()
+  let preparing = 0
+
+  host.onChange(() => {
+    for (const watches of byQuery.values()) watches.wake()
+  })
+  // The clock of a test cluster must keep running until the watches have their updates.
+  const unregister = clock.skips?.register({
+    isBusy: () =>
+      preparing > 0 ||
+      byQuery.values().some(({ isIdle }) => !isIdle) ||
+      watchers.values().some(watcher => watcher.isBehind()),
+    dueInMs: () => Number.POSITIVE_INFINITY,
+    wake() {},
+  })
+  closed.addEventListener('abort', () => {
+    unregister?.()
+    for (const watches of [...byQuery.values()]) watches.fail(closed.reason)
+  })
+
+  const tokenOf = (positions: Positions): string =>
+    needs.state().level >= packedLevel ? packToken(positions) : formatToken(positions)
+
+  function watchesOf(name: string): QueryWatches {
+    const onEmpty = (): void => void byQuery.delete(name)
+    const watches = byQuery.get(name) ?? new QueryWatches({ name, host, clock, kept, tokenOf, onEmpty })
+    byQuery.set(name, watches)
+    return watches
+  }
+
+  /** Validates a new watch, and waits until the read model is complete. Returns the positions that `after` stands for. */
+  async function prepare(name: string, options: NonNullable<WatchArguments[3]>, timeoutMs: number) {
+    const { signal, failover } = options
+    const resolved = await needs.resolveAfter(options.after ?? '', { timeoutMs, signal })
+    closed.throwIfAborted()
+    if (host.mayBeIncomplete(name))
+      await host.askJson(name, 'seen', {}, { kind: 'seen', timeoutMs: resolved.timeoutMs, signal, failover })
+    return resolved.after
+  }
+
+  async function* follow(...[name, question, parameters, options = {}]: WatchArguments) {
+    const { signal } = options
+    const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? watchTimeoutMs)
+    const deadlineMs = clock.now() + timeoutMs
+    const encoded = encodeWatchParameters(parameters)
+    preparing += 1
+    const after = await prepare(name, options, timeoutMs).finally(() => {
+      preparing -= 1
+    })
+    const watcher = new Watcher(clock, after)
+    signal?.throwIfAborted()
+    closed.throwIfAborted()
+    if (watchers.size >= watchLimits.watchesMax)
+      throw new GlynError(
+        'OVERLOADED',
+        `this node has ${watchers.size} watches, which is its limit. End some of them, or use another node`,
+      )
+    const remove = watchesOf(name).add(question, encoded, watcher)
+    watchers.add(watcher)
+    const cancelDeadline = clock.after(deadlineMs - clock.now(), () => {
+      if (watcher.mailbox.newest === undefined) watcher.fail(lateError(name, question, timeoutMs, watcher))
+    })
+    // An abort releases the watch even if its reader never asks for another update.
+    const release = (): void => {
+      if (!watchers.delete(watcher)) return
+      signal?.removeEventListener('abort', release)
+      cancelDeadline()
+      watcher.close()
+      remove()
+    }
+    signal?.addEventListener('abort', release)
+    try {
+      for await (const update of watcher.mailbox.read()) {
+        cancelDeadline()
+        yield update
+      }
+    } finally {
+      release()
+    }
+  }
+
+  async function* watchJson(...input: WatchArguments): AsyncGenerator<JsonUpdate> {
+    const [name, , , options] = input
+    try {
+      yield* follow(...input)
+    } catch (error) {
+      if (options?.signal?.aborted !== true) throw withSuggestion({ UNKNOWN_QUERY: name }, error)
+    }
+  }
+
+  return { watchJson, watch: (...input) => parseUpdates(watchJson(...input)) }
+}
+
+function lateError(name: string, question: string, timeoutMs: number, watcher: Watcher): GlynError {
+  const missing = watcher.missingPosition()
+  const advice = `within ${timeoutMs} ms. See glyn-node queries for its state`
+  return missing === undefined
+    ? new GlynError('TIMEOUT', `query ${name} did not answer ${question} ${advice}`)
+    : new GlynError('QUERY_LAGGING', `query ${name} has not seen ${missing} ${advice}`, {
+        details: { missing },
+      })
+}

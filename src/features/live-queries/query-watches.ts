@@ -1,0 +1,243 @@
+// The watches of one query. After the read model has changed, it runs each distinct question again, in short slices with
+// pauses between them.
+import { withSuggestion } from '../../api/suggest.ts'
+import type { Clock } from '../../core/clock.ts'
+import { fromErrorBody, GlynError, hasCode, isGlynError } from '../../core/errors.ts'
+import { decodeJson } from '../../core/json.ts'
+import type { Positions } from '../../core/position.ts'
+import type { QueryHost } from '../../readers/query/query-host.ts'
+import type { WatchResult, WatchSlice, WatchSliceReply } from '../../readers/query/thread/answer-watches.ts'
+import { pause } from '../../time/waiting.ts'
+import { createWaker, type Waker } from '../../time/waker.ts'
+import { watchLimits } from './watch-limits.ts'
+import type { RunResult, Watcher } from './watcher.ts'
+
+export interface QueryWatchesInit {
+  readonly name: string
+  readonly host: Pick<QueryHost, 'askJson' | 'revisionOf'>
+  readonly clock: Clock
+  /** The length of the answers that all queries of the node keep. */
+  readonly kept: { characters: number }
+  tokenOf(positions: Positions): string
+  /** Called when the last watch has ended. The object must not be used afterwards. */
+  onEmpty(): void
+}
+
+/** A question with its parameters, shared by all identical watches. */
+interface Run {
+  readonly key: string
+  readonly question: string
+  readonly parameters: string
+  readonly watchers: Set<Watcher>
+  result: RunResult | undefined
+  hash: string
+  /** The revision of the read model just before the last run. */
+  revision: symbol | undefined
+  startedMs: number
+}
+
+export class QueryWatches {
+  readonly #init: QueryWatchesInit
+  readonly #runs = new Map<string, Run>()
+  /** The runs without a result. */
+  readonly #fresh = new Set<Run>()
+  /** The other runs, the least recently run first. Those that are due are therefore always at the front. */
+  readonly #queue = new Set<Run>()
+  /** Runs whose slice failed as a whole, as when one of them crashed the thread. Each is repeated alone. */
+  readonly #suspects = new Set<Run>()
+  readonly #ended = new AbortController()
+  readonly #waker: Waker
+  /** The positions of the last slice. Every slice waits for them, because a replaced read model may be further behind. */
+  #positions: Positions = new Map()
+  #failingSinceMs: number | undefined
+  #isFreshFirst = false
+  #isIdle = false
+
+  constructor(init: QueryWatchesInit) {
+    this.#init = init
+    this.#waker = createWaker(this.#ended.signal, init.clock)
+    this.#loop().catch((error: unknown) => this.fail(error))
+  }
+
+  /** Returns a function that removes the watcher. */
+  add(question: string, parameters: string, watcher: Watcher): () => void {
+    const revision = this.#init.host.revisionOf(this.#init.name)
+    const key = JSON.stringify([question, parameters])
+    const run = this.#runs.get(key) ?? this.#createRun({ key, question, parameters })
+    run.watchers.add(watcher)
+    // An outdated result could be older than an answer that the caller has already seen.
+    if (run.result !== undefined && run.revision === revision) watcher.offer(run.result)
+    return () => {
+      run.watchers.delete(watcher)
+      if (run.watchers.size === 0) this.#remove(run)
+    }
+  }
+
+  /** Call this when the read model may have changed. */
+  wake(): void {
+    this.#isIdle = false
+    this.#waker.wake()
+  }
+
+  /** Whether every run is up to date. */
+  get isIdle(): boolean {
+    return this.#isIdle
+  }
+
+  /** Ends all watches with this error. */
+  fail(error: unknown): void {
+    for (const run of [...this.#runs.values()]) this.#failRun(run, error)
+    this.#end()
+  }
+
+  #createRun(names: Pick<Run, 'key' | 'question' | 'parameters'>): Run {
+    const run: Run = {
+      ...names,
+      watchers: new Set(),
+      result: undefined,
+      hash: '',
+      revision: undefined,
+      startedMs: 0,
+    }
+    this.#runs.set(run.key, run)
+    this.#fresh.add(run)
+    this.wake()
+    return run
+  }
+
+  async #loop(): Promise<void> {
+    const { name, host, clock } = this.#init
+    const { signal } = this.#ended
+    await this.#waker.next()
+    while (!signal.aborted) {
+      this.#isIdle = false
+      const revision = host.revisionOf(name)
+      const slice = this.#takeDue(revision)
+      if (slice.length > 0) {
+        const restMs = await this.#runSlice(slice, revision)
+        if (restMs > 0) await pause(clock, Math.ceil(restMs), signal)
+        continue
+      }
+      const [next] = this.#queue
+      const isOutdated = next !== undefined && next.revision !== revision
+      this.#isIdle = !isOutdated
+      await this.#waker.next(isOutdated ? Math.ceil(this.#dueInMs(next)) : undefined)
+    }
+  }
+
+  #dueInMs(run: Run): number {
+    return run.startedMs + watchLimits.intervalMs - this.#init.clock.now()
+  }
+
+  /** New and outdated runs take turns at the front of a slice, so that neither kind starves the other. */
+  #takeDue(revision: symbol): readonly Run[] {
+    const [suspect] = this.#suspects
+    if (suspect !== undefined) return [suspect]
+    const { sliceQuestionsMax } = watchLimits
+    const fresh = this.#fresh.values().take(sliceQuestionsMax)
+    const due: Run[] = []
+    for (const run of this.#queue) {
+      if (due.length === sliceQuestionsMax || run.revision === revision || this.#dueInMs(run) > 0) break
+      due.push(run)
+    }
+    this.#isFreshFirst = !this.#isFreshFirst
+    return (this.#isFreshFirst ? [...fresh, ...due] : [...due, ...fresh]).slice(0, sliceQuestionsMax)
+  }
+
+  /** Returns how long to pause before the next slice. */
+  async #runSlice(slice: readonly Run[], revision: symbol): Promise<number> {
+    const { name, host, clock } = this.#init
+    const request: WatchSlice = {
+      budgetMs: watchLimits.sliceMs,
+      bytesMax: watchLimits.answerBytesMax,
+      questions: slice.map(({ question, parameters, hash }) => [question, parameters, hash]),
+    }
+    const startedMs = clock.now()
+    let reply: WatchSliceReply
+    try {
+      reply = decodeJson(
+        await host.askJson(name, 'its watched questions', request, {
+          kind: 'watch',
+          after: this.#positions,
+          timeoutMs: watchLimits.stallMsMax,
+          signal: this.#ended.signal,
+        }),
+      )
+    } catch (error) {
+      return this.#onSliceFailed(slice, error, startedMs)
+    }
+    this.#failingSinceMs = undefined
+    const positions = new Map(reply.positions)
+    const token = this.#init.tokenOf(positions)
+    this.#positions = positions
+    for (const [index, result] of reply.results.entries()) {
+      const run = slice[index]
+      // All watchers of the run may have left meanwhile.
+      if (run === undefined || this.#runs.get(run.key) !== run) continue
+      run.revision = revision
+      run.startedMs = startedMs
+      this.#settle(run, result, { positions, token })
+    }
+    return reply.tookMs * (1 / watchLimits.threadShare - 1)
+  }
+
+  #onSliceFailed(slice: readonly Run[], error: unknown, startedMs: number): number {
+    if (hasCode(error, 'QUERY_FAILED')) {
+      for (const run of slice) {
+        if (slice.length === 1) this.#failRun(run, error)
+        else if (this.#runs.get(run.key) === run) this.#suspects.add(run)
+      }
+      return 0
+    }
+    this.#failingSinceMs ??= startedMs
+    const isStalled = this.#init.clock.now() - this.#failingSinceMs >= watchLimits.stallMsMax
+    if (isStalled || !isGlynError(error) || !error.retryable || error.code === 'SHUTTING_DOWN') throw error
+    return watchLimits.retryMs
+  }
+
+  #settle(run: Run, result: WatchResult, at: Omit<RunResult, 'json'>): void {
+    if (result !== null && 'error' in result) {
+      this.#failRun(run, withSuggestion({ UNKNOWN_QUESTION: run.question }, fromErrorBody(result.error)))
+      return
+    }
+    const { kept } = this.#init
+    const before = run.result?.json ?? ''
+    const json = result?.json ?? before
+    if (kept.characters + json.length - before.length > watchLimits.keptCharactersMax) {
+      const text = `the watched answers on this node exceed ${watchLimits.keptCharactersMax / 1024 ** 2} MiB together. Watch smaller answers, or use another node`
+      this.#failRun(run, new GlynError('OVERLOADED', text))
+      return
+    }
+    kept.characters += json.length - before.length
+    run.hash = result?.hash ?? run.hash
+    run.result = { json, positions: at.positions, token: at.token }
+    this.#unlist(run)
+    this.#queue.add(run)
+    for (const watcher of run.watchers) watcher.offer(run.result)
+  }
+
+  #failRun(run: Run, error: unknown): void {
+    for (const watcher of run.watchers) watcher.fail(error)
+    this.#remove(run)
+  }
+
+  #remove(run: Run): void {
+    if (this.#runs.get(run.key) !== run) return
+    this.#runs.delete(run.key)
+    this.#unlist(run)
+    this.#init.kept.characters -= run.result?.json.length ?? 0
+    if (this.#runs.size === 0) this.#end()
+  }
+
+  #unlist(run: Run): void {
+    this.#fresh.delete(run)
+    this.#queue.delete(run)
+    this.#suspects.delete(run)
+  }
+
+  #end(): void {
+    if (this.#ended.signal.aborted) return
+    this.#ended.abort()
+    this.#init.onEmpty()
+  }
+}

@@ -1,0 +1,52 @@
+// Turns the option `after` of a question into log positions.
+import type { NodeApi } from '../../api/node-api.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import { showValue } from '../../core/format.ts'
+import type { Positions } from '../../core/position.ts'
+import { parseToken } from '../../core/token.ts'
+import { sharingNext, withHardDeadline } from '../../time/waiting.ts'
+
+export interface ResolveAfterNeeds {
+  readonly clock: Clock
+  readonly partitions: number
+  readonly heads: NodeApi['heads']
+}
+
+/**
+ * Returns the positions that a read model must reach, and the time that is left to wait for it. Throws INVALID_ARGUMENT for
+ * a bad position token, and UNAVAILABLE if `now` cannot be determined in time.
+ */
+export type ResolveAfter = (
+  after: string,
+  options: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
+) => Promise<{ readonly after: Positions; readonly timeoutMs: number }>
+
+export function createResolveAfter({ clock, partitions, heads }: ResolveAfterNeeds): ResolveAfter {
+  // Concurrent questions share one round of calls to the leaders.
+  const sharedHeads = sharingNext(() => heads())
+
+  return async (after, { timeoutMs, signal }) => {
+    if (after !== 'now') return { after: parseAfter(after, partitions), timeoutMs }
+    const deadlineMs = clock.now() + timeoutMs
+    const text = `after is "now", but the leaders of the partitions did not all confirm their positions within ${timeoutMs} ms. Retry, or leave out after to accept an older answer`
+    const late = (): GlynError => new GlynError('UNAVAILABLE', text)
+    const token = await withHardDeadline(clock, timeoutMs, () => sharedHeads(), { late, outer: signal })
+    return { after: parseToken(token), timeoutMs: Math.max(1, Math.ceil(deadlineMs - clock.now())) }
+  }
+}
+
+/** Refuses a token with an unknown partition too, because no query would ever reach it. */
+function parseAfter(token: string, partitions: number): Positions {
+  if (typeof token !== 'string')
+    throw new GlynError('INVALID_ARGUMENT', `after is ${showValue(token)}; allowed: now, or a position token`)
+  const positions = parseToken(token)
+  for (const partition of positions.keys()) {
+    if (partition >= 1 && partition <= partitions) continue
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `token ${token} names partition ${partition}; allowed: 1 to ${partitions}, the partitions of this cluster`,
+    )
+  }
+  return positions
+}

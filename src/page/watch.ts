@@ -1,0 +1,72 @@
+// Watches the answer to a question on the node that serves this page.
+import { streamHeartbeatMs } from '../api/media-types.ts'
+import type { WatchUpdate } from '../api/watch-api.ts'
+import { toWatchMessages, watchPath, watchResuming } from '../client/watch-resuming.ts'
+import { GlynError, isErrorCode, isGlynError, messageOf } from '../core/errors.ts'
+import { CallError, send } from './calls.ts'
+
+const silenceMsMax = 2 * streamHeartbeatMs
+
+export interface WatchedQuestion {
+  readonly query: string
+  readonly question: string
+  readonly parameters: unknown
+  readonly signal: AbortSignal
+  /** Called when a connection delivers, and when it is lost. */
+  onConnection(isConnected: boolean): void
+}
+
+/** Once it has an answer, the watch reconnects for as long as the page is open. */
+export function watchAnswer(watched: WatchedQuestion): AsyncIterable<WatchUpdate> {
+  const { query, question, parameters, signal, onConnection } = watched
+  return watchResuming(
+    {
+      nodes: 1,
+      reconnectMsMax: Number.POSITIVE_INFINITY,
+      async *open(connection) {
+        const silence = new AbortController()
+        let timer: ReturnType<typeof setTimeout> | undefined
+        const expectData = (): void => {
+          clearTimeout(timer)
+          timer = setTimeout(() => silence.abort(), silenceMsMax)
+        }
+        try {
+          expectData()
+          // The path is relative, because a proxy may serve the page under a prefix.
+          const path = watchPath(query, question, parameters, connection).slice(1)
+          const response = await send(path, { signal: AbortSignal.any([connection.signal, silence.signal]) })
+          onConnection(true)
+          yield* toWatchMessages(readEvents(response, expectData))
+        } catch (error) {
+          if (isGlynError(error)) throw error
+          const code = error instanceof CallError && isErrorCode(error.code) ? error.code : 'UNAVAILABLE'
+          throw new GlynError(code, messageOf(error), { cause: error })
+        } finally {
+          clearTimeout(timer)
+          silence.abort()
+          onConnection(false)
+        }
+      },
+    },
+    { signal },
+  )
+}
+
+/** Parses server-sent events as the node writes them, with one line for each field. */
+async function* readEvents({ body }: Response, onData: () => void) {
+  if (body === null) return
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader()
+  let rest = ''
+  for (let read = await reader.read(); !read.done; read = await reader.read()) {
+    onData()
+    const messages = (rest + read.value).split('\n\n')
+    rest = messages.pop() ?? ''
+    for (const message of messages) {
+      const lines = message.split('\n')
+      const field = (name: string): string | undefined =>
+        lines.find(line => line.startsWith(`${name}: `))?.slice(name.length + 2)
+      const data = field('data')
+      if (data !== undefined) yield { event: field('event') ?? 'message', id: field('id') ?? '', data }
+    }
+  }
+}
