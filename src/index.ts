@@ -114,6 +114,7 @@ export type {
   StoryTimer,
 } from './api/story-api.ts'
 export type { NewToken, TokenStatus, TokensApi } from './api/tokens-api.ts'
+export type { JsonUpdate, WatchApi, WatchJsonApi, WatchOptions, WatchUpdate } from './api/watch-api.ts'
 export { type Client, type ConnectOptions, connect } from './client/connect.ts'
 export { createPeerClient } from './client/create-peer-client.ts'
 export type { ClientTls } from './client/http-calls.ts'
@@ -188,7 +189,7 @@ export {
   removedEventType,
 } from './core/system-types.ts'
 export type { Timing } from './core/timings.ts'
-export { tokenOf } from './core/token.ts'
+export { coversToken, tokenOf } from './core/token.ts'
 export { type GlynConfig, type GlynStore, glynStore } from './features/glyn-store/glyn-store.ts'
 export {
   type InnerStore,

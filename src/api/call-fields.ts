@@ -77,6 +77,8 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
   deleteAggregate: [null, null, read],
   query: [null, null, null, question],
   queryJson: [null, null, null, question],
+  watch: [null, null, null, { after: true, ...read }],
+  watchJson: [null, null, null, { after: true, failover: true, ...read }],
   publish: [{ type: true, data: true, aggregate }],
   subscribe: [{ from: true, until: true, order: true, upcast: true, filter: true, signal: true }],
   subscribers: [read],
@@ -167,7 +169,15 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
 }
 
 /** `withDefinitions` refuses a misspelt option of these calls, so that option is not ignored. */
-const refusingCalls = new Set(['execute', 'loadAggregate', 'loadEvents', 'query', 'subscribe', 'project'])
+const refusingCalls = new Set([
+  'execute',
+  'loadAggregate',
+  'loadEvents',
+  'query',
+  'watch',
+  'subscribe',
+  'project',
+])
 
 type AnyRow = readonly (AnyFieldNames | 'refused' | null)[]
 interface AnyTable {

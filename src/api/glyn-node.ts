@@ -29,6 +29,7 @@ import type {
   Subscription,
 } from './node-api.ts'
 import { subscribeOptions } from './subscribe-options.ts'
+import type { WatchOptions, WatchUpdate } from './watch-api.ts'
 
 /** The default number of events that one read returns. */
 export const defaultEventsLimit = 1000
@@ -45,7 +46,10 @@ export interface LoadEventsOptions extends ReadOptions {
 
 /** Options of a query call. */
 export interface QueryOptions extends ReadOptions {
-  /** A command's position token. The answer then includes the effects of that command. */
+  /**
+   * A command's position token. The answer then includes the effects of that command. With `now`, it includes every command
+   * that any node acknowledged before the call, at the cost of asking the leader of each partition.
+   */
   readonly after?: string
   /**
    * Accepts an answer from a read model that is still being built, and so lacks events. By default the call waits for
@@ -133,6 +137,25 @@ export interface TypedCalls {
   ): Promise<AnswerTo<Target, Question>>
 
   /**
+   * Watches the answer to a question (a live query). The single-use iterable yields the current answer, and then each change.
+   * A slow reader gets only the newest update. A client reconnects automatically, and never yields an older answer than
+   * before. Throws like `query`, and OVERLOADED if the node has too many watches.
+   */
+  watch<Definition extends AnyQuery, Question extends QuestionOf<Definition>>(
+    query: Definition,
+    question: Question,
+    parameters: ParametersOf<Definition, Question>,
+    options?: WatchOptions,
+  ): AsyncIterable<WatchUpdate<AnswerOf<Definition, Question>>>
+  /** The same, by the name of the query. */
+  watch<Target extends AnyQuery | string, Question extends QuestionTo<Target>>(
+    query: Target,
+    question: Question,
+    parameters: ParametersTo<Target, Question>,
+    options?: WatchOptions,
+  ): AsyncIterable<WatchUpdate<AnswerTo<Target, Question>>>
+
+  /**
    * Returns a single-use async iterable of the committed events of these aggregates, ordered per partition. See
    * {@link SubscribeOptions}. Throws INVALID_ARGUMENT for an invalid filter or a token of another cluster.
    */
@@ -202,6 +225,15 @@ export function withDefinitions<Calls extends NamedCalls>(
       checkOptionNames('query', options, optionsOf.query)
       return await calls.query(nameOfQuery(query), question, parameters, options)
     },
+    watch: (
+      query: string | AnyQuery,
+      question: string,
+      parameters: Readonly<Record<string, unknown>>,
+      options?: WatchOptions,
+    ) => {
+      checkOptionNames('watch', options, optionsOf.watch)
+      return calls.watch(nameOfQuery(query), question, parameters, options)
+    },
     subscribe: (options: SubscribeOptions & { readonly filter?: AnyFilter }) => {
       checkOptionNames('subscribe', options, optionsOf.subscribe)
       return calls.subscribe(named(options))
@@ -221,12 +253,14 @@ const optionsOf: {
   readonly loadAggregate: OptionNames<LoadOptions>
   readonly loadEvents: OptionNames<LoadEventsOptions>
   readonly query: OptionNames<QueryOptions>
+  readonly watch: OptionNames<WatchOptions>
   readonly subscribe: object
 } = {
   execute: { ...executeOptions, signal: true },
   loadAggregate: { at: true, ...reading },
   loadEvents: { fromSequence: true, limit: true, ...reading },
   query: { after: true, partial: true, ...reading },
+  watch: { after: true, ...reading },
   subscribe: { ...subscribeOptions, filter: true, signal: true },
 }
 

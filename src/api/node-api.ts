@@ -30,6 +30,7 @@ import type { Project, ProjectionsApi } from './projections-api.ts'
 import type { QueriesApi, ReadOptions } from './queries-api.ts'
 import type { FoundList, Story } from './story-api.ts'
 import type { TokensApi } from './tokens-api.ts'
+import type { WatchApi, WatchJsonApi } from './watch-api.ts'
 
 export type { LeaveProgress } from '../cluster/decommission/leaving.ts'
 export type {
@@ -202,8 +203,9 @@ export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggre
   readonly projections: ProjectionsApi
   /**
    * Asks a query on the responding node. With the position token `after`, waits until the query has processed that
-   * command, and throws QUERY_LAGGING on timeout. It also waits for a read model that is being built, unless `partial` is
-   * set. With `failover`, which clients set because they retry on other nodes, that wait is short.
+   * command, and throws QUERY_LAGGING on timeout. `after: 'now'` stands for the result of `heads`. The call also waits for a
+   * read model that is being built, unless `partial` is set. With `failover`, which clients set because they retry on other
+   * nodes, that wait is short.
    */
   query(
     name: string,
@@ -269,7 +271,7 @@ export interface Readiness {
 }
 
 /** What a running node does, by name; `GlynNode` adds definitions and their types. */
-export interface NodeApi extends InspectionApi, MemberApi {
+export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonApi {
   readonly peerId: string
   readonly clusterId: string
   /** Where others reach this node: multiaddrs with `/p2p/<peer id>`. */

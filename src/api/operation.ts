@@ -181,7 +181,8 @@ export const limit = (description: string): Parameter => ({ name: 'limit', descr
 export const after: readonly Parameter[] = [
   {
     name: 'after',
-    description: 'A token of a command: the answer includes what that command did.',
+    description:
+      'The position token of a command, whose effects the answer then includes. `now` stands for every command that was acknowledged before the call.',
     schema: { type: 'string' },
   },
   {

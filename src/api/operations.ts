@@ -12,10 +12,12 @@ import { projectionOperations } from './projection-operations.ts'
 import { queryOperations } from './query-operations.ts'
 import { storyOperations } from './story-operations.ts'
 import { tokenOperations } from './token-operations.ts'
+import { watchOperations } from './watch-operations.ts'
 
 const all = {
   ...aggregateOperations,
   ...queryOperations,
+  ...watchOperations,
   ...handlerOperations,
   ...processOperations,
   ...leftBehindOperations,

@@ -85,7 +85,7 @@ export interface SqlOptions {
   /** Default 10 000. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
-  /** A position token that the query must reach before the statement runs. */
+  /** A position token that the query must reach before the statement runs, or `now` for all acknowledged commands. */
   readonly after?: string
   /** Runs the statement even if the read model is still being built. By default the call waits for the build. */
   readonly partial?: boolean

@@ -2,6 +2,7 @@
 //
 // - `client.call` takes `{ method, args, options }`, and calls one method of `MemberApi`.
 // - `client.events` returns a page of events. See EventsCall.
+// - `client.watch` and two related methods serve live queries. See mesh-watch.ts.
 //
 // Release 0.1.0 has a separate RPC method for each of four calls. Later releases serve them too, and clients still use
 // them, so that they can ask any member during an upgrade.
@@ -18,6 +19,7 @@ import { decodeJson, encodeJson } from '../core/json.ts'
 import { type Log, silentLog } from '../core/log.ts'
 import { formatToken, orderOf, parseToken } from '../core/token.ts'
 import type { Rpc } from '../mesh/rpc.ts'
+import { serveWatches } from './mesh-watch.ts'
 
 const callMethod = 'client.call'
 const eventsMethod = 'client.events'
@@ -105,7 +107,7 @@ export interface EventsPage {
 }
 
 /** The part of a node that is needed to serve clients. */
-export type ServedNode = MemberApi & Pick<NodeApi, 'subscribe' | 'queryJson'>
+export type ServedNode = MemberApi & Pick<NodeApi, 'subscribe' | 'queryJson' | 'watchJson' | 'readiness'>
 
 /**
  * Serves clients, and throws UNAVAILABLE until a node is attached. Any connected peer may call, so the mesh secret is
@@ -115,7 +117,7 @@ export function serveClients(
   rpc: Rpc,
   clock: Clock,
   log: Log = silentLog,
-): { attach(node: ServedNode): void } {
+): { attach(node: ServedNode): void; close(): void } {
   let attached: ServedNode | undefined
   const ready = (): ServedNode => {
     if (attached !== undefined) return attached
@@ -150,6 +152,7 @@ export function serveClients(
     attach(node) {
       attached = node
     },
+    close: serveWatches(rpc, clock, ready),
   }
 }
 

@@ -14,10 +14,12 @@ import type { Outcome } from '../core/outcome.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withCause } from '../readers/reactions/cause.ts'
 import { withHardDeadline } from '../time/waiting.ts'
+import { withAfterNow } from './after-now.ts'
 import { sendAppends } from './append-call.ts'
 import { type BatchConnection, openBatchConnection } from './batch-connection.ts'
 import { createCalledApi, graceMs } from './call-client.ts'
 import { createHttpCalls, type HttpBody, type HttpCalls, type HttpTarget } from './http-calls.ts'
+import { createHttpWatch } from './http-watch.ts'
 import { createHttpSource } from './server-sent-events.ts'
 import { subscribeResuming } from './subscribe-resuming.ts'
 
@@ -37,6 +39,7 @@ export type RemoteNode = Pick<
   | 'rebuildSnapshots'
   | 'query'
   | 'queryJson'
+  | 'watch'
   | 'queries'
   | 'handlers'
   | 'processes'
@@ -86,8 +89,14 @@ export interface ControlClient extends RemoteNode {
 /** Connects on first use. Throws INVALID_ARGUMENT for an invalid URL. */
 export function createControlClient(target: HttpTarget): ControlClient {
   const calls = createHttpCalls(target)
+  const called = createCalledApi(calls)
+  const closed = new AbortController()
   return {
-    ...createCalledApi(calls),
+    ...called,
+    query: withAfterNow(called.query, called.heads),
+    queryJson: withAfterNow(called.queryJson, called.heads),
+    queries: { ...called.queries, sql: withAfterNow(called.queries.sql, called.heads) },
+    watch: createHttpWatch(target, { currentUrl: () => calls.name, closed: closed.signal }),
     name: calls.name,
     async execute(type, id, command, options = {}) {
       const { timeoutMs = defaultTimeoutMs, signal } = options
@@ -154,7 +163,10 @@ export function createControlClient(target: HttpTarget): ControlClient {
     openBatch: () => openBatchConnection(calls),
     onSilence: calls.onSilence,
     isClosed: calls.isClosed,
-    close: calls.close,
+    async close() {
+      closed.abort(new GlynError('SHUTTING_DOWN', 'this client is closed'))
+      await calls.close()
+    },
   }
 }
 

@@ -52,6 +52,7 @@ export function createHttpClient(target: HttpTarget): PeerClient {
     loadAggregate: (type, id, options = {}) => reading(options, own => node.loadAggregate(type, id, own)),
     loadEvents: (type, id, options = {}) =>
       reading({ limit: defaultEventsLimit, ...options }, own => node.loadEvents(type, id, own)),
+    watch: node.watch,
     subscribe: options => node.subscribe(options),
     async close() {
       await Promise.all([node.close(), leading?.close()])

@@ -53,6 +53,13 @@ export function createLazyClient(open: () => Promise<PeerClient>): PeerClient {
     loadAggregate: (type, id, options = {}) =>
       timed(options, (client, own) => client.loadAggregate(type, id, own)),
     loadEvents: (type, id, options = {}) => timed(options, (client, own) => client.loadEvents(type, id, own)),
+    async *watch(name, question, parameters, options = {}) {
+      try {
+        yield* await timed(options, async (client, own) => client.watch(name, question, parameters, own))
+      } catch (error) {
+        if (options.signal?.aborted !== true) throw error
+      }
+    },
     subscribe(options) {
       let subscription: ReturnType<PeerClient['subscribe']> | undefined
       const { from, signal } = options

@@ -4,6 +4,7 @@ import type { MemberApi, NodeApi } from '../api/node-api.ts'
 import { checkConfirmed, filterOptions, toSent } from '../api/subscribe-options.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { createEventCursor } from '../core/event-cursor.ts'
+import { withAfterNow } from './after-now.ts'
 import { type ClientCalls, type EventsPage, isUnknownThere } from './client-calls.ts'
 import { createMemberApi, type SendOptions } from './member-api.ts'
 import {
@@ -67,24 +68,26 @@ export function createPeerCalls(init: {
 
   /** A retry already starts with another member, so `onSilence` has nothing to do. */
   const askAnother = { isClosed: init.isClosed, onSilence: () => {} }
+  const api = createMemberApi(async (call, options) => {
+    try {
+      return await ask(
+        (peerId, leftMs) =>
+          calls.call(
+            peerId,
+            { ...call, options: { ...call.options, timeoutMs: leftMs } },
+            { timeoutMs: leftMs + graceMs, signal: options.signal },
+          ),
+        options,
+      )
+    } catch (error) {
+      if (!isUnknownThere(error)) throw error
+      const text = `${call.method}: the members that were asked run an older glyn-node, which has no answer`
+      throw new GlynError('INVALID_ARGUMENT', text, { cause: error })
+    }
+  }, askAnother)
   return {
-    ...createMemberApi(async (call, options) => {
-      try {
-        return await ask(
-          (peerId, leftMs) =>
-            calls.call(
-              peerId,
-              { ...call, options: { ...call.options, timeoutMs: leftMs } },
-              { timeoutMs: leftMs + graceMs, signal: options.signal },
-            ),
-          options,
-        )
-      } catch (error) {
-        if (!isUnknownThere(error)) throw error
-        const text = `${call.method}: the members that were asked run an older glyn-node, which has no answer`
-        throw new GlynError('INVALID_ARGUMENT', text, { cause: error })
-      }
-    }, askAnother),
+    ...api,
+    query: withAfterNow(api.query, api.heads),
     subscribe: options => subscribeResuming(createPageSource(options), options),
   }
 

@@ -17,7 +17,9 @@ export interface PeerClientOptions {
 }
 
 /** The calls of a mesh client, by name. `connect` adds typed definitions. */
-export interface PeerClient extends PeerCalls, Pick<NodeApi, 'execute' | 'loadAggregate' | 'loadEvents'> {
+export interface PeerClient
+  extends PeerCalls,
+    Pick<NodeApi, 'execute' | 'loadAggregate' | 'loadEvents' | 'watch'> {
   /** Disconnects. */
   close(): Promise<void>
 }

@@ -26,6 +26,7 @@ import { createRouter } from '../registry/router.ts'
 import { toExactEnvelope } from '../store/event-envelope.ts'
 import { type Attempt, pause, withDeadline } from '../time/waiting.ts'
 import { createClientCalls } from './client-calls.ts'
+import { createMeshWatch } from './mesh-watch.ts'
 import { createPeerCalls } from './peer-calls.ts'
 import type { PeerClient, PeerClientOptions } from './peer-client.ts'
 import { createReachMembers } from './reach-members.ts'
@@ -75,10 +76,10 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
   mesh.setRecordRules(placementRecordRules({ scope, mesh, partitionsMax: limits.partitionsMax }))
   await mesh.start()
   const rpc = createRpc({ mesh, clock, log })
-  let isClosed = false
+  const closed = new AbortController()
   let stopRouter = (): void => {}
   const close = async (): Promise<void> => {
-    isClosed = true
+    closed.abort(new GlynError('SHUTTING_DOWN', 'this client is closed'))
     stopRouter()
     rpc.close()
     await mesh.stop()
@@ -150,7 +151,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
         return members()
       },
       reach: reach.to,
-      isClosed: () => isClosed,
+      isClosed: () => closed.signal.aborted,
     })
 
     /** Retries an empty result, because a new client may not know any DHT peer yet. */
@@ -266,6 +267,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
 
     return {
       ...calls,
+      watch: createMeshWatch({ rpc, clock, members, reach: reach.to, closed: closed.signal }),
       async execute(type, id, command, options = {}) {
         const { timeoutMs, signal } = options
         const envelope = toEnvelope({ type, id }, command, options)

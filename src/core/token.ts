@@ -16,6 +16,15 @@ const changesMax = 8
 /** The token of one position, for `after` and `from`: `3:17`. */
 export const tokenOf = (position: Position): string => `${position.partition}:${position.index}`
 
+/**
+ * Returns whether `token` is at or past every position of `other`. Use it to check whether an update of a live query includes
+ * a command: `coversToken(update.token, outcome.token)`. Throws INVALID_ARGUMENT for a malformed token.
+ */
+export function coversToken(token: string, other: string): boolean {
+  const reached = parseToken(token)
+  return [...parseToken(other)].every(([partition, index]) => (reached.get(partition) ?? 0) >= index)
+}
+
 /** Sorts by partition, so that equal positions give equal tokens. An empty map gives an empty string. */
 export function formatToken(positions: Positions): string {
   return [...positions]

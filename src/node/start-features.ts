@@ -27,6 +27,7 @@ import { findUnencryptedReasons, startDeadLetters } from '../features/dead-lette
 import { createErasureApi } from '../features/erasure/index.ts'
 import { startHandlers } from '../features/handlers/index.ts'
 import { startLeftBehind } from '../features/left-behind/index.ts'
+import { startLiveQueries } from '../features/live-queries/index.ts'
 import { startMessages } from '../features/messages/index.ts'
 import { startProjections } from '../features/projections/index.ts'
 import { createQueriesApi, type NodeQueries } from '../features/queries/index.ts'
@@ -114,7 +115,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
     consumers: consumers.api.consumers,
   })
   const context: NodeContext = { ...node, readers }
-  const queries = createQueriesApi({ ...context, counts })
+  const queries = createQueriesApi({ ...context, counts, heads: backup.heads })
   const listConsumers = consumers.api.consumers.list
   const deadLetters = startDeadLetters({ ...context, commands, consumers, queryControl: queries.control })
   const pauses = startHandlers({
@@ -168,6 +169,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       readiness: inputs.readiness,
       ...commands,
       ...queries.api,
+      ...startLiveQueries({ ...context, resolveAfter: queries.resolveAfter }),
       ...subscriptions,
       ...backup,
       ...consumers.api,

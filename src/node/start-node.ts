@@ -187,6 +187,7 @@ async function startParts(
   shutdown.onClose(() => stallDetector?.stop())
   const rpc = createRpc({ mesh, clock, log, ...(stallDetector === undefined ? {} : { stallDetector }) })
   const clients = serveClients(rpc, clock, log)
+  shutdown.onClose(clients.close)
   const parts = assembleNode({
     mesh,
     rpc,

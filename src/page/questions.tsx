@@ -1,8 +1,9 @@
-// Asks a query from a schema-derived form or a JSON text box, and shows the answer as a table. The URL holds the
-// question and its parameters, so a shared link gives the current answer.
+// Asks a query from a schema-derived form or a JSON text box, and shows the live answer as a table. The URL holds
+// the question and its parameters, so a shared link gives the current answer.
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { NodeStatus } from '../api/node-api.ts'
+import { isGlynError, messageOf } from '../core/errors.ts'
 import { tableOf } from '../core/format.ts'
 import { CallError, call, usePolled } from './calls.ts'
 import {
@@ -17,6 +18,7 @@ import { Failure, Section } from './elements.tsx'
 import { formatCount, formatJson, formatNumber } from './format.ts'
 import { useMay } from './rights.ts'
 import { hrefOf, type Route } from './routes.ts'
+import { watchAnswer } from './watch.ts'
 
 /** Poll, because saving a query file can add questions. */
 const pollMs = 10_000
@@ -178,19 +180,41 @@ function Answer(props: {
 }): JSX.Element {
   const { query, question, parameters, lag } = props
   const [found, setFound] = useState<{ readonly answer: unknown } | CallError | null>(null)
+  const [isLive, setLive] = useState(true)
+  const [isConnected, setConnected] = useState(false)
+  const [error, setError] = useState<CallError | null>(null)
   useEffect(() => {
+    if (!isLive) return
     const stop = new AbortController()
-    const path = `v1/queries/${encodeURIComponent(query)}/${encodeURIComponent(question)}`
-    const options = { method: 'POST', json: parameters, signal: stop.signal, timeoutMs: answerMsMax } as const
-    call<unknown>(path, options).then(
-      answer => setFound({ answer }),
-      (failure: unknown) => {
-        if (stop.signal.aborted) return
+    const { signal } = stop
+    const follow = async (): Promise<void> => {
+      const onConnection = (isUp: boolean): void => setConnected(isUp && !signal.aborted)
+      const watched = { query, question, parameters: JSON.parse(parameters), signal, onConnection }
+      for await (const { answer, isChanged } of watchAnswer(watched)) if (isChanged) setFound({ answer })
+    }
+    // An answer that cannot be watched, such as a very large one, may still be asked for once.
+    const askOnce = async (failure: unknown): Promise<void> => {
+      const path = `v1/queries/${encodeURIComponent(query)}/${encodeURIComponent(question)}`
+      const options = { method: 'POST', json: parameters, signal, timeoutMs: answerMsMax } as const
+      setFound({ answer: await call<unknown>(path, options) })
+      setError(new CallError(isGlynError(failure) ? failure.code : null, messageOf(failure)))
+    }
+    setError(null)
+    follow()
+      .catch(askOnce)
+      .catch((failure: unknown) => {
+        if (signal.aborted) return
         setFound(failure instanceof CallError ? failure : new CallError(null, String(failure)))
-      },
-    )
+      })
     return () => stop.abort()
-  }, [])
+  }, [isLive])
+  const state = !isLive
+    ? 'paused'
+    : error !== null
+      ? 'not live'
+      : isConnected
+        ? 'live'
+        : 'waiting for the node'
   const table = found === null || found instanceof Error ? null : tableOf(asRows(found.answer))
   const about = [
     ...(table === null ? [] : [formatCount(table.rows.length, 'row')]),
@@ -199,6 +223,17 @@ function Answer(props: {
   return (
     <Section id="answer" title="Answer" about={about.join(', ')}>
       {found === null && <p class="dim">Asking …</p>}
+      {found !== null && !(found instanceof Error) && (
+        <p class="buttons">
+          <button type="button" onClick={() => setLive(!isLive)}>
+            {isLive ? 'Pause' : 'Resume'}
+          </button>{' '}
+          <span class="dim" role="status">
+            This answer is {state}.
+          </span>
+        </p>
+      )}
+      {error !== null && <Failure error={error} />}
       {found instanceof Error && <Failure error={found} />}
       {table !== null && <Rows table={table} />}
       {found !== null && !(found instanceof Error) && table === null && (

@@ -40,6 +40,7 @@ import { addProgressRoutes } from './progress-routes.ts'
 import type { ServerContext } from './server-context.ts'
 import { createTickets } from './tickets.ts'
 import { readTlsFiles, type TlsFiles, type TlsWatch, watchTlsFiles } from './tls-files.ts'
+import { addWatchRoute } from './watch-route.ts'
 
 /** Leaves room for a command's names and metadata beside its data. */
 const bodyBytesMax = 2 * limits.dataBytesMax
@@ -305,6 +306,7 @@ function createApp(
   addEventRoutes(app, context)
   addBackupRoute(app, context)
   addQueryRoute(app, context)
+  addWatchRoute(app, context)
   addCallRoutes(app, context)
   addClusterRoutes(app, context)
   return app

@@ -1,10 +1,12 @@
 // `query` asks a read model a question.
 import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
+import type { WatchUpdate } from '../../api/watch-api.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import type { PeerClient } from '../../client/peer-client.ts'
+import { GlynError } from '../../core/errors.ts'
 import { tableOf } from '../../core/format.ts'
-import { type CommandContext, write, writeLine } from '../io.ts'
+import { type CommandContext, createPaint, type Io, isGone, write, writeJson, writeLine } from '../io.ts'
 import { parseDuration, parsePairs } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
@@ -14,11 +16,14 @@ const examples = `
 Examples:
   $ glyn-node query balance get id=acc-1
   $ glyn-node query balance top limit:=10 --json
-  $ glyn-node query balance get id=acc-1 --after 3:17     wait for what a command did; 3:17 is the token it printed`
+  $ glyn-node query balance get id=acc-1 --after 3:17     wait for what a command did; 3:17 is the token it printed
+  $ glyn-node query balance get id=acc-1 --after now      wait for all commands that were acknowledged so far
+  $ glyn-node query balance top limit:=10 --watch         print the answer again whenever it changes`
 
 interface QueryFlags extends TargetFlags {
   readonly after?: string
   readonly partial?: boolean
+  readonly watch?: boolean
   readonly timeout: string
   readonly json?: boolean
 }
@@ -29,15 +34,18 @@ export function createQueryCommand({ io }: CommandContext): Command {
     .argument('<name>', 'the name of the query')
     .argument('<question>', 'one of its questions')
     .argument('[parameters...]', 'key=text, or key:=json')
-    .option('--after <token>', 'wait until the query has seen this position')
+    .option('--after <token>', 'wait until the query has seen this position; now for all commands so far')
     .option('--partial', 'answer even if the read model is still being built, and so lacks events')
-    .option('--timeout <duration>', 'how long to wait', '10s')
-    .option('--json', 'the answer as JSON')
+    .option('--watch', 'print the answer again whenever it changes, until stopped')
+    .option('--timeout <duration>', 'how long to wait; with --watch, for the first answer', '10s')
+    .option('--json', 'the answer as JSON; with --watch, one line of {answer, token, isChanged} per update')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (name: string, question: string, pairs: string[], flags: QueryFlags) => {
       const timeoutMs = parseDuration('--timeout', flags.timeout)
       const parameters = parsePairs(pairs)
+      if (flags.watch === true && flags.partial === true)
+        throw new GlynError('INVALID_ARGUMENT', '--watch needs a complete read model; leave out --partial')
       await withMemberClient(io, flags, async client => {
         const options = {
           timeoutMs,
@@ -45,25 +53,55 @@ export function createQueryCommand({ io }: CommandContext): Command {
           ...(flags.after === undefined ? {} : { after: flags.after }),
         }
         const asked = [name, question, parameters, options] as const
+        if (flags.watch === true) {
+          const open = (signal: AbortSignal) =>
+            client.watch(name, question, parameters, { ...options, signal })
+          return await printUpdates(io, open, flags)
+        }
         const json = await suggesting(
           { UNKNOWN_QUERY: name, UNKNOWN_QUESTION: question },
           isControlClient(client)
             ? client.queryJson(...asked).then(bytes => new TextDecoder().decode(bytes))
             : client.query(...asked).then(answer => JSON.stringify(answer)),
         )
-        if (flags.json === true) {
-          await writeLine(io.stdout, json)
-          return
-        }
-        const answer: unknown = JSON.parse(json)
-        const table = tableOf(answer)
-        if (table === null) return await writeLine(io.stdout, JSON.stringify(answer, null, 2))
-        const { columns, rows } = table
-        const cells = rows.map(row => columns.map(column => showCell(row[column])))
-        await write(io.stdout, formatTable(io, columns, cells))
+        if (flags.json === true) await writeLine(io.stdout, json)
+        else await printAnswer(io, JSON.parse(json))
       })
     },
   )
+}
+
+async function printAnswer(io: Io, answer: unknown): Promise<void> {
+  const table = tableOf(answer)
+  if (table === null) return await writeLine(io.stdout, JSON.stringify(answer, null, 2))
+  const { columns, rows } = table
+  const cells = rows.map(row => columns.map(column => showCell(row[column])))
+  await write(io.stdout, formatTable(io, columns, cells))
+}
+
+/** Prints until a stop signal arrives or the reader of the output is gone. */
+async function printUpdates(
+  io: Io,
+  open: (signal: AbortSignal) => AsyncIterable<WatchUpdate>,
+  flags: Pick<QueryFlags, 'json'>,
+): Promise<void> {
+  const stop = new AbortController()
+  const unsubscribe = io.onStopSignal(() => stop.abort())
+  const paint = createPaint(io, io.stdout)
+  let gap = ''
+  try {
+    for await (const update of open(stop.signal)) {
+      if (flags.json === true) await writeJson(io.stdout, update)
+      else if (update.isChanged) {
+        await writeLine(io.stdout, `${gap}${paint('dim', new Date().toISOString())}`)
+        await printAnswer(io, update.answer)
+        gap = '\n'
+      }
+      if (io.stdout.destroyed || isGone(io.stdout.errored)) return
+    }
+  } finally {
+    unsubscribe()
+  }
 }
 
 const isControlClient = (client: PeerClient): client is ControlClient => 'queryJson' in client

@@ -36,7 +36,7 @@ export function createSqlCommand({ io }: CommandContext): Command {
     .argument('[parameters...]', 'for :name in the statement: name=text, or name:=json')
     .option('--limit <rows>', 'rows at most', String(sqlLimits.rowsDefault))
     .option('--timeout <duration>', 'the statement is ended after it', '10s')
-    .option('--after <token>', 'wait until the query has seen this position')
+    .option('--after <token>', 'wait until the query has seen this position; now for all commands so far')
     .option('--partial', 'answer even if the read model is still being built, and so lacks events')
     .option('--json', 'one object: columns, rows, truncated')
     .option('--csv', 'comma-separated, with the names of the columns first')

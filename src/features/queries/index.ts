@@ -2,4 +2,5 @@
 export { eventSource } from './event-source.ts'
 export { type QueryHealthSources, queriesCheck } from './health-checks.ts'
 export { createQueriesApi } from './queries-api.ts'
+export type { ResolveAfter } from './resolve-after.ts'
 export { type NodeQueries, startQueries } from './start-queries.ts'

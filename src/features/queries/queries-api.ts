@@ -1,23 +1,19 @@
 // Answers questions from the read models of this node.
 
 import { checkPositive } from '../../api/check-arguments.ts'
+import { callTimeoutMs } from '../../api/glyn-node.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { SqlApi } from '../../api/queries-api.ts'
 import { suggesting } from '../../api/suggest.ts'
-import type { Clock } from '../../core/clock.ts'
-import { GlynError } from '../../core/errors.ts'
 import { decodeJson } from '../../core/json.ts'
-import type { Positions } from '../../core/position.ts'
 import { createTimings, type Timings } from '../../core/timings.ts'
-import { parseToken } from '../../core/token.ts'
+import { createResolveAfter, type ResolveAfter, type ResolveAfterNeeds } from './resolve-after.ts'
 import { createSqlApi } from './sql-api.ts'
 import type { NodeQueries } from './start-queries.ts'
 import { createSubscribers, type SubscribersNeeds, subscribersTimeoutMs } from './subscribers.ts'
 
-export interface QueriesApiNeeds extends SubscribersNeeds {
+export interface QueriesApiNeeds extends SubscribersNeeds, ResolveAfterNeeds {
   readonly queries: NodeQueries
-  readonly partitions: number
-  readonly clock: Clock
   /** Counts a question and how it ends. */
   readonly counts: { question<Answer>(asked: Promise<Answer>): Promise<Answer> }
 }
@@ -28,10 +24,12 @@ export interface RunningQueriesApi {
   readonly control: NodeQueries['api'] & SqlApi
   /** The durations of questions, by query and question. */
   readonly timings: Timings
+  readonly resolveAfter: ResolveAfter
 }
 
 export function createQueriesApi(needs: QueriesApiNeeds): RunningQueriesApi {
-  const { queries, partitions, clock, counts } = needs
+  const { queries, clock, counts } = needs
+  const resolveAfter = createResolveAfter(needs)
   const subscribers = createSubscribers(needs)
   const questions = createTimings()
   async function timed<Answer>(name: string, asked: Promise<Answer>): Promise<Answer> {
@@ -46,16 +44,17 @@ export function createQueriesApi(needs: QueriesApiNeeds): RunningQueriesApi {
     }
   }
 
-  const queryJson: NodeApi['queryJson'] = async (name, question, parameters, { after, ...options } = {}) =>
+  const ask: NodeApi['queryJson'] = async (name, question, parameters, { after, ...options } = {}) => {
+    if (after === undefined) return await queries.ask(name, question, parameters, options)
+    const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
+    const resolved = await resolveAfter(after, { timeoutMs, signal: options.signal })
+    return await queries.ask(name, question, parameters, { ...options, ...resolved })
+  }
+
+  const queryJson: NodeApi['queryJson'] = async (name, question, parameters, options) =>
     await suggesting(
       { UNKNOWN_QUERY: name, UNKNOWN_QUESTION: question },
-      timed(
-        `${name} ${question}`,
-        queries.ask(name, question, parameters, {
-          ...options,
-          ...(after === undefined ? {} : { after: parseAfter(after, partitions) }),
-        }),
-      ),
+      timed(`${name} ${question}`, ask(name, question, parameters, options)),
     )
 
   return {
@@ -66,20 +65,8 @@ export function createQueriesApi(needs: QueriesApiNeeds): RunningQueriesApi {
         return await subscribers.list({ timeoutMs: checkPositive('timeoutMs', timeoutMs) })
       },
     },
-    control: { ...queries.api, ...createSqlApi(queries.host, token => parseAfter(token, partitions)) },
+    control: { ...queries.api, ...createSqlApi(queries.host, resolveAfter) },
     timings: questions,
+    resolveAfter,
   }
-}
-
-/** Throws INVALID_ARGUMENT for a malformed position token, and for one with an unknown partition, which no query would ever reach. */
-function parseAfter(token: string, partitions: number): Positions {
-  const positions = parseToken(token)
-  for (const partition of positions.keys()) {
-    if (partition >= 1 && partition <= partitions) continue
-    throw new GlynError(
-      'INVALID_ARGUMENT',
-      `token ${token} names partition ${partition}; allowed: 1 to ${partitions}, the partitions of this cluster`,
-    )
-  }
-  return positions
 }

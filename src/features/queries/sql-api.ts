@@ -3,14 +3,14 @@
 import { checkPositive } from '../../api/check-arguments.ts'
 import { checkPartial, type SqlApi } from '../../api/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Positions } from '../../core/position.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { createSqlRunner } from '../../readers/query/sql/run-sql.ts'
 import { sqlLimits } from '../../readers/query/sql/sql-limits.ts'
+import type { ResolveAfter } from './resolve-after.ts'
 
 export function createSqlApi(
   host: Pick<QueryHost, 'ask' | 'readModelOf' | 'mayBeIncomplete'>,
-  parseAfter: (token: string) => Positions,
+  resolveAfter: ResolveAfter,
 ): SqlApi {
   const run = createSqlRunner()
   return {
@@ -28,8 +28,8 @@ export function createSqlApi(
       // The wait for the position token and for a complete read model counts against the deadline.
       const until = performance.now() + timeoutMs
       if (after !== undefined || (!partial && host.mayBeIncomplete(name))) {
-        const positions = after === undefined ? undefined : parseAfter(after)
-        await host.ask(name, 'seen', {}, { kind: 'seen', timeoutMs, signal, after: positions, partial })
+        const wait = after === undefined ? { timeoutMs } : await resolveAfter(after, { timeoutMs, signal })
+        await host.ask(name, 'seen', {}, { kind: 'seen', ...wait, signal, partial })
       }
       const leftMs = Math.max(1, Math.ceil(until - performance.now()))
       return await run({ name, path, text, parameters, rows, timeoutMs: leftMs, signal })

@@ -20,7 +20,7 @@ import {
   type QueryNames,
   type QueryReads,
 } from './define-query.ts'
-import { type AskOptions, nearestFirst } from './host/ask-queue.ts'
+import type { AskOptions } from './host/ask-queue.ts'
 import { haveCommonName, NameClaims } from './host/name-claims.ts'
 import {
   type ClaimedPaths,
@@ -40,6 +40,7 @@ import { type QueryLimits, queryLimits } from './query-limits.ts'
 import { hashFunctions } from './rebuild-rule.ts'
 import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
 import { inspectReadModel, listReadModels, readModelPaths } from './thread/read-model-files.ts'
+import { nearestFirst } from './unknown-question.ts'
 
 /**
  * A query file, or a definition passed as an object or function. The latter runs on the main thread, without isolation.
@@ -84,6 +85,10 @@ export interface QueryHost {
   ): Promise<unknown>
   /** Like `ask`, but returns UTF-8 JSON, so that a caller that only forwards a large answer need not parse it. */
   askJson: (...question: Parameters<QueryHost['ask']>) => Promise<Uint8Array>
+  /** Returns a value that changes whenever the query's answers may have changed. Throws UNKNOWN_QUERY. */
+  revisionOf(name: string): symbol
+  /** Calls the listener when a revision may have changed, or a query is gone. There is at most one listener. */
+  onChange(listener: () => void): void
   /** Delivers the message to every query that has an `onMessage`. */
   deliver(message: QueryMessage): void
   /** Returns the hash of each query's newest code. */
@@ -141,6 +146,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   /** The queries that the host started with. Null once all of them have loaded or failed to load. */
   let starting: ReadonlySet<QueryLifecycle> | null = new Set()
   let notifyLoaded = (): void => {}
+  let notifyChanged = (): void => {}
   let changes: Promise<void> = Promise.resolve()
   const unsubscribes: (() => void)[] = []
   let closing: Promise<void> | undefined
@@ -190,6 +196,10 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
         createQuerySupervisor({
           ...(version === null ? (inline ?? missingPlan()) : planOf(version)),
           ...options,
+          onChange() {
+            options.onChange()
+            notifyChanged()
+          },
           history,
           count: () => lifecycles.size,
           // An inline query reads through the host, which already has a connection on this thread.
@@ -243,6 +253,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     const own = names.of(lifecycle)
     const { name } = own ?? lifecycle
     lifecycles.delete(lifecycle)
+    notifyChanged()
     names.stopWaiting(lifecycle)
     await lifecycle.close('its file is gone')
     names.release(lifecycle)
@@ -321,6 +332,10 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     },
     ask: async (...question) => decodeJson(await askJson(...question)),
     askJson,
+    revisionOf: name => find(name).revision(),
+    onChange(listener) {
+      notifyChanged = listener
+    },
     deliver(message) {
       for (const lifecycle of lifecycles) lifecycle.deliver(message)
     },

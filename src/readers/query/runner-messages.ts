@@ -15,8 +15,11 @@ export interface Head {
   readonly readable: number
 }
 
-/** The kind of a request: a question for the plugin, a wait for a position, or an operation on dead letters. */
-export type AskKind = 'question' | 'seen' | 'parked' | 'parked-aggregates' | 'retry' | 'drop'
+/**
+ * The kind of a request: a question for the plugin, a slice of watched questions, a wait for a position, or an operation on
+ * dead letters.
+ */
+export type AskKind = 'question' | 'watch' | 'seen' | 'parked' | 'parked-aggregates' | 'retry' | 'drop'
 
 export type ToRunner =
   | {

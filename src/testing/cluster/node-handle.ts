@@ -15,6 +15,8 @@ type Members = Readonly<Record<PropertyKey, unknown>>
 /** The methods of a node that do not return a promise. They throw, rather than reject, while the node is down. */
 const synchronousMethods: ReadonlySet<PropertyKey> = new Set([
   'subscribe',
+  'watch',
+  'watchJson',
   'backup',
   'addresses',
   'readiness',

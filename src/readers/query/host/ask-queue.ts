@@ -1,10 +1,10 @@
 // The queue of requests for one query: those that are waiting and those that were sent to its runner.
-import { closest } from 'fastest-levenshtein'
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Positions } from '../../../core/position.ts'
 import type { IncompleteReadModel } from '../query.ts'
 import type { AskKind } from '../runner-messages.ts'
+import { unknownQuestion } from '../unknown-question.ts'
 
 /** How long a request with `failover` waits for a read model that is being built. A short build ends within this time. */
 const failoverAfterMs = 250
@@ -176,7 +176,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
           question,
           parameters: toJson(parameters),
           after,
-          needsComplete: (kind === 'question' || kind === 'seen') && partial !== true,
+          needsComplete: (kind === 'question' || kind === 'watch' || kind === 'seen') && partial !== true,
           buildingError,
           phase: 'waiting',
           settle(result) {
@@ -226,6 +226,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     workOf(id) {
       const ask = asks.get(id)
       if (ask === undefined) return 'its answer to a question that nobody waits for any more'
+      if (ask.kind === 'watch') return 'its answer to a watched question'
       return ask.kind === 'question' ? `its answer to ${ask.question}` : 'its handler'
     },
     settle: (id, result) => asks.get(id)?.settle(result),
@@ -270,22 +271,6 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
 /** Whether the request lists, retries or drops dead letters for an operator. */
 export const isOperation = (kind: AskKind | undefined): boolean =>
   kind === 'parked' || kind === 'retry' || kind === 'drop'
-
-/** Creates the `UNKNOWN_QUESTION` error, which lists the known questions with the closest match first. */
-function unknownQuestion(name: string, question: string, questions: readonly string[]): GlynError {
-  const allowed = nearestFirst(question, questions)
-  const text =
-    allowed.length === 0
-      ? `query ${name} answers no questions`
-      : `query ${name} has no question ${JSON.stringify(question)}; allowed: ${allowed.join(', ')}`
-  return new GlynError('UNKNOWN_QUESTION', text, { details: { allowed } })
-}
-
-export function nearestFirst(name: string, names: readonly string[]): readonly string[] {
-  if (names.length === 0) return []
-  const nearest = closest(name, names)
-  return [nearest, ...names.filter(other => other !== nearest)]
-}
 
 function toJson(parameters: Readonly<Record<string, unknown>>): string {
   try {

@@ -67,6 +67,8 @@ export interface QueryLifecycle extends QueryNames {
     options: AskOptions,
   ): Promise<Uint8Array>
   status(): QueryStatus
+  /** The revision of the serving version. */
+  revision(): symbol
   /** Identifies the newest code, even if it is still being built. Null while that code is loading. */
   codeHash(): string | null
   /** What the serving version reads. Null until it is loaded. */
@@ -174,6 +176,10 @@ class Lifecycle implements QueryLifecycle {
     const serving = this.#serving.supervisor.status()
     const { parked, held } = this.#blockedBuild()?.supervisor.status() ?? serving
     return { ...serving, parked, held, building }
+  }
+
+  revision(): symbol {
+    return this.#serving.supervisor.revision
   }
 
   /** The version being built, if it waits for an operator to retry or drop its parked entries. */

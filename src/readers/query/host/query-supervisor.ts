@@ -81,6 +81,8 @@ export interface QuerySupervisor extends QueryNames {
     options: AskOptions,
   ): Promise<Uint8Array>
   status(): VersionStatus
+  /** Changes whenever the read model may have changed, and when the runner exits. No two versions share a revision. */
+  readonly revision: symbol
   readonly version: number
   /** Null until the query is loaded. */
   readonly reads: QueryReads | null
@@ -144,6 +146,14 @@ export interface QuerySupervisor extends QueryNames {
   close(why?: string): Promise<void>
 }
 
+/** The reports after which the answers of a query may differ. */
+const revisingMessages: ReadonlySet<FromRunner['type']> = new Set([
+  'opened',
+  'progress',
+  'parked',
+  'message-done',
+])
+
 export function createQuerySupervisor(init: SupervisorInit): QuerySupervisor {
   return new Supervisor(init)
 }
@@ -160,6 +170,7 @@ class Supervisor implements QuerySupervisor {
   readonly #holds: QueryHolds
   readonly #thread: PluginThread<ToRunner>
   readonly #failures: QueryFailures
+  revision: symbol = Symbol()
   #hasNext = false
   #isTruncated = false
   /** Wakes `takeOver` when the read model has opened or the query has failed. */
@@ -402,6 +413,7 @@ class Supervisor implements QuerySupervisor {
   }
 
   #receive(message: FromRunner): void {
+    if (revisingMessages.has(message.type)) this.revision = Symbol()
     switch (message.type) {
       case 'loaded':
         this.#onLoaded(message)
@@ -464,6 +476,7 @@ class Supervisor implements QuerySupervisor {
       case 'message-done':
         this.#messages.settle(message)
         if (message.error !== null) this.#lastError.remember(message.error)
+        this.#init.onChange()
         return
       case 'answer':
         this.#asks.settle(message.id, message)
@@ -590,6 +603,7 @@ class Supervisor implements QuerySupervisor {
 
   /** Cleans up when the thread has exited or was asked to exit. */
   #onDown(): void {
+    this.revision = Symbol()
     this.#cancelFirst?.()
     this.#cancelFirst = undefined
     if (this.#thread.phase === 'failed') this.identity.forgetUntrusted()

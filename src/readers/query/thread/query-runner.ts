@@ -115,6 +115,8 @@ class Runner {
   readonly #asks: RunnerAsks
   /** Undefined if the query reads its partitions independently. */
   readonly #order: ClusterOrder | undefined
+  /** The slices of watched questions that are running. No batch is applied meanwhile, so each sees one state. */
+  readonly #slices = new Set<Promise<unknown>>()
   #lastId = 0
   #isPumping = false
   #isClosed = false
@@ -168,6 +170,7 @@ class Runner {
       },
       begin: ask => this.#begin({ batch: null, ask }),
       soon: init.soon,
+      now: init.now,
       time: () => this.#time(),
       changed: () => this.#reportParked(),
       repair: error => this.#model.repair(error),
@@ -286,6 +289,7 @@ class Runner {
       this.#fail(partition, { by: 'source', error: this.#explainRead(partition, error) })
       return
     }
+    while (this.#slices.size > 0) await Promise.all(this.#slices)
     if (this.#isClosed) return
     const { definition } = this.#query
     if (parking !== undefined) this.#park(model, batch, parking)
@@ -313,6 +317,7 @@ class Runner {
   /** Turns in the global order are short, so many of them share a transaction and a progress report. */
   async #applyInTurn(run: FullRun, first: Batch, order: ClusterOrder): Promise<void> {
     const batches = await order.gather(first)
+    while (this.#slices.size > 0) await Promise.all(this.#slices)
     if (this.#isClosed) return
     const { partition, throughIndex } = first
     const end = this.#begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
@@ -391,8 +396,15 @@ class Runner {
 
   async #reply(message: AskMessage): Promise<void> {
     const isBuilding = (this.#model.current?.mark ?? null) !== null
-    if (isBuilding && message.needsComplete) this.#post({ type: 'answer-deferred', id: message.id })
-    else this.#post(await this.#asks.reply(message))
+    if (isBuilding && message.needsComplete) {
+      this.#post({ type: 'answer-deferred', id: message.id })
+      return
+    }
+    const replying = this.#asks.reply(message)
+    if (message.kind === 'watch') this.#slices.add(replying)
+    const reply = await replying
+    this.#slices.delete(replying)
+    this.#post(reply)
   }
 
   /** Always runs between batches, because a batch of the full form is synchronous. */

@@ -4,7 +4,9 @@ import { GlynError, isGlynError, messageOf, toErrorBody } from '../../../core/er
 import { encodeJson } from '../../../core/json.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import { unknownQuestion } from '../unknown-question.ts'
 import { answerQuestion } from './answer-question.ts'
+import { answerWatches, type WatchSlice } from './answer-watches.ts'
 import {
   createParkedOperations,
   type ParkedOperations,
@@ -30,6 +32,7 @@ export interface RunnerAsksInit extends Pick<ParkedOperationsInit, 'readAt'> {
    */
   begin(ask: number | null): () => void
   soon(action: () => void): void
+  now(): number
   /** ISO 8601. */
   time(): string
   /** Called when the parked counts may have changed. */
@@ -78,6 +81,8 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
           end()
         }
       }
+      case 'watch':
+        return await answerSlice(id, parameters as WatchSlice)
       case 'seen':
         return encodeJson(null)
       case 'parked':
@@ -92,6 +97,31 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
     }
   }
 
+  const answerSlice = async (id: number, slice: WatchSlice): Promise<Json> => {
+    const end = init.begin(id)
+    try {
+      const reply = await answerWatches(
+        {
+          ...init,
+          name: query.name,
+          answer(question, parameters) {
+            if (!query.questions.includes(question))
+              throw unknownQuestion(query.name, question, query.questions)
+            return answerQuestion({ query, model: init.model }, { question, parameters })
+          },
+          onError(question, error) {
+            init.repair(error)
+            return explain({ kind: 'question', question }, error)
+          },
+        },
+        slice,
+      )
+      return encodeJson(reply)
+    } finally {
+      end()
+    }
+  }
+
   const checkSize = (question: string, json: Json): Json => {
     const { answerBytesMax } = init
     const bytes = json.length
@@ -100,10 +130,10 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
     throw new GlynError('QUERY_FAILED', text, { details: { bytes, allowed: answerBytesMax } })
   }
 
-  const explain = ({ kind, question }: AskMessage, error: unknown): unknown => {
+  const explain = ({ kind, question }: Pick<AskMessage, 'kind' | 'question'>, error: unknown): unknown => {
     if (isGlynError(error)) return error
     const why = messageOf(error)
-    const what = kind === 'question' ? question : `${kind} of what is parked`
+    const what = kind === 'question' || kind === 'watch' ? question : `${kind} of what is parked`
     return new GlynError('QUERY_FAILED', `query ${query.name}: ${what} threw: ${why}`)
   }
 
