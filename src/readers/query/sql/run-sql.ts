@@ -5,24 +5,21 @@ import { fileURLToPath } from 'node:url'
 import { entryPointUrl } from '../../../core/entry-points.ts'
 import { GlynError } from '../../../core/errors.ts'
 import { startTimer } from '../../../time/waiting.ts'
+import { type SqlAnswer, type SqlReply, type SqlRequest, sqlLimits, tooMuchMemory } from './sql-limits.ts'
 import {
-  type SqlAnswer,
-  type SqlParameter,
-  type SqlReply,
-  type SqlRequest,
-  sqlLimits,
-  tooMuchMemory,
-  whatIsAllowed,
-} from './sql-limits.ts'
+  checkStatement,
+  failure,
+  refusal,
+  type StatementInput,
+  stderrCharactersMax,
+  timedOut,
+} from './sql-statement.ts'
 
-export interface SqlCall {
+export interface SqlCall extends StatementInput {
   /** The query's name, for messages. */
   readonly name: string
   /** The path of the query's database. */
   readonly path: string
-  readonly text: string
-  readonly parameters: Readonly<Record<string, unknown>>
-  readonly rows: number
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
 }
@@ -36,7 +33,9 @@ export type RunSql = (call: SqlCall) => Promise<SqlAnswer>
 export function createSqlRunner(limits: typeof sqlLimits = sqlLimits): RunSql {
   let inFlight = 0
   return async call => {
-    const request = check(call, limits)
+    const { name, path } = call
+    const request = { ...checkStatement(call, limits, refuseKeyword), path }
+    if (!existsSync(path)) throw new GlynError('QUERY_FAILED', `query ${name} has no read model yet`)
     if (inFlight >= limits.atOnceMax) {
       throw new GlynError('OVERLOADED', `${inFlight} SQL statements are under way, the most at once`)
     }
@@ -51,39 +50,8 @@ export function createSqlRunner(limits: typeof sqlLimits = sqlLimits): RunSql {
   }
 }
 
-function check(call: SqlCall, limits: typeof sqlLimits): SqlRequest {
-  const { name, path, text, rows } = call
-  if (text.length > limits.statementCharactersMax) {
-    throw new GlynError(
-      'INVALID_ARGUMENT',
-      `sql: the statement has ${text.length} characters; allowed: ${limits.statementCharactersMax}`,
-    )
-  }
-  if (!Number.isSafeInteger(rows) || rows < 1 || rows > limits.rowsMax) {
-    throw new GlynError('INVALID_ARGUMENT', `sql: limit is ${rows}; allowed: 1 to ${limits.rowsMax}`)
-  }
-  const refused = whyRefused(text)
-  if (refused !== null) throw refusal(refused, text)
-  if (!existsSync(path)) throw new GlynError('QUERY_FAILED', `query ${name} has no read model yet`)
-  const parameters = Object.entries(call.parameters).map(([key, value]): [string, SqlParameter] => {
-    if (value === null || ['string', 'number', 'boolean'].includes(typeof value)) {
-      return [key, value as SqlParameter]
-    }
-    const text = `sql: parameter ${key} is ${JSON.stringify(value)}; allowed: a text, a number, true, false, null`
-    throw new GlynError('INVALID_ARGUMENT', text)
-  })
-  return { path, text, parameters: Object.fromEntries(parameters), rows, limits }
-}
-
-/** Checks only the kind of statement. SQLite itself enforces that nothing is written. */
-function whyRefused(text: string): string | null {
-  const bare = text.replace(/^(?:\s+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?\*\/|;)*/, '')
-  const keyword = /^[a-z]+/i.exec(bare)?.[0]?.toLowerCase()
-  if (keyword === undefined) return `there is no statement; ${whatIsAllowed}`
-  return ['select', 'with', 'values', 'explain'].includes(keyword)
-    ? null
-    : `${keyword} is not for read models: their query alone writes them; ${whatIsAllowed}`
-}
+const refuseKeyword = (keyword: string): string =>
+  `${keyword} is not for read models: their query alone writes them`
 
 const script = fileURLToPath(entryPointUrl('readers/query/sql/sql-child'))
 
@@ -103,10 +71,7 @@ function runChild(request: SqlRequest, { timeoutMs, signal, text }: SqlCall): Pr
       child.kill('SIGKILL')
       reject(why)
     }
-    const cancelDeadline = startTimer(timeoutMs, () => {
-      const late = `the statement did not end within ${timeoutMs} ms, and was ended: ${abbreviate(text)}`
-      abort(new GlynError('TIMEOUT', late))
-    })
+    const cancelDeadline = startTimer(timeoutMs, () => abort(timedOut(timeoutMs, text)))
     const onAbort = (): void => abort(signal?.reason)
     signal?.addEventListener('abort', onAbort, { once: true })
     child.on('error', error => abort(failure(error.message)))
@@ -122,17 +87,4 @@ function runChild(request: SqlRequest, { timeoutMs, signal, text }: SqlCall): Pr
     })
     child.stdin.end(JSON.stringify(request))
   })
-}
-
-const stderrCharactersMax = 10_000
-const statementShownMax = 200
-
-const refusal = (why: string, text: string): GlynError =>
-  new GlynError('INVALID_ARGUMENT', `sql: ${why}${text.trim() === '' ? '' : `; in: ${abbreviate(text)}`}`)
-
-const failure = (why: string): GlynError => new GlynError('QUERY_FAILED', `sql: its process failed: ${why}`)
-
-const abbreviate = (text: string): string => {
-  const line = text.trim().replaceAll(/\s+/g, ' ')
-  return line.length > statementShownMax ? `${line.slice(0, statementShownMax)}…` : line
 }

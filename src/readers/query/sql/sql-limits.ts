@@ -30,12 +30,15 @@ export interface SqlAnswer {
 
 export type SqlParameter = string | number | boolean | null
 
-export interface SqlRequest {
-  readonly path: string
+export interface SqlStatement {
   readonly text: string
   readonly parameters: Readonly<Record<string, SqlParameter>>
   readonly rows: number
   readonly limits: typeof sqlLimits
+}
+
+export interface SqlRequest extends SqlStatement {
+  readonly path: string
 }
 
 /** The input of the thread that monitors the memory of a statement. */
@@ -43,6 +46,8 @@ export interface MemoryWatch {
   readonly bytesMax: number
   /** The message that is written to stderr before the process is killed. */
   readonly complaint: string
+  /** The id of the OS process that waits for the result. */
+  readonly parent: number
 }
 
 export const tooMuchMemory = ({ heapBytesMax }: typeof sqlLimits): string =>

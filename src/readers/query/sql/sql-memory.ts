@@ -7,8 +7,10 @@ import type { MemoryWatch } from './sql-limits.ts'
 const pollIntervalMs = 10
 const stderr = 2
 
-const { bytesMax, complaint } = workerData as MemoryWatch
+const { bytesMax, complaint, parent } = workerData as MemoryWatch
 setInterval(() => {
+  // If the parent was killed, nothing else would enforce the statement's timeout.
+  if (process.ppid !== parent) process.kill(process.pid, 'SIGKILL')
   if (process.memoryUsage.rss() <= bytesMax) return
   writeSync(stderr, complaint)
   // In a worker, exit() would end only this thread.
