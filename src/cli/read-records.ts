@@ -3,6 +3,7 @@
 import { pipeline } from 'node:stream/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { CsvError, parse } from 'csv-parse'
+import { parse as parseAll } from 'csv-parse/sync'
 import { checkMetadata, parseJson } from '../api/command-request.ts'
 import { decodeText } from '../api/decode-text.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
@@ -12,11 +13,21 @@ import { pastIdPrefix } from '../core/system-types.ts'
 import type { ImportCommand } from '../features/export/import-batch.ts'
 import { checkEventTime } from '../time/moment.ts'
 import { type JsonItem, openText, readJsonItems } from './read-json-items.ts'
+import {
+  type ColumnMapping,
+  type Field,
+  fieldsOfColumns,
+  missingColumnError,
+  missingMappings,
+  ownFields,
+} from './record-columns.ts'
 
 export interface RecordOptions {
   /** Defaults for records that omit the aggregate type or the event type. */
   readonly type?: string
   readonly event?: string
+  /** Takes fields from columns, or from keys of JSON objects, that have other names. */
+  readonly columns?: readonly ColumnMapping[]
   /** Accepts the file's order as the order of events, regardless of their times. */
   readonly asListed?: boolean
   /**
@@ -32,7 +43,6 @@ interface Row {
   readonly fields: Readonly<Record<string, unknown>>
 }
 
-const ownFields = ['type', 'id', 'event', 'time', 'data', 'version', 'metadata'] as const
 const delimiters = [',', ';', '\t'] as const
 /** The number of lines that are searched for the header row. */
 const headerLineMax = 20
@@ -54,7 +64,7 @@ export async function* readRecords(
   source: AsyncIterable<Uint8Array | string>,
   options: RecordOptions,
 ): AsyncGenerator<ImportCommand> {
-  const { asListed = false, onOlder = () => {}, ...defaults } = options
+  const { asListed = false, onOlder = () => {}, columns = [], ...defaults } = options
   const lastRecords = new Map<string, { readonly sequence: number; readonly timeMs: number }>()
   /**
    * Piped input is imported as it arrives, so records are buffered until two of one aggregate have revealed the file's
@@ -65,7 +75,7 @@ export async function* readRecords(
   /** Detects ids that look identical but differ in Unicode normalisation, and would create two aggregates. */
   const spellings = new Map<string, string>()
   let isForward = asListed
-  for await (const { line, where, fields } of readRows(source)) {
+  for await (const { line, where, fields } of readRows(source, columns)) {
     const {
       type,
       id,
@@ -150,12 +160,74 @@ export async function* readRecords(
   yield* held
 }
 
-async function* readRows(source: AsyncIterable<Uint8Array | string>): AsyncGenerator<Row> {
+async function* readRows(
+  source: AsyncIterable<Uint8Array | string>,
+  mappings: readonly ColumnMapping[],
+): AsyncGenerator<Row> {
   const { first, parts } = await openText(source)
   if (first === undefined) return
-  if (first === '{' || first === '[')
-    for await (const item of readJsonItems(parts)) yield { ...item, fields: fieldsOf(item) }
-  else yield* readTable(wholeLines(parts))
+  if (first !== '{' && first !== '[') yield* readTable(wholeLines(parts), mappings)
+  else if (mappings.length > 0) yield* readFlatObjects(readJsonItems(parts), mappings)
+  else for await (const item of readJsonItems(parts)) yield { ...item, fields: fieldsOf(item) }
+}
+
+/** With `--column`, the keys of a JSON object are read like the columns of a table. */
+async function* readFlatObjects(
+  items: AsyncIterable<JsonItem>,
+  mappings: readonly ColumnMapping[],
+): AsyncGenerator<Row> {
+  let unseen = mappings
+  let keys: readonly string[] | undefined
+  for await (const item of items) {
+    const object = fieldsOf(item)
+    keys = Object.keys(object)
+    unseen = missingMappings(keys, unseen)
+    const required = unseen.find(({ field }) => ['type', 'id', 'event', 'time'].includes(field.name))
+    if (required !== undefined) throw missingColumnError(required, keys)
+    const values = Object.values(object)
+    const entries = fieldsOfColumns(keys, mappings).flatMap((fields, index) =>
+      fields.map((field): Entry => {
+        const value = values[index]
+        // Other systems often have numeric ids.
+        return [
+          field,
+          field.isOwn && field.name === 'id' && Number.isSafeInteger(value) ? String(value) : value,
+        ]
+      }),
+    )
+    yield { ...item, fields: toFields(entries, item.where) }
+  }
+  // An optional key may be absent from any object, but one that no object has is probably misspelt.
+  if (unseen[0] !== undefined && keys !== undefined) throw missingColumnError(unseen[0], keys)
+}
+
+type Entry = readonly [field: Field, value: unknown]
+
+/** Collects the values that are not record fields in `data`. */
+function toFields(entries: readonly Entry[], where: string): Row['fields'] {
+  const fields = new Map<string, unknown>()
+  const data = new Map<string, unknown>()
+  const put = (target: Map<string, unknown>, name: string, value: unknown): void => {
+    if (target.has(name) && !isDeepStrictEqual(target.get(name), value))
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `${where}: ${name} is ${JSON.stringify(target.get(name))} in one column and ${JSON.stringify(value)} in another; allowed: one column of each name`,
+      )
+    target.set(name, value)
+  }
+  for (const [{ name, isOwn }, value] of entries) put(isOwn ? fields : data, name, value)
+  const whole = fields.get('data')
+  if (data.size > 0 && whole !== undefined) {
+    if (typeof whole !== 'object' || whole === null || Array.isArray(whole))
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `${where}: data is ${JSON.stringify(whole)}; allowed beside the columns ${[...data.keys()].join(', ')}: an object`,
+      )
+    for (const [name, value] of Object.entries(whole)) put(data, name, value)
+  }
+  // Avoid assignment, because a column may be named __proto__.
+  if (data.size > 0 || whole === undefined) fields.set('data', Object.fromEntries(data))
+  return Object.fromEntries(fields)
 }
 
 function fieldsOf({ where, parse }: JsonItem): Readonly<Record<string, unknown>> {
@@ -175,92 +247,92 @@ interface Cells {
   readonly cells: readonly string[]
 }
 
-interface Column {
-  readonly name: string
-  /** True for a column in `ownFields`, as opposed to a single field of the event's data. */
-  readonly isOwn: boolean
-  /** True for a header such as `copies:=`, whose cells are JSON. */
-  readonly isJson: boolean
-}
-
 /**
  * Columns that are not record fields become event data: `title` is a string, and `amount:=` is JSON. Empty cells are
  * omitted.
  */
-async function* readTable(parts: AsyncGenerator<string>): AsyncGenerator<Row> {
-  const isHeader = (cells: readonly string[]): boolean =>
-    ['id', 'time'].every(name => cells.some(cell => columnOf(cell).name === name))
+async function* readTable(
+  parts: AsyncGenerator<string>,
+  mappings: readonly ColumnMapping[],
+): AsyncGenerator<Row> {
   let text = ''
   for (;;) {
     const part = await parts.next()
     text += part.value ?? ''
     if (part.done === true || lineBreaks(text) >= headerLineMax) break
   }
-  const beginning = text.split('\n', headerLineMax).map(line => line.replaceAll('"', ''))
-  const delimiter = delimiters.find(one => beginning.some(line => isHeader(line.split(one))))
-  if (delimiter === undefined) {
-    const found = JSON.stringify(text.trimStart().split('\n')[0]?.slice(0, 120))
-    const allowed =
-      'a line with the columns id and time, and type and event unless --type and --event say them'
-    throw new GlynError('INVALID_ARGUMENT', `the table begins with ${found}; allowed: ${allowed}`)
-  }
-  let columns: readonly Column[] | undefined
+  const delimiter = delimiters.find(one => firstRows(text, one).some(cells => isHeader(cells, mappings)))
+  if (delimiter === undefined) throw noHeaderError(text, mappings)
+  let columns: readonly (readonly Field[])[] | undefined
   for await (const { line, cells } of parseTable(text, parts, delimiter)) {
     if (columns !== undefined) yield toRow(line, cells, columns)
     // A title may precede the header row.
-    else if (isHeader(cells)) columns = cells.map(columnOf)
+    else if (isHeader(cells, mappings)) columns = fieldsOfColumns(cells, mappings)
   }
+  if (columns === undefined) throw noHeaderError(text, mappings)
 }
 
-function toRow(line: number, cells: readonly string[], columns: readonly Column[]): Row {
+const csvOptions = {
+  trim: true,
+  skip_empty_lines: true,
+  relax_column_count: true,
+  relax_quotes: true,
+} as const
+
+/** Returns the rows that may be the header if the table has this delimiter. */
+function firstRows(text: string, delimiter: string): readonly (readonly string[])[] {
+  const lines = text.split('\n', headerLineMax)
+  return [
+    ...parseAll(lines.join('\n'), { ...csvOptions, delimiter, skip_records_with_error: true }),
+    // If a quote is not closed, the header is still found, and parsing the table reports the quote.
+    ...lines.map(line => line.replaceAll('"', '').split(delimiter)),
+  ]
+}
+
+function isHeader(cells: readonly string[], mappings: readonly ColumnMapping[]): boolean {
+  const names = fieldsOfColumns(cells, mappings).flatMap(fields => fields.map(({ name }) => name))
+  return names.includes('id') && names.includes('time') && missingMappings(cells, mappings).length === 0
+}
+
+function noHeaderError(text: string, mappings: readonly ColumnMapping[]): GlynError {
+  // The likeliest header has the most mapped columns, and then the most cells. Among equals, it is the first.
+  const [likeliest] = delimiters
+    .flatMap(delimiter => firstRows(text, delimiter))
+    .map(cells => ({ cells, missing: missingMappings(cells, mappings) }))
+    .sort((one, other) => one.missing.length - other.missing.length || other.cells.length - one.cells.length)
+  if (likeliest?.missing[0] !== undefined) return missingColumnError(likeliest.missing[0], likeliest.cells)
+  const found = JSON.stringify(text.trimStart().split('\n')[0]?.slice(0, 120))
+  const allowed = 'a line with the columns id and time, and type and event unless --type and --event say them'
+  const advice = 'If the columns have other names, map them with --column id=<header> --column time=<header>.'
+  return new GlynError('INVALID_ARGUMENT', `the table begins with ${found}; allowed: ${allowed}. ${advice}`)
+}
+
+const unnamed: readonly Field[] = [{ name: '', isOwn: false, isJson: false }]
+
+function toRow(line: number, cells: readonly string[], columns: readonly (readonly Field[])[]): Row {
   const where = `line ${line}`
-  const fields = new Map<string, unknown>()
-  const data = new Map<string, unknown>()
-  const put = (target: Map<string, unknown>, name: string, value: unknown): void => {
-    if (target.has(name) && !isDeepStrictEqual(target.get(name), value))
-      throw new GlynError(
-        'INVALID_ARGUMENT',
-        `${where}: ${name} is ${JSON.stringify(target.get(name))} in one column and ${JSON.stringify(value)} in another; allowed: one column of each name`,
-      )
-    target.set(name, value)
-  }
+  const entries: Entry[] = []
   for (const [index, found] of cells.entries()) {
-    const { name, isOwn, isJson } = columns[index] ?? columnOf('')
-    const cell = (isOwn && name !== 'id') || isJson || name === '' ? found.trim() : found
-    if (cell === '') continue
-    if (name === '')
-      throw new GlynError(
-        'INVALID_ARGUMENT',
-        `${where}: ${JSON.stringify(cell.slice(0, 80))} stands in column ${index + 1}, which has no name; allowed: ${columns.length} columns, and quotes around text with a delimiter`,
-      )
-    if (isJson) put(data, name, parseCell(cell, `${where}: ${name}:=`))
-    else if (!isOwn) put(data, name, cell)
-    else if (name === 'version') put(fields, name, Number(cell))
-    else if (name === 'data' || name === 'metadata') put(fields, name, parseJson(cell, `${where}: ${name}`))
-    else put(fields, name, cell)
+    for (const field of columns[index] ?? unnamed) {
+      const { name, isOwn, isJson } = field
+      const cell = (isOwn && name !== 'id') || isJson || name === '' ? found.trim() : found
+      if (cell === '') continue
+      if (name === '')
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `${where}: ${JSON.stringify(cell.slice(0, 80))} stands in column ${index + 1}, which has no name; allowed: ${columns.length} columns, and quotes around text with a delimiter`,
+        )
+      entries.push([field, valueOfCell(cell, field, where)])
+    }
   }
-  const whole = fields.get('data')
-  if (data.size > 0 && whole !== undefined) {
-    if (typeof whole !== 'object' || whole === null || Array.isArray(whole))
-      throw new GlynError(
-        'INVALID_ARGUMENT',
-        `${where}: data is ${JSON.stringify(whole)}; allowed beside the columns ${[...data.keys()].join(', ')}: an object`,
-      )
-    for (const [name, value] of Object.entries(whole)) put(data, name, value)
-  }
-  // Avoid assignment, because a column may be named __proto__.
-  if (data.size > 0 || whole === undefined) fields.set('data', Object.fromEntries(data))
-  return { line, where, fields: Object.fromEntries(fields) }
+  return { line, where, fields: toFields(entries, where) }
 }
 
-/** Record fields are case-insensitive (`ID`, `Time`). Data fields keep their case. */
-function columnOf(cell: string): Column {
-  const text = cell.trim()
-  const json = /^(.*?)\s*:\s*=$/s.exec(text)?.[1]
-  if (json !== undefined) return { name: json, isOwn: false, isJson: true }
-  const lower = text.toLowerCase()
-  const isOwn = (ownFields as readonly string[]).includes(lower)
-  return { name: isOwn ? lower : text, isOwn, isJson: false }
+function valueOfCell(cell: string, { name, isOwn, isJson }: Field, where: string): unknown {
+  if (isJson) return parseCell(cell, `${where}: ${name}:=`)
+  if (!isOwn) return cell
+  if (name === 'version') return Number(cell)
+  return name === 'data' || name === 'metadata' ? parseJson(cell, `${where}: ${name}`) : cell
 }
 
 /**
@@ -279,15 +351,7 @@ async function* parseTable(
   rest: AsyncIterable<string>,
   delimiter: string,
 ): AsyncGenerator<Cells> {
-  const parser = parse({
-    delimiter,
-    info: true,
-    max_record_size: rowCharactersMax,
-    trim: true,
-    skip_empty_lines: true,
-    relax_column_count: true,
-    relax_quotes: true,
-  })
+  const parser = parse({ ...csvOptions, delimiter, info: true, max_record_size: rowCharactersMax })
   const fed = pipeline(async function* () {
     yield beginning
     yield* rest

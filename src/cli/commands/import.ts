@@ -24,6 +24,7 @@ import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
 import { createProgressBar } from '../progress-bar.ts'
 import { readRecords } from '../read-records.ts'
+import { parseColumnMappings } from '../record-columns.ts'
 import { showText } from '../show-value.ts'
 import { untilStopped } from '../stopping.ts'
 import { addTargetOptions, withControlClient } from '../target.ts'
@@ -37,6 +38,7 @@ Examples:
   $ glyn-node import --check events.ndjson              only whether the file is whole; no node is needed
 
   $ glyn-node import members.csv --records --type member --event Joined    records of your own, with their dates
+  $ glyn-node import log.csv --records --type permit --column id=case:concept:name --column event=concept:name --column time=time:timestamp
 
 Takes what \`glyn-node export\` writes, in both formats. The file is checked first: a cut or altered one is refused with the
 number of the line. Events keep their times, versions, metadata, command ids and commands. Run it again after an interruption:
@@ -50,6 +52,7 @@ interface ImportFlags extends StoreFlags {
   readonly records?: boolean
   readonly type?: string
   readonly event?: string
+  readonly column?: readonly string[]
   readonly asListed?: boolean
   readonly config?: string
   readonly timeout?: string
@@ -67,6 +70,11 @@ export function createImportCommand({ io }: CommandContext): Command {
     .option('--records', 'the file is no export: each row is an event of the past, in CSV or JSON')
     .option('--type <type>', 'with --records: the type of all aggregates, when no column says it')
     .option('--event <event>', 'with --records: the type of all events, when no column says it')
+    .option(
+      '--column <field=header>',
+      'with --records: read this field from the column with this header; field:=header for JSON values; several times',
+      (value: string, before: readonly string[] = []) => [...before, value],
+    )
     .option('--as-listed', 'with --records: they happened in the order of the file, whatever their times say')
     .option('--timeout <time>', 'how long to try again while the node is away (default: 60s)')
     .option('--json', 'the summary as one JSON object')
@@ -80,6 +88,8 @@ export function createImportCommand({ io }: CommandContext): Command {
         'INVALID_ARGUMENT',
         '--type and --event go with --records: an export says them itself',
       )
+    if (flags.records !== true && flags.column !== undefined)
+      throw new GlynError('INVALID_ARGUMENT', '--column needs --records, because an export has no columns.')
     const again = 'run it again: what is there already is not written twice'
     if (flags.records === true)
       return await untilStopped(io, again, signal => importRecords(io, flags, input, { signal, timeoutMs }))
@@ -147,6 +157,7 @@ async function importRecords(
   const recordOptions = {
     ...(type === undefined ? {} : { type }),
     ...(event === undefined ? {} : { event }),
+    columns: parseColumnMappings(flags.column ?? []),
     asListed,
   }
   let older = { count: 0, firstLine: 0 }
