@@ -1,27 +1,21 @@
-// `export` writes a store's events as JSON lines, for other tools or for import into another store.
-import { existsSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+// `export` writes a store's events as JSON lines or as a SQLite table, for other tools or for import into another store.
+import { resolve } from 'node:path'
 import { Command, Option } from 'commander'
-import { controlSocketName } from '../../api/control-socket.ts'
-import { subscribeOptions } from '../../api/subscribe-options.ts'
-import { GlynError, hasCode } from '../../core/errors.ts'
-import { noOrder } from '../../core/event-order.ts'
-import { parseToken } from '../../core/token.ts'
+import { GlynError } from '../../core/errors.ts'
 import { type ExportFormatName, exportFormats } from '../../features/export/export-format.ts'
 import {
-  type EventSource,
   type ExportSummary,
   exportToFile,
+  exportToSqlite,
   exportToStream,
-  runningSource,
 } from '../../features/export/index.ts'
-import { openStoppedSource } from '../../features/export/stopped-source.ts'
-import { addStoreOptions, type StoreFlags, withDirectStore } from '../direct-store.ts'
+import { addStoreOptions } from '../direct-store.ts'
+import { addHistoryOptions, type HistoryFlags, readSelection, showProgressOn } from '../history-flags.ts'
+import { withEventSource } from '../history-source.ts'
 import { type CommandContext, createPaint, type Io, writeData, writeJson, writeLine } from '../io.ts'
-import { addFlags, readFlags } from '../option-flags.ts'
 import { createProgressBar } from '../progress-bar.ts'
 import { untilStopped } from '../stopping.ts'
-import { addTargetOptions, openControlClient } from '../target.ts'
+import { addTargetOptions } from '../target.ts'
 
 const examples = `
 Examples:
@@ -32,21 +26,16 @@ Examples:
   $ glyn-node export today.ndjson --upcast                       with today's names and versions of events
   $ glyn-node export later.ndjson --from 3:17,5:2                what came after a token, as an export says it at its end
   $ glyn-node export events.ndjson --format cloudevents          CloudEvents 1.0, one per line
+  $ glyn-node export events.db --format sqlite --since 2026-01-01    one table, for SQL and BI tools
   $ glyn-node export - | gzip > events.ndjson.gz
 
 One JSON object per line. The lines between the events prove that the file is whole; \`glyn-node import --check\` looks.
 Run it again after an interruption: it goes on where it was. Events of your aggregates are exported, and nothing that
 glyn-node keeps for itself: where handlers, processes and queries are. \`glyn-node backup\` has that, too.
-docs/moving.md tells more.`
+docs/moving.md tells more. A SQLite export cannot be resumed or imported; see docs/history-sql.md.`
 
-const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]
-
-interface ExportFlags extends StoreFlags {
-  readonly format: ExportFormatName
-  readonly type?: readonly string[]
-  readonly upcast?: boolean
-  readonly order?: 'cluster'
-  readonly from?: string
+interface ExportFlags extends HistoryFlags {
+  readonly format: ExportFormatName | 'sqlite'
   readonly json?: boolean
 }
 
@@ -55,34 +44,29 @@ export function createExportCommand({ io }: CommandContext): Command {
     .description('Writes the events of a store to a file, from a running node or a stopped one.')
     .argument('<file>', 'where to; - for stdout')
     .addOption(
-      new Option('--format <format>', 'how events are written').choices(exportFormats).default('ndjson'),
+      new Option('--format <format>', 'how events are written')
+        .choices([...exportFormats, 'sqlite'])
+        .default('ndjson'),
     )
-    .option('--type <type>', 'only aggregates of this type; several times', collect)
-    .option('--upcast', 'events as the code of the node has them now, in version and name, not as stored')
-    .option('--from <token>', 'only what came after this token')
     .option('--json', 'the summary as one JSON object (on stderr when the events are on stdout)')
     .addHelpText('after', examples)
-  addFlags(command, { order: subscribeOptions.order })
+  addHistoryOptions(command, ' (with --format sqlite)')
   return addStoreOptions(addTargetOptions(command)).action(async (file: string, flags: ExportFlags) => {
-    const from = flags.from ?? ''
-    parseToken(from)
-    const advice = file === '-' ? 'the output is cut off' : 'run it again, and it goes on where it was'
-    await untilStopped(io, advice, async signal => {
+    const { format } = flags
+    checkFormat(file, flags)
+    const selection = readSelection(flags)
+    const textAdvice = file === '-' ? 'the output is cut off' : 'run it again, and it goes on where it was'
+    await untilStopped(io, format === 'sqlite' ? 'no file was written' : textAdvice, async signal => {
       const bar = createProgressBar(io, 'exporting')
       try {
         let summary: ExportSummary | undefined
         await withEventSource(io, flags, async source => {
-          const options = {
-            format: flags.format,
-            from,
-            types: flags.type ?? null,
-            signal,
-            onProgress: (progress: { events: number; done: number; total: number }) =>
-              bar.update(progress.done, progress.total, `${progress.events} events`),
-          }
-          summary = await (file === '-'
-            ? exportToStream(source, text => writeData(io.stdout, text), options)
-            : exportToFile(source, resolve(io.cwd, file), options))
+          const options = { ...selection, signal, onProgress: showProgressOn(bar) }
+          const path = resolve(io.cwd, file)
+          if (format === 'sqlite') summary = await exportToSqlite(source, path, options)
+          else if (file !== '-') summary = await exportToFile(source, path, { ...options, format })
+          else
+            summary = await exportToStream(source, text => writeData(io.stdout, text), { ...options, format })
         })
         bar.stop()
         if (summary !== undefined) await printSummary(io, file, flags, summary)
@@ -91,6 +75,16 @@ export function createExportCommand({ io }: CommandContext): Command {
       }
     })
   })
+}
+
+function checkFormat(file: string, { format, since, until }: ExportFlags): void {
+  if (format === 'sqlite' && file === '-')
+    throw new GlynError('INVALID_ARGUMENT', 'A SQLite database cannot be written to stdout. Name a file.')
+  if (format !== 'sqlite' && (since ?? until) !== undefined)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      '--since and --until need --format sqlite. Other formats can be imported, so they must not have gaps; use --from with them.',
+    )
 }
 
 async function printSummary(io: Io, file: string, flags: ExportFlags, summary: ExportSummary): Promise<void> {
@@ -106,65 +100,4 @@ async function printSummary(io: Io, file: string, flags: ExportFlags, summary: E
     `token  ${token === '' ? 'none' : token}`,
   ]
   await writeLine(output, lines.join('\n'))
-}
-
-// `export` reads from a shared store, from the selected node, or from its data directory if the node is not running.
-
-async function withEventSource(
-  io: Io,
-  flags: StoreFlags & Pick<ExportFlags, 'upcast' | 'order'>,
-  call: (source: EventSource) => Promise<void>,
-): Promise<void> {
-  const { upcast = false } = flags
-  const { order } = readFlags({ order: subscribeOptions.order }, flags) as Pick<ExportFlags, 'order'>
-  const isShared = await withDirectStore(flags, async opened => {
-    if (upcast) throw needsNode('a store by itself')
-    if (order !== undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
-    const { sharedSource } = await import('../../features/export/shared-store.ts')
-    await call(await sharedSource(opened))
-  })
-  if (isShared) return
-  const client = await openControlClient(io, flags)
-  try {
-    let source: EventSource
-    try {
-      source = await runningSource(client, { upcast, ...(order === undefined ? {} : { order }) })
-    } catch (error) {
-      const directory = dirname(client.name)
-      const isThere = client.name.endsWith(controlSocketName) && existsSync(join(directory, 'glyn.db'))
-      if (!hasCode(error, 'NODE_NOT_RUNNING') || !isThere) throw error
-      if (upcast) throw needsNode(`${directory}, where no node runs,`)
-      if (order !== undefined)
-        throw new GlynError(
-          'INVALID_ARGUMENT',
-          `--order ${order}: no node runs on ${directory}, and only a node knows the end of that order; start it first`,
-        )
-      await callStopped(io, directory, call)
-      return
-    }
-    await call(source)
-  } finally {
-    await client.close()
-  }
-}
-
-/** Only a running node has the upcasting code. */
-const needsNode = (source: string): GlynError =>
-  new GlynError(
-    'INVALID_ARGUMENT',
-    `--upcast: ${source} shows events only as they are stored; name a running node that has loaded the aggregates`,
-  )
-
-async function callStopped(
-  io: Io,
-  directory: string,
-  call: (source: EventSource) => Promise<void>,
-): Promise<void> {
-  const source = openStoppedSource(directory)
-  try {
-    await writeLine(io.stderr, `no node runs on ${directory}: reading its database`)
-    await call(source)
-  } finally {
-    source.close()
-  }
 }

@@ -1,13 +1,17 @@
-// `sql` runs one SELECT statement on a read model.
+// `sql` runs one SELECT statement on a read model, or on a temporary copy of the history.
 import { Command } from 'commander'
 import { type SqlAnswer, type SqlValue, sqlLimits } from '../../api/queries-api.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { GlynError } from '../../core/errors.ts'
+import { addStoreOptions } from '../direct-store.ts'
+import { addHistoryOptions, type HistoryFlags, readSelection, showProgressOn } from '../history-flags.ts'
 import { type CommandContext, type Io, write, writeData, writeJson, writeLine } from '../io.ts'
 import { parseCount, parseDuration, parsePairs } from '../parse-arguments.ts'
+import { createProgressBar } from '../progress-bar.ts'
 import { showText } from '../show-value.ts'
+import { untilStopped } from '../stopping.ts'
 import { formatTable } from '../table.ts'
-import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
+import { addTargetOptions, withControlClient } from '../target.ts'
 
 const examples = `
 Examples:
@@ -15,11 +19,18 @@ Examples:
   $ glyn-node sql balance 'select amount from balance where id = :id' id=acc-1 --json
   $ glyn-node sql balance 'select name, sql from sqlite_schema'          its tables
   $ glyn-node sql balance 'select * from glyn_checkpoint' --csv          how far it is, by partition
+  $ glyn-node sql --events 'select event_type, count(*) from events group by 1'
+  $ glyn-node sql --events "select sum(data ->> 'amount') from events" --type bank_account --since 2026-03-01
 
 It runs in a process of its own, which can only read. :name in the statement takes the value of name=text or name:=json.
---json gives an integer beyond 2^53 as text, and a blob as {"base64":"…"}.`
+--json gives an integer beyond 2^53 as text, and a blob as {"base64":"…"}.
 
-interface SqlFlags extends TargetFlags {
+--events copies the history into a private temporary file first. Its table \`events\` has the columns aggregate_type,
+aggregate_id, sequence, event_type, version, time, data, metadata, command_id, log_partition and log_index.
+See docs/history-sql.md.`
+
+interface SqlFlags extends HistoryFlags {
+  readonly events?: boolean
   readonly limit: string
   readonly timeout: string
   readonly after?: string
@@ -30,10 +41,12 @@ interface SqlFlags extends TargetFlags {
 
 export function createSqlCommand({ io }: CommandContext): Command {
   const command = new Command('sql')
-    .description("Reads a query's read model with SQL: one select, nothing is ever written.")
-    .argument('<query>', 'the name of the query')
-    .argument('<statement>', 'one select')
+    .description("Reads a query's read model, or the history, with SQL: one select, nothing is ever written.")
+    .usage('[options] (<query> | --events) <statement> [parameters...]')
+    .argument('[query]', 'the name of the query; omit it with --events')
+    .argument('[statement]', 'one select')
     .argument('[parameters...]', 'for :name in the statement: name=text, or name:=json')
+    .option('--events', 'read the table `events`, a temporary copy of the history, instead of a read model')
     .option('--limit <rows>', 'rows at most', String(sqlLimits.rowsDefault))
     .option('--timeout <duration>', 'the statement is ended after it', '10s')
     .option('--after <token>', 'wait until the query has seen this position; now for all commands so far')
@@ -41,32 +54,106 @@ export function createSqlCommand({ io }: CommandContext): Command {
     .option('--json', 'one object: columns, rows, truncated')
     .option('--csv', 'comma-separated, with the names of the columns first')
     .addHelpText('after', examples)
-  return addTargetOptions(command).action(
-    async (name: string, statement: string, pairs: string[], flags: SqlFlags) => {
-      if (flags.json === true && flags.csv === true) {
-        throw new GlynError('INVALID_ARGUMENT', '--json and --csv are both given; allowed: one of them')
-      }
-      const limit = parseCount('--limit', flags.limit, sqlLimits.rowsMax)
-      const timeoutMs = parseDuration('--timeout', flags.timeout)
-      const parameters = parsePairs(pairs)
-      await withControlClient(io, flags, async client => {
-        const options = {
-          limit,
-          timeoutMs,
-          ...(flags.partial === true ? { partial: true } : {}),
-          ...(flags.after === undefined ? {} : { after: flags.after }),
-        }
-        const answer = await suggesting(
-          { UNKNOWN_QUERY: name },
-          client.queries.sql(name, statement, parameters, options),
-        )
-        if (flags.json === true) return await writeJson(io.stdout, answer)
-        if (flags.csv === true) await writeData(io.stdout, toCsv(answer))
-        else await write(io.stdout, toTable(io, answer))
-        if (answer.truncated) await writeLine(io.stderr, explainTruncated(answer, limit))
-      })
-    },
+  addTargetOptions(command).optionsGroup('Options with --events:')
+  addHistoryOptions(command)
+  return addStoreOptions(command).action(async (_query, _statement, _pairs, flags: SqlFlags) => {
+    checkFlags(flags)
+    const [name, text, ...pairs] = flags.events === true ? ['', ...command.args] : command.args
+    if (name === undefined || text === undefined)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `missing required argument '${name === undefined ? 'query' : 'statement'}'`,
+      )
+    if (flags.events === true && /^[\w-]+$/.test(text) && pairs.length > 0)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `--events takes no query name. Omit ${text}, and quote the statement.`,
+      )
+    const statement = {
+      text,
+      rows: parseCount('--limit', flags.limit, sqlLimits.rowsMax),
+      timeoutMs: parseDuration('--timeout', flags.timeout),
+      parameters: parsePairs(pairs),
+    }
+    if (flags.events === true) await askHistory(io, flags, statement)
+    else await askReadModel(io, flags, name, statement)
+  })
+}
+
+const historyOnly = [
+  'type',
+  'since',
+  'until',
+  'from',
+  'upcast',
+  'order',
+  'store',
+  'scope',
+  'partitions',
+] as const
+const readModelOnly = ['after', 'partial'] as const
+
+function checkFlags(flags: SqlFlags): void {
+  if (flags.json === true && flags.csv === true) {
+    throw new GlynError('INVALID_ARGUMENT', '--json and --csv are both given; allowed: one of them')
+  }
+  const misplaced = (flags.events === true ? readModelOnly : historyOnly).find(
+    name => flags[name] !== undefined,
   )
+  if (misplaced === undefined) return
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    flags.events === true
+      ? `--${misplaced} applies only to a read model. Omit it: --events reads every event that was acknowledged before it started.`
+      : `--${misplaced} applies only to the history. Omit it, or use --events instead of the name of a query.`,
+  )
+}
+
+interface Statement {
+  readonly text: string
+  readonly parameters: Readonly<Record<string, unknown>>
+  readonly rows: number
+  readonly timeoutMs: number
+}
+
+async function askReadModel(io: Io, flags: SqlFlags, name: string, statement: Statement): Promise<void> {
+  const { text, parameters, rows, timeoutMs } = statement
+  const options = {
+    limit: rows,
+    timeoutMs,
+    ...(flags.partial === true ? { partial: true } : {}),
+    ...(flags.after === undefined ? {} : { after: flags.after }),
+  }
+  await withControlClient(io, flags, async client => {
+    const answer = await suggesting(
+      { UNKNOWN_QUERY: name },
+      client.queries.sql(name, text, parameters, options),
+    )
+    await printAnswer(io, flags, answer, rows)
+  })
+}
+
+async function askHistory(io: Io, flags: SqlFlags, statement: Statement): Promise<void> {
+  const selection = readSelection(flags)
+  // These modules load the stores, which SQL on a read model does not need.
+  const { withEventSource } = await import('../history-source.ts')
+  const { selectFromHistory } = await import('../../diagnosis/history-sql/history-sql.ts')
+  await untilStopped(io, 'the temporary copy was removed', signal =>
+    withEventSource(io, flags, async source => {
+      const bar = createProgressBar(io, 'reading')
+      const options = { ...selection, ...statement, signal, onProgress: showProgressOn(bar) }
+      const answer = await selectFromHistory(source, options).finally(() => bar.stop())
+      for (const remark of source.remarks()) await writeLine(io.stderr, `not read: ${remark}`)
+      await printAnswer(io, flags, answer, statement.rows)
+    }),
+  )
+}
+
+async function printAnswer(io: Io, flags: SqlFlags, answer: SqlAnswer, limit: number): Promise<void> {
+  if (flags.json === true) return await writeJson(io.stdout, answer)
+  if (flags.csv === true) await writeData(io.stdout, toCsv(answer))
+  else await write(io.stdout, toTable(io, answer))
+  if (answer.truncated) await writeLine(io.stderr, explainTruncated(answer, limit))
 }
 
 function explainTruncated({ rows }: SqlAnswer, limit: number): string {

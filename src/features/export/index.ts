@@ -2,6 +2,8 @@
 
 export { gatherAggregates } from '../../aggregates/loaded-aggregates.ts'
 export { type EventSource, runningSource } from './event-source.ts'
+export { exportToSqlite } from './export-sqlite.ts'
+export { type RowOptions, readRows } from './read-rows.ts'
 export { type ExportSummary, exportToFile, exportToStream } from './run-export.ts'
 export {
   checkExport,

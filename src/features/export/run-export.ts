@@ -71,9 +71,13 @@ export async function exportToFile(
   }
 }
 
-async function writeFile(source: EventSource, file: string, options: ExportOptions): Promise<ExportSummary> {
+export function refuseExisting(file: string): void {
   if (existsSync(file))
     throw new GlynError('INVALID_ARGUMENT', `${file} is there already; name another file, or move it away`)
+}
+
+async function writeFile(source: EventSource, file: string, options: ExportOptions): Promise<ExportSummary> {
+  refuseExisting(file)
   const part = partOf(file)
   const header = headerOf(source, options)
   const found = existsSync(part) ? await readPart(part, header) : null
@@ -121,7 +125,8 @@ const headerOf = (source: EventSource, { format, from, types }: ExportOptions): 
   startedAt: new Date().toISOString(),
 })
 
-function parseKnown(from: string, { partitions }: EventSource): Positions {
+/** Throws INVALID_ARGUMENT for a position token that names a partition that the source does not have. */
+export function parseKnown(from: string, { partitions }: EventSource): Positions {
   const positions = parseToken(from)
   const unknown = [...positions.keys()].filter(partition => partition < 1 || partition > partitions)
   if (unknown.length === 0) return positions
@@ -240,7 +245,7 @@ async function writeAll(handle: FileHandle, bytes: Buffer, at: number): Promise<
  * Returns a function that releases the lock. The lock is in the temporary directory, because the target may be a
  * network share without locks. Throws INVALID_ARGUMENT while another process on this machine holds it.
  */
-function lockPart(part: string): () => void {
+export function lockPart(part: string): () => void {
   let lock: DirectoryLock
   try {
     const realPath = join(realpathSync(dirname(part)), basename(part))

@@ -1,0 +1,74 @@
+// Opens the history that `export` and `sql --events` read.
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { controlSocketName } from '../api/control-socket.ts'
+import { subscribeOptions } from '../api/subscribe-options.ts'
+import { GlynError, hasCode } from '../core/errors.ts'
+import { noOrder } from '../core/event-order.ts'
+import { type EventSource, runningSource } from '../features/export/index.ts'
+import { openStoppedSource } from '../features/export/stopped-source.ts'
+import { withDirectStore } from './direct-store.ts'
+import type { HistoryFlags } from './history-flags.ts'
+import { type Io, writeLine } from './io.ts'
+import { readFlags } from './option-flags.ts'
+import { openControlClient } from './target.ts'
+
+/** Reads from a shared store, from the selected node, or from its data directory if the node is not running. */
+export async function withEventSource(
+  io: Io,
+  flags: HistoryFlags,
+  call: (source: EventSource) => Promise<void>,
+): Promise<void> {
+  const { upcast = false } = flags
+  const { order } = readFlags({ order: subscribeOptions.order }, flags) as Pick<HistoryFlags, 'order'>
+  const isShared = await withDirectStore(flags, async opened => {
+    if (upcast) throw needsNode('a store by itself')
+    if (order !== undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
+    const { sharedSource } = await import('../features/export/shared-store.ts')
+    await call(await sharedSource(opened))
+  })
+  if (isShared) return
+  const client = await openControlClient(io, flags)
+  try {
+    let source: EventSource
+    try {
+      source = await runningSource(client, { upcast, ...(order === undefined ? {} : { order }) })
+    } catch (error) {
+      const directory = dirname(client.name)
+      const isThere = client.name.endsWith(controlSocketName) && existsSync(join(directory, 'glyn.db'))
+      if (!hasCode(error, 'NODE_NOT_RUNNING') || !isThere) throw error
+      if (upcast) throw needsNode(`${directory}, where no node runs,`)
+      if (order !== undefined)
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `--order ${order}: no node runs on ${directory}, and only a node knows the end of that order; start it first`,
+        )
+      await callStopped(io, directory, call)
+      return
+    }
+    await call(source)
+  } finally {
+    await client.close()
+  }
+}
+
+/** Only a running node has the upcasting code. */
+const needsNode = (source: string): GlynError =>
+  new GlynError(
+    'INVALID_ARGUMENT',
+    `--upcast: ${source} shows events only as they are stored; name a running node that has loaded the aggregates`,
+  )
+
+async function callStopped(
+  io: Io,
+  directory: string,
+  call: (source: EventSource) => Promise<void>,
+): Promise<void> {
+  const source = openStoppedSource(directory)
+  try {
+    await writeLine(io.stderr, `no node runs on ${directory}: reading its database`)
+    await call(source)
+  } finally {
+    source.close()
+  }
+}
