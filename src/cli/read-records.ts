@@ -104,6 +104,8 @@ export async function* readRecords(
     }
     // Neither trimming nor keeping the spaces is safe, because an earlier import may have kept them.
     if (String(id) !== String(id).trim()) refuse('id', id, 'an id without blanks around it')
+    for (const [field, name] of Object.entries({ type, event }))
+      if (String(name) !== String(name).trim()) refuse(field, name, 'a name without spaces around it')
     if (lostInSheet.test(String(id)))
       refuse('id', id, 'the id itself, so format its column as text in the spreadsheet, and save it again')
     // A date such as 01/02/2024 is ambiguous between locales.
@@ -117,8 +119,13 @@ export async function* readRecords(
     if (!(Number.isSafeInteger(version) && Number(version) > 0))
       refuse('version', version, 'a whole number from 1 on')
     const aggregate = { type: String(type), id: String(id) }
-    checkAggregateKey(aggregate)
-    checkName('event', event)
+    try {
+      checkAggregateKey(aggregate)
+      checkName('event', event)
+    } catch (cause) {
+      if (!(cause instanceof GlynError)) throw cause
+      throw new GlynError(cause.code, `${where}: ${cause.message}`, { cause, details: cause.details })
+    }
     const key = aggregateName(aggregate)
     if (/\P{ASCII}/u.test(key)) {
       const spelled = spellings.get(key.normalize()) ?? key
@@ -183,22 +190,21 @@ async function* readFlatObjects(
     keys = Object.keys(object)
     unseen = missingMappings(keys, unseen)
     const required = unseen.find(({ field }) => ['type', 'id', 'event', 'time'].includes(field.name))
-    if (required !== undefined) throw missingColumnError(required, keys)
+    if (required !== undefined) throw missingColumnError(required, keys, item.where)
     const values = Object.values(object)
     const entries = fieldsOfColumns(keys, mappings).flatMap((fields, index) =>
-      fields.map((field): Entry => {
-        const value = values[index]
-        // Other systems often have numeric ids.
-        return [
-          field,
-          field.isOwn && field.name === 'id' && Number.isSafeInteger(value) ? String(value) : value,
-        ]
-      }),
+      fields.map((field): Entry => [field, valueOfKey(values[index], field, item.where)]),
     )
     yield { ...item, fields: toFields(entries, item.where) }
   }
   // An optional key may be absent from any object, but one that no object has is probably misspelt.
   if (unseen[0] !== undefined && keys !== undefined) throw missingColumnError(unseen[0], keys)
+}
+
+function valueOfKey(value: unknown, { name, isOwn, isJson }: Field, where: string): unknown {
+  // Other systems often have numeric ids, and write amounts as strings.
+  if (isOwn && name === 'id' && Number.isSafeInteger(value)) return String(value)
+  return isJson && typeof value === 'string' ? parseCell(value.trim(), `${where}: ${name}:=`) : value
 }
 
 type Entry = readonly [field: Field, value: unknown]
@@ -295,6 +301,12 @@ function isHeader(cells: readonly string[], mappings: readonly ColumnMapping[]):
 }
 
 function noHeaderError(text: string, mappings: readonly ColumnMapping[]): GlynError {
+  const jsonLine = text.split('\n', headerLineMax).findIndex(line => /^\s*\[?\s*\{\s*"/.test(line))
+  if (jsonLine > 0)
+    return new GlynError(
+      'INVALID_ARGUMENT',
+      `Line ${jsonLine + 1} looks like JSON, but other text precedes it. Remove that text.`,
+    )
   // The likeliest header has the most mapped columns, and then the most cells. Among equals, it is the first.
   const [likeliest] = delimiters
     .flatMap(delimiter => firstRows(text, delimiter))

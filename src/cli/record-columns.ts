@@ -83,12 +83,16 @@ export const missingMappings = (
 
 const headersShownMax = 30
 
-export function missingColumnError({ field, header }: ColumnMapping, headers: readonly string[]): GlynError {
+export function missingColumnError(
+  { field, header }: ColumnMapping,
+  headers: readonly string[],
+  where = 'The file',
+): GlynError {
   const nearest = findNearest(header, headers)
   const shown = headers.slice(0, headersShownMax).map(one => JSON.stringify(one.slice(0, 80)))
   const hint = nearest === null ? '' : ` Did you mean ${JSON.stringify(nearest)}?`
   return new GlynError(
     'INVALID_ARGUMENT',
-    `The file has no column ${JSON.stringify(header)}, which --column names for ${field.name}.${hint} Its columns are ${shown.join(', ')}${headers.length > headersShownMax ? ', …' : ''}.`,
+    `${where} has no column ${JSON.stringify(header)}, which --column names for ${field.name}.${hint} Its columns are ${shown.join(', ')}${headers.length > headersShownMax ? ', …' : ''}.`,
   )
 }

@@ -59,6 +59,19 @@ t.test('the keys of JSON objects are mapped like columns', async t => {
   await t.rejects(read(file, ['id=case', 'time=at', 'clerk=who']), /no column "who"/)
 })
 
+t.test('JSON from other programs is read as it was meant, or refused with its line', async t => {
+  const record = (fields: object): string => JSON.stringify({ no: 'p', time: '2019-03-01', ...fields })
+  const flags = ['id=no', 'fee:=fee']
+  t.strictSame(await read(record({ fee: '12.5' }), flags), [['p', 'Noted', '2019-03-01', { fee: 12.5 }]])
+  await t.rejects(read(record({ fee: 'n/a' }), flags), /line 1: fee:=: "n\/a" is not JSON/)
+  await t.rejects(
+    read(record({ event: 'Noted ' }), flags),
+    /line 1: event is "Noted "; allowed: a name without spaces/,
+  )
+  await t.rejects(read(record({ event: 'No\tted' }), flags), /line 1: event is "No\\tted"/)
+  await t.rejects(read(`# exported today\n${record({})}`, flags), /Line 2 looks like JSON/)
+})
+
 t.test('a wrong mapping is refused', async t => {
   await t.rejects(read(log, []), /map them with --column id=<header>/)
   await t.rejects(
