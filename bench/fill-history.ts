@@ -42,8 +42,14 @@ export const databaseIn = (folder: string): string => join(folder, nodeName, 'gl
 /** A folder that was filled before is used as it is. Throws when it holds another number of events. */
 export async function fillHistory(
   folder: string,
-  { events, print }: { readonly events: number; readonly print: (line: string) => void },
+  options: {
+    readonly events: number
+    readonly print: (line: string) => void
+    /** Leaves the node in `blocks` empty, which saves most of the time. */
+    readonly rowsOnly?: boolean
+  },
 ): Promise<FilledHistory> {
+  const { events, print, rowsOnly = false } = options
   const filled = { rows: join(folder, 'rows'), blocks: join(folder, 'blocks') }
   // Written last: without it, the rest was interrupted.
   const marker = join(folder, 'events')
@@ -59,7 +65,10 @@ export async function fillHistory(
   cpSync(filled.rows, filled.blocks, { recursive: true })
   // A copy is open to everybody, and a node complains of that.
   chmodSync(join(filled.blocks, nodeName), 0o700)
-  const targets = [fillRows(databaseIn(filled.rows)), fillBlocks(databaseIn(filled.blocks))]
+  const targets = [
+    fillRows(databaseIn(filled.rows)),
+    ...(rowsOnly ? [] : [fillBlocks(databaseIn(filled.blocks))]),
+  ]
   const accounts = Map.groupBy(
     Array.from({ length: Math.ceil(events / eventsPerAccount) }, (_, number) => `acc-${number}`),
     id => partitionOf({ type: accountType, id }, partitions),
