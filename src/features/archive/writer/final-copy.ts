@@ -10,6 +10,7 @@ import { controllerPartition } from '../../../core/partition-of.ts'
 import type { Positions } from '../../../core/position.ts'
 import { parseToken } from '../../../core/token.ts'
 import type { Feed } from '../../../pubsub/feed.ts'
+import type { LogReader } from '../../../raft/raft.ts'
 import { pause, repeat, withHardDeadline, within } from '../../../time/waiting.ts'
 import type { KeyCopier } from '../keys/key-copier.ts'
 import { positionsOf } from './archive-tail.ts'
@@ -29,7 +30,8 @@ export type FinalCopy = (timeoutMs: number) => Promise<void>
 
 export interface FinalCopyNeeds extends WriterCallsInit {
   readonly log: Log
-  readonly feed: Pick<Feed, 'heads'>
+  readonly feed: Pick<Feed, 'heads' | 'readableThrough'>
+  readonly store: { log(partition: number): LogReader }
   readonly missingOf: (partition: number) => { readonly hasMajority: boolean } | null
 }
 
@@ -105,11 +107,27 @@ export function createFinalCopy(
     return token === undefined || copying !== null ? null : parseToken(token)
   }
 
+  /** Stopping nodes hand over their partitions, and each new leader appends an empty entry. A restore does not need those. */
+  function lastEntryWithContent(partition: number, head: number, archivedIndex: number): number {
+    if (head > feed.readableThrough(partition)) return head
+    const entries = init.store.log(partition)
+    let index = head
+    while (index > archivedIndex && entries.entries(index, index, 1)[0]?.kind === 'noop') index -= 1
+    return index
+  }
+
   async function reportMissing(reason: string): Promise<void> {
     const { location } = archiver.state()
     const archived = await archivedPositions()
     const missing = [...feed.heads()]
-      .map(([partition, last]) => ({ partition, first: (archived?.get(partition) ?? 0) + 1, last }))
+      .map(([partition, head]) => {
+        const archivedIndex = archived?.get(partition) ?? 0
+        return {
+          partition,
+          first: archivedIndex + 1,
+          last: lastEntryWithContent(partition, head, archivedIndex),
+        }
+      })
       .filter(({ partition, first, last }) => partition !== controllerPartition && first <= last)
     const advice =
       'Keep the data directories until "glyn-node archive sync" has succeeded on the running cluster'

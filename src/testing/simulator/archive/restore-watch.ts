@@ -136,6 +136,14 @@ export function createRestoreWatch(init: RestoreWatchInit): RestoreWatch {
     }
   }
 
+  /** The empty entries of new leaders at the end of a log need not be archived. */
+  function withoutEmptyEntries([partition, head]: readonly [number, number]): [number, number] {
+    const log = init.oracle.log(partition)
+    let index = head
+    while (log[index - 1]?.entry.kind === 'noop') index -= 1
+    return [partition, index]
+  }
+
   function logOf(node: SimulatedNode): Log {
     /** What the stopping node has to have archived. Null once it has logged that the archive lacks entries. */
     let promised: Promised | null = null
@@ -144,7 +152,7 @@ export function createRestoreWatch(init: RestoreWatchInit): RestoreWatch {
       if (/^(archive|key copy): /.test(message)) trace.record(`${node.peerId} logs: ${message}`)
       if (message === 'node: stopping') {
         promised = { positions: acknowledged(), withKeys: true }
-        const heads = [...(node.parts?.feed.heads() ?? [])]
+        const heads = [...(node.parts?.feed.heads() ?? [])].map(withoutEmptyEntries)
         known = new Map(heads.filter(([partition, index]) => partition !== controllerPartition && index > 0))
       } else if (message.startsWith('archive: the final copy failed')) promised = null
       else if (message.includes('The archive has every entry that this node knows of'))
