@@ -16,6 +16,7 @@ import type { JoiningResult } from './joining.ts'
 import { machineFacts } from './machine.ts'
 import type { Measurement } from './measure.ts'
 import type { OrdersResult } from './orders.ts'
+import type { ProjectionResult } from './projection.ts'
 import type { QueriesResult } from './queries.ts'
 import { medianMeasurements, ratiosOf } from './ratios.ts'
 import type { RebuildResult } from './rebuild.ts'
@@ -52,6 +53,7 @@ const partNames: readonly string[] = [
     'failover',
     'visibility',
     'rebuild',
+    'projection',
     'streams',
     'queries',
     'timers',
@@ -67,7 +69,7 @@ const partNames: readonly string[] = [
   ]),
 ]
 
-const usage = `  npm run bench                       raw limit, one node, three nodes, failover, visibility, isolation, rebuild, streams, queries, timers, growth, joining, threads, orders, costs, check, activities, fan-out: some 40 minutes
+const usage = `  npm run bench                       raw limit, one node, three nodes, failover, visibility, isolation, rebuild, projection, streams, queries, timers, growth, joining, threads, orders, costs, check, activities, fan-out: some 40 minutes
   npm run bench -- --peers            Emmett, Restate and NATS JetStream too; installs them into bench/peers/node_modules, except nats-server
   npm run bench -- --quick            a second per figure, three kills: to see that it works
   npm run bench -- --rounds 1         how often the parts are measured, one after the other; 3 if left out, the median counts
@@ -166,6 +168,7 @@ async function bench(): Promise<number> {
   let failover: FailoverResult | null = null
   let visibility: VisibilityResult | null = null
   let rebuild: RebuildResult | null = null
+  let projection: ProjectionResult | null = null
   let streams: StreamsResult | null = null
   let queries: QueriesResult | null = null
   let timers: TimersResult | null = null
@@ -218,6 +221,11 @@ async function bench(): Promise<number> {
     if (isWanted('failover')) failover = await attempt<FailoverResult>('failover', 'failover.ts')
     if (isWanted('visibility')) visibility = await attempt<VisibilityResult>('visibility', 'visibility.ts')
     if (isWanted('rebuild')) rebuild = await attempt<RebuildResult>('rebuild', 'rebuild.ts')
+    if (isWanted('projection')) {
+      const missing = postgresIsMissing()
+      if (missing === null) projection = await attempt<ProjectionResult>('projection', 'projection.ts')
+      else notes.push(`projection: not measured, because ${missing}`)
+    }
     if (isWanted('streams')) streams = await attempt<StreamsResult>('streams', 'streams.ts')
     if (isWanted('queries')) queries = await attempt<QueriesResult>('queries', 'queries.ts')
     if (isWanted('timers')) timers = await attempt<TimersResult>('timers', 'timers.ts')
@@ -243,6 +251,7 @@ async function bench(): Promise<number> {
       failover,
       visibility,
       rebuild,
+      projection,
       streams,
       queries,
       timers,

@@ -10,6 +10,7 @@ import type { JoiningResult, JoiningRound } from './joining.ts'
 import type { MachineFacts } from './machine.ts'
 import type { Measurement } from './measure.ts'
 import type { OrdersResult } from './orders.ts'
+import type { ProjectionResult } from './projection.ts'
 import type { QueriesResult } from './queries.ts'
 import type { Ratio } from './ratios.ts'
 import type { RebuildResult } from './rebuild.ts'
@@ -36,6 +37,7 @@ export interface BenchReport {
   readonly growth: GrowthResult | null
   readonly joining: JoiningResult | null
   readonly threads: ThreadsResult | null
+  readonly projection: ProjectionResult | null
   readonly orders: OrdersResult | null
   readonly history: HistoryResult | null
   readonly costs: CostsResult | null
@@ -70,6 +72,7 @@ export function formatReport(report: BenchReport): string {
     growth,
     joining,
     threads,
+    projection,
     orders,
     costs,
     check,
@@ -121,6 +124,7 @@ export function formatReport(report: BenchReport): string {
     ...rebuilds,
     ...(streams === null ? [] : [formatStreams(streams)]),
     ...(queries === null ? [] : [formatQueries(queries)]),
+    ...(projection === null ? [] : [formatProjection(projection)]),
     ...(orders === null ? [] : [formatOrders(orders)]),
     ...(history === null ? [] : [formatHistory(history)]),
     ...(costs === null ? [] : [formatCosts(costs)]),
@@ -161,6 +165,16 @@ function formatOrders({ rates, most }: OrdersResult): string {
   })
   for (const { perSecond, cpuMsPerOrder } of [...rates, most])
     table.push([perSecond.toFixed(0), cpuMsPerOrder.toFixed(1)])
+  return table.toString()
+}
+
+function formatProjection({ events, transactions, perSecond }: ProjectionResult): string {
+  const table = new Table({
+    ...plain,
+    head: ['events projected into PostgreSQL', 'transactions', 'events per second (goal: 5,000)'],
+    colAligns: ['right', 'right', 'right'],
+  })
+  table.push([events, transactions, Math.round(perSecond)].map(count => count.toLocaleString('en')))
   return table.toString()
 }
 

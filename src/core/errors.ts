@@ -58,7 +58,7 @@ export const errorTable = {
   HISTORY_TRUNCATED: kind(
     false,
     6,
-    'The shared store lost events that were read before: the place to go on from is not there any more.',
+    'Events that were read before are gone: the shared store lost them, or the cluster was restored.',
   ),
   STORE_OUTDATED: kind(false, 1, 'The data directory is an older copy of what it was.'),
   SEQUENCE_CONFLICT: kind(

@@ -33,6 +33,23 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     ],
   },
   {
+    name: 'projections',
+    holds: "A projection counts each event once in the user's database, and notices a restored cluster",
+    promisedIn: ['projections.md'],
+    tests: [
+      'test/features/projections/project.test.ts',
+      'test/features/projections/lost-history.test.ts',
+      'test/edge/projection.edge.ts',
+      'test/sim/projections.long.ts',
+    ],
+  },
+  {
+    name: 'outbox',
+    holds: 'The recipes for webhooks and Kafka deliver each event at least once, in order',
+    promisedIn: ['outbox.md'],
+    tests: ['test/repository/outbox-examples.test.ts'],
+  },
+  {
     name: 'no-false-acknowledgement',
     holds: 'A minority acknowledges nothing, and answers no linearizable read',
     promisedIn: ['G5'],

@@ -1,9 +1,7 @@
-// The manual's recipes against double counting and double charging hold under the failures that they are written for.
+// The manual's recipe against double charging holds under the failures that it is written for.
 import '../support/resolve-glyn-node.ts'
-import { DatabaseSync } from 'node:sqlite'
 import t from 'tap'
 import type { Payments } from '../../examples/once/charge-once.ts'
-import { copyRevenue } from '../../examples/once/count-once.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
@@ -14,31 +12,10 @@ const hourMs = 3_600_000
 const order = defineAggregate({
   type: 'order',
   emptyState: {},
-  handle: (_state, { type, data }: { type: 'Charged' | 'OrderPlaced'; data: { cents: number[] } }) =>
+  handle: (_state, { type, data }: { type: 'OrderPlaced'; data: { cents: number[] } }) =>
     data.cents.map(cents => ({ type, data: { cents } })),
   apply: state => state,
 })
-
-t.test('each event counts once, at whichever event the program stops', t =>
-  onVirtualTime(t, async world => {
-    const node = await world.start('a', { aggregates: [order] })
-    await node.execute('order', 'ann', { type: 'Charged', data: { cents: [1, 10, 100] } })
-    await node.execute('order', 'bob', { type: 'Charged', data: { cents: [1000, 10_000] } })
-    for (const failsAt of [1, 10, 100, 1000, 10_000]) {
-      const db = new DatabaseSync(':memory:')
-      db.exec(`
-        create table revenue (customer text primary key, cents integer not null);
-        create trigger crash before insert on revenue when new.cents = ${failsAt}
-          begin select raise(abort, 'crash'); end`)
-      await t.rejects(copyRevenue(node, db), /crash/)
-      db.exec('drop trigger crash')
-      await copyRevenue(node, db)
-      await copyRevenue(node, db)
-      t.equal(db.prepare('select sum(cents) as cents from revenue').get()?.['cents'], 11_111)
-      db.close()
-    }
-  }),
-)
 
 for (const [when, outageMs] of [
   ['at once, before the search finds the charge', 0],

@@ -42,6 +42,14 @@ t.test('a transaction holds whole commands, and a failed one is repeated without
     await node.execute('till', 'ann', pay(1000))
     await catchUp(node, database, { filter: { eventTypes: ['Paid', 'Paid'] } })
     t.equal(database.cents(), 1333, 'a new run continues from the checkpoint')
+    world.kill('a')
+    const restarted = await world.start('a', options)
+    await world.advance(2000)
+    t.match(
+      await consumerOf(restarted),
+      { lag: 0, unknown: { length: 0 } },
+      'the reported progress is durable',
+    )
   }),
 )
 
@@ -185,6 +193,17 @@ t.test('a node without replicas serves upcast events, and a node that is cut off
     const progress = JSON.parse(required(database.tables.checkpoints['revenue']))
     await t.rejects(reader.projections.read('revenue', progress), { code: 'UNAVAILABLE' })
     await instance.stop()
+  }),
+)
+
+t.test('a projection receives decrypted events, and forget lists it', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', { ...options, aggregates: [{ ...till, subject: () => 'ann' }] })
+    await node.execute('till', 'ann', pay(7))
+    const database = createMemoryDatabase()
+    await catchUp(node, database)
+    t.equal(database.cents(), 7)
+    t.match(JSON.stringify(await node.forget('ann')), 'consumer revenue')
   }),
 )
 
