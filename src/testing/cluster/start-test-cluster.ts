@@ -143,9 +143,9 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
         save: (transaction, change) => store.save(transaction, change),
         async transaction(work, limit) {
           attempt += 1
-          await activity.track(attempt, () =>
-            runHandler(run, label, limit.signal, () => store.transaction(work, limit)),
-          )
+          await activity.track(attempt, async () => {
+            await runHandler(run, label, limit.signal, () => store.transaction(work, limit))
+          })
           attempt = 0
         },
       }
