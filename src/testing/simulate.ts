@@ -5,6 +5,7 @@ import type { AnyAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
 import type { FieldNames } from '../core/unknown-fields.ts'
 import { assertNodeVersion } from '../platform/version.ts'
+import { type AnyActivity, isActivity } from '../readers/activity/define-activity.ts'
 import type { AnyHandler } from '../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../readers/process/define-process.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'
@@ -24,6 +25,7 @@ import {
 import { billing, book, current, daybook, endAndCarry, keeper, porter, ticket } from './ending-setup.ts'
 import { confide, person } from './erasure-setup.ts'
 import { simulateFields } from './simulate-fields.ts'
+import { addActivityCounts } from './simulator/activities/activity-counts.ts'
 import { type ArchiveOptions, drawArchivePlan } from './simulator/archive/archive-plan.ts'
 import { customer, withCustomers } from './simulator/archive/customers.ts'
 import type { SimulatedClient } from './simulator/client.ts'
@@ -31,6 +33,7 @@ import type { GrowthStep } from './simulator/growth.ts'
 import type { Invariant } from './simulator/invariant.ts'
 import { type FaultKind, faultKinds } from './simulator/nemesis.ts'
 import { createDice, type Dice } from './simulator/seeded-random.ts'
+import { createSimulatedOutside, type SimulatedOutside } from './simulator/simulated-outside.ts'
 import { runSimulation } from './simulator/simulation.ts'
 import type { SimulationInit, SimulationPlan, SimulationReport } from './simulator/simulation-plan.ts'
 import type { TakenBackup } from './simulator/taken-backup.ts'
@@ -43,7 +46,13 @@ export interface SimulateOptions {
   /** Your aggregates. Defaults to the simulator's built-in counters. */
   readonly aggregates?: readonly AnyAggregate[]
   readonly queries?: readonly AnyQuery[]
-  readonly handlers?: readonly AnyHandler[]
+  /**
+   * Your handlers and activities. If they call a fake of an outside service, pass a function that creates the fake and
+   * returns them. It is called once per run.
+   */
+  readonly handlers?:
+    | readonly (AnyHandler | AnyActivity)[]
+    | ((outside: SimulatedOutside) => readonly (AnyHandler | AnyActivity)[])
   readonly processes?: readonly AnyProcess[]
   /** Each client calls this function repeatedly while faults are injected. */
   readonly workload?: (client: SimulatedClient) => Promise<void>
@@ -111,7 +120,7 @@ export interface SimulateOptions {
   readonly clockJumps?: boolean
   /**
    * Performs a rolling upgrade under load. The nodes start at the level of the last release without global order, and
-   * without the queries that need it. If omitted, it is enabled in some seeds with `ordered`.
+   * without activities and the queries that need that order. If omitted, it is enabled in some seeds with `ordered`.
    */
   readonly upgrades?: boolean
   /**
@@ -152,7 +161,16 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   assertNodeVersion()
   const { seed } = options
   checkOptions(options)
-  warnOfUnknownOptions(options)
+  const { outside, connect } = createSimulatedOutside(createDice(seed).apart('outside'))
+  const given = typeof options.handlers === 'function' ? options.handlers(outside) : options.handlers
+  if (options.handlers !== undefined && !Array.isArray(given))
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      'simulate: handlers must be a list, or a function that returns a list',
+    )
+  warnOfUnknownOptions(options, given)
+  // A new cluster has no checkpoints under former names.
+  const handlers = given?.map(withoutFormerName)
   const plan = planOf(options)
   const init: SimulationInit = {
     plan,
@@ -166,8 +184,9 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
     ],
     queries: options.queries ?? (options.aggregates === undefined ? queriesOf(plan) : []),
     agreeing: plan.ends && options.queries === undefined ? [current.name] : [],
-    // A new cluster has no checkpoints under former names.
-    handlers: options.handlers?.map(withoutFormerName) ?? [
+    activities: handlers?.filter(isActivity) ?? [],
+    connectOutside: connect,
+    handlers: handlers?.filter((one): one is AnyHandler => !isActivity(one)) ?? [
       ...(plan.reacts ? [witness, clerk] : []),
       ...(plan.ends ? [porter, keeper] : []),
     ],
@@ -182,7 +201,8 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   const { backup, ...report } = await runSimulation(plan.archive === null ? init : withArchive(init))
   if (!report.ok || backup === null) return { seed, plan, ...report, restored: 0 }
   const after = await runRestored(plan.archive === null ? init : withArchive(init), backup)
-  return { seed, plan, ...report, ...after, restored: backup.entries.length }
+  const activities = addActivityCounts(report.activities, after.activities)
+  return { seed, plan, ...report, ...after, activities, restored: backup.entries.length }
 }
 
 const withArchive = (init: SimulationInit): SimulationInit => ({
@@ -212,11 +232,11 @@ const restoredSeconds = 2
 async function runRestored(
   init: SimulationInit,
   restored: TakenBackup,
-): Promise<Pick<SimulateReport, 'ok' | 'violation' | 'story' | 'traceHash'>> {
+): Promise<Pick<SimulateReport, 'ok' | 'violation' | 'story' | 'traceHash' | 'activities'>> {
   const { plan, onLine } = init
   onLine?.('another cluster begins with the last backup')
   const nodes = Math.min(3, plan.nodes)
-  const { ok, violation, story, traceHash } = await runSimulation({
+  const { ok, violation, story, traceHash, activities } = await runSimulation({
     ...init,
     dice: createDice(plan.seed).apart('restored'),
     plan: {
@@ -235,14 +255,20 @@ async function runRestored(
     },
     restored,
   })
-  return { ok, story, traceHash, violation: violation === null ? null : `after a restore: ${violation}` }
+  return {
+    ok,
+    story,
+    traceHash,
+    activities,
+    violation: violation === null ? null : `after a restore: ${violation}`,
+  }
 }
 
-function warnOfUnknownOptions(options: SimulateOptions): void {
+function warnOfUnknownOptions(options: SimulateOptions, handlers: readonly object[] = []): void {
   warnOfArgument('simulate', options, simulateFields satisfies FieldNames<SimulateOptions>)
   for (const aggregate of options.aggregates ?? []) warnOfDefinition('aggregate', aggregate)
   for (const query of options.queries ?? []) warnOfDefinition('query', query)
-  for (const handler of options.handlers ?? []) warnOfDefinition('handler', handler)
+  for (const handler of handlers) warnOfDefinition('handler', handler)
   for (const process of options.processes ?? []) warnOfDefinition('process', process)
 }
 
@@ -371,7 +397,7 @@ function drawGrowth(first: Required<GrowthStep>, dice: Dice): readonly GrowthSte
 const drawMajority = (founders: number, dice: Dice): number =>
   dice.integer(Math.floor(founders / 2) + 1, founders)
 
-const withoutFormerName = <Definition extends AnyHandler | AnyProcess>(
+const withoutFormerName = <Definition extends AnyHandler | AnyActivity | AnyProcess>(
   definition: Definition,
 ): Definition => {
   const { formerly: _, ...rest } = definition

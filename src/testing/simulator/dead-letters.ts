@@ -1,7 +1,8 @@
-// An operator that retries the dead letters of handlers and process managers. Only listed entries are retried, one by
+// An operator that retries the dead letters of handlers, activities and process managers. Only listed entries are retried, one by
 // one, so an event that is neither handled nor listed keeps the cluster from converging.
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { isGlynError } from '../../core/errors.ts'
+import type { AnyActivity } from '../../readers/activity/define-activity.ts'
 import { type RefusedCommands, refusedType } from '../../readers/dead-letters/refused-commands.ts'
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
@@ -26,11 +27,13 @@ export function createDeadLetterRetries(init: {
   readonly dice: Dice
   readonly fleet: Pick<Fleet, 'ready'>
   readonly handlers: readonly AnyHandler[]
+  readonly activities: readonly AnyActivity[]
   readonly processes: readonly AnyProcess[]
   readonly violated: (text: string) => void
 }): () => void {
   const dice = init.dice.apart('dead letters')
-  const parking = init.handlers.filter(({ onError }) => onError === 'park')
+  // Any activity may park an event, for example if `onGiveUp` throws.
+  const parking = [...init.handlers.filter(({ onError }) => onError === 'park'), ...init.activities]
   let isRunning = false
 
   async function retryListed({ handlers, processes }: GlynNode): Promise<void> {

@@ -1,5 +1,6 @@
 // The phases of a simulation before the faults and after healing. A phase that misses its deadline is a violation.
 
+import type { AnyActivity } from '../../readers/activity/define-activity.ts'
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
@@ -69,6 +70,7 @@ export function createPhases(init: {
   readonly fleet: Fleet
   readonly queries: readonly AnyQuery[]
   readonly handlers: readonly AnyHandler[]
+  readonly activities: readonly AnyActivity[]
   readonly processes: readonly AnyProcess[]
   readonly reactions: ReactionWatch
   readonly health: Pick<HealthWatch, 'findWrongReport' | 'reports'>

@@ -25,6 +25,7 @@ import type { ParkedInput } from '../../readers/process/process-waiting.ts'
 import { idempotencyKeyOf } from '../../readers/reactions/restores.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { warningOfActions } from '../test-warnings.ts'
+import type { ActivityWatch } from './activities/activity-watch.ts'
 import { type CommitOracle, hasEnded } from './commit-oracle.ts'
 import type { TakenBackup } from './taken-backup.ts'
 import type { TraceSubject } from './trace.ts'
@@ -35,6 +36,8 @@ const delayMsAwaited = 10_000
 export interface ReactionWatchInit {
   readonly oracle: () => CommitOracle
   readonly handlers: readonly AnyHandler[]
+  /** Activities have their own checks, and their commands and their unfinished work count here too. */
+  readonly activities: Pick<ActivityWatch, 'commands' | 'committed' | 'missing' | 'findBlocker'>
   readonly processes: readonly AnyProcess[]
   readonly isGrouped: (type: string) => boolean
   readonly violated: (text: string, about: TraceSubject) => void
@@ -129,11 +132,11 @@ export class ReactionWatch {
   }
 
   /**
-   * True if a process manager sent this command to this aggregate, or to another one in its group, which may have
+   * True if a process manager or an activity sent this command to this aggregate, or to another one in its group, which may have
    * forwarded it.
    */
   wasDecided = (aggregate: AggregateKey, commandId: string): boolean => {
-    const target = this.#decided.get(commandId)?.aggregate
+    const target = this.#commandOf(commandId)?.aggregate
     if (target === undefined) return false
     const { isGrouped } = this.#init
     const isOfGroup = isGrouped(target.type) && isGrouped(aggregate.type)
@@ -143,10 +146,11 @@ export class ReactionWatch {
   }
 
   /** If this command reacts to a rejection, returns the event that caused the rejection. */
-  refusedBecauseOf = (commandId: string): string | undefined => this.#decided.get(commandId)?.because
+  refusedBecauseOf = (commandId: string): string | undefined => this.#commandOf(commandId)?.because
 
   /** The rows of one command were committed. */
   committed(rows: readonly StoredEvent[]): void {
+    if (this.#init.activities.committed(rows)) return
     for (const row of rows) {
       const process = processOf(row.aggregateType)
       if (process !== undefined && (row.type === unlistedType || row.type === removedEventType)) continue
@@ -192,6 +196,8 @@ export class ReactionWatch {
   /** Describes a reaction that still needs this event or process step, or returns null. */
   findBlocker(stored: StoredEvent): string | null {
     const { aggregateType: type, aggregateId: id, partition } = stored
+    const ofActivity = this.#init.activities.findBlocker(stored)
+    if (ofActivity !== null) return ofActivity
     if (processOf(type) !== undefined) {
       const [open] =
         [...this.#decided].find(
@@ -244,7 +250,11 @@ export class ReactionWatch {
       if (count !== null && count < due.size)
         return `handler ${key} has handled ${count} events of ${due.size}`
     }
-    return null
+    return this.#init.activities.missing()
+  }
+
+  #commandOf(commandId: string): Pick<DecidedCommand, 'aggregate' | 'because'> | undefined {
+    return this.#decided.get(commandId) ?? this.#init.activities.commands.get(commandId)
   }
 
   /** Records an application event. */
@@ -268,9 +278,10 @@ export class ReactionWatch {
     return passesSinceRenamed(filter, row, this.#init.oracle().renamed)
   }
 
-  /** Progress is tracked per partition, or per aggregate if the handler may park events. */
+  /** Progress is tracked per partition, or per aggregate if the handler may park events or runs concurrently. */
   #handledBy(handler: AnyHandler, partition: number, { type, id }: AggregateKey): Handled {
-    const of = handler.onError === 'park' ? aggregateName({ type, id }) : `partition ${partition}`
+    const isPerAggregate = handler.onError === 'park' || handler.concurrency !== undefined
+    const of = isPerAggregate ? aggregateName({ type, id }) : `partition ${partition}`
     const key = `${handler.name} of ${of}`
     const known = this.#handled.get(key)
     if (known !== undefined) return known

@@ -6,6 +6,7 @@ import { durationMs } from '../../core/delay.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { forgottenEventType, type Removed, removedEventType } from '../../core/system-types.ts'
 import { currentTypes } from '../../core/upcast.ts'
+import { activityProcess, endedInstancesKeptFor } from '../../readers/activity/activity-steps.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import {
   type InstanceState,
@@ -46,6 +47,7 @@ export function createRemovalWatch(init: {
   readonly aggregates: readonly AnyAggregate[]
   readonly queries: readonly AnyQuery[]
   readonly processes: readonly AnyProcess[]
+  readonly activities: readonly { readonly name: string }[]
   readonly reactions: Pick<ReactionWatch, 'findBlocker'>
   readonly consumers: Pick<SimulatedConsumers, 'findBlocker'>
   /** The members of the cluster. */
@@ -65,6 +67,10 @@ export function createRemovalWatch(init: {
       [`carried/${type}`, carry?.keepFor] as const,
     ]),
     ...init.processes.map(({ name, keepFor }) => [`ended/${instanceType(name)}`, keepFor] as const),
+    // The instance of an activity ends with its aggregate.
+    ...(init.aggregates.some(({ ends }) => ends !== undefined) ? init.activities : []).map(
+      ({ name }) => [`ended/${instanceType(activityProcess(name))}`, endedInstancesKeptFor] as const,
+    ),
   ])
   const committedMs = new WeakMap<StoredEvent, number>()
   /**

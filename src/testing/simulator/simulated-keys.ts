@@ -2,6 +2,7 @@
 // cluster or after the nodes have destroyed the key.
 import { hash } from 'node:crypto'
 import type { StoredEvent } from '../../core/record.ts'
+import { createReasons, type Reasons } from '../../readers/dead-letters/reasons.ts'
 import { openRow, openState, type StateIdentity } from '../../store/event-cipher.ts'
 import { type KeyReader, type KeyStore, type KnownKeys, keyBuckets } from '../../store/key-store.ts'
 
@@ -18,6 +19,12 @@ export const decryptRow = (row: StoredEvent): StoredEvent => openRow(everyKey, r
 /** Returns the state in plain text, or undefined if it is damaged. */
 export const decryptSnapshot = (snapshot: StateIdentity & { readonly state: string }): string | undefined =>
   openState(everyKey, snapshot.state, snapshot)?.state
+
+/** Decrypts the results of activities. It encrypts nothing. */
+export const simulatedReasons: Reasons = createReasons(
+  { sealState: () => undefined, openState: (text, identity) => openState(everyKey, text, identity) },
+  () => false,
+)
 
 /** A copy of everything in a key store. */
 export function exportKeys(store: KeyStore): KnownKeys {

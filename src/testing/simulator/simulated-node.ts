@@ -18,6 +18,7 @@ import type { NodeTuning } from '../../node/node-tuning.ts'
 import { startNode } from '../../node/start-node.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import type { DataDirectory } from '../../platform/data-directory.ts'
+import type { AnyActivity } from '../../readers/activity/define-activity.ts'
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
@@ -51,6 +52,7 @@ export interface SimulatedWorld {
   readonly aggregates: readonly AnyAggregate[]
   readonly queriesOf: (peerId: string) => readonly AnyQuery[]
   readonly handlersOf: (peerId: string) => readonly AnyHandler[]
+  readonly activitiesOf?: (peerId: string, process: SimulatedProcess) => readonly AnyActivity[]
   readonly processes: readonly AnyProcess[]
   readonly settings: Omit<ClusterSettings, 'clusterId'>
   readonly timing: RaftTiming
@@ -124,7 +126,7 @@ export interface SimulatedNode {
 const replacing = { byNameMs: 1500, backMs: 500 }
 /** The limit is low because a short run produces few checkpoints. */
 const checkpointsPerPartMax = 3
-/** The previous release is simulated by the current code at a lower level, without ordered queries. */
+/** The previous release is simulated by the current code at a lower level, without ordered queries and activities. */
 const olderRelease: ReleaseLevels = { understood: levelForCuts - 1, needed: levelForCuts - 1, wayBackMs: 0 }
 /** The simulation never downgrades, so it needs no downgrade period. */
 const newRelease: ReleaseLevels = { ...thisRelease, wayBackMs: 0 }
@@ -284,6 +286,7 @@ export function createSimulatedNode(
 
   async function run(own: SimulatedProcess, entry: Pick<NodeOptions, 'bootstrap' | 'expect'>): Promise<void> {
     const isSupported = ({ order }: AnyQuery): boolean => order === undefined || release !== olderRelease
+    const activities = release === olderRelease ? [] : (world.activitiesOf?.(peerId, own) ?? [])
     const options: NodeOptions = {
       topic: world.settings.topic,
       scope: world.settings.scope,
@@ -299,7 +302,7 @@ export function createSimulatedNode(
       timing: world.timing,
       aggregates: world.aggregates,
       queries: world.queriesOf(peerId).filter(isSupported).map(withRecordedDatabase),
-      handlers: world.handlersOf(peerId),
+      handlers: [...world.handlersOf(peerId), ...activities],
       processes: world.processes,
       onFatal: () => end(own, 'failed'),
       onLeft: () => end(own, 'failed'),

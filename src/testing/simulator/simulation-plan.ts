@@ -1,10 +1,12 @@
 // The input and the report of a simulation.
 import type { CopyLimits } from '../../cluster/copying.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { AnyActivity } from '../../readers/activity/define-activity.ts'
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import type { RaftTiming } from '../../replication/raft-engine.ts'
+import type { ActivityCounts } from './activities/activity-counts.ts'
 import type { ArchiveCounts } from './archive/archive-counts.ts'
 import type { ArchivePlan } from './archive/archive-plan.ts'
 import type { SimulatedClient } from './client.ts'
@@ -12,6 +14,7 @@ import type { GrowthStep } from './growth.ts'
 import type { Invariant } from './invariant.ts'
 import type { FaultKind } from './nemesis.ts'
 import type { Dice } from './seeded-random.ts'
+import type { OutsideRun } from './simulated-outside.ts'
 import type { TakenBackup } from './taken-backup.ts'
 
 /** The parameters of a run, derived from the seed and the options. */
@@ -83,6 +86,9 @@ export interface SimulationInit {
   /** The names of the queries whose rows must be the same after a rebuild, even if events were removed. */
   readonly agreeing: readonly string[]
   readonly handlers: readonly AnyHandler[]
+  readonly activities: readonly AnyActivity[]
+  /** Gives the fakes of outside services the time of this cluster. */
+  readonly connectOutside: (run: OutsideRun) => void
   readonly processes: readonly AnyProcess[]
   /** Each client calls this function repeatedly while faults are injected. */
   readonly workload: (client: SimulatedClient) => Promise<void>
@@ -117,6 +123,8 @@ export interface SimulationReport {
   readonly consumed: number
   /** The number of subjects that were forgotten. */
   readonly forgotten: number
+  /** What the activities did. All counts are 0 without activities. */
+  readonly activities: Readonly<ActivityCounts>
   /** The counts of the archive checks, or null without an archive. */
   readonly archive: ArchiveCounts | null
   /** The number of log entries that were restored into a new cluster, or 0 without a restore. */

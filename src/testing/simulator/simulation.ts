@@ -11,13 +11,15 @@ import type { Position } from '../../core/position.ts'
 import { orderOf } from '../../core/token.ts'
 import { secretAggregate } from '../../features/claims/index.ts'
 import { retentionAggregate } from '../../features/retention/index.ts'
+import { activityAggregate, activityProcess } from '../../readers/activity/activity-steps.ts'
 import { consumersAggregate } from '../../readers/consumer/consumer.ts'
 import { parkedAggregate } from '../../readers/dead-letters/parked-events.ts'
 import { refusedAggregate } from '../../readers/dead-letters/refused-commands.ts'
-import type { AnyProcess } from '../../readers/process/define-process.ts'
-import { processAggregate } from '../../readers/process/process-aggregate.ts'
+import { instanceType, processAggregate } from '../../readers/process/process-aggregate.ts'
 import { checkpointAggregate } from '../../readers/reactions/checkpoint-aggregate.ts'
 import { restoredAggregate } from '../../readers/reactions/restores.ts'
+import { resumeAfterRestore, startSkippingToGiveUp } from './activities/activity-phases.ts'
+import { ActivityWatch } from './activities/activity-watch.ts'
 import { startAnswerWatch, withGapReport } from './answer-watch.ts'
 import { createArchiveWorld } from './archive/archive-world.ts'
 import { customer } from './archive/customers.ts'
@@ -68,11 +70,12 @@ export async function runSimulation(
   const time = createVirtualTime()
   const trace = createTrace({ now: time.now, onLine: init.onLine })
   const aggregates = new Map(
-    [...init.aggregates, ...ownAggregates(init.processes)].map(definition => [definition.type, definition]),
+    [...init.aggregates, ...ownAggregates(init)].map(definition => [definition.type, definition]),
   )
   let violation: Violation | null = null
   let pluginsThrow = 0
   let isOver = false
+  let isEnding = false
 
   const violated = (text: string, about: TraceSubject = {}): void => {
     if (violation !== null) return
@@ -114,7 +117,21 @@ export async function runSimulation(
   })
   const pluginDice = dice.apart('plugins')
   const mayThrow = (): boolean => pluginsThrow > 0 && pluginDice.chance(pluginsThrow)
+  const olderMember = (): string | undefined => present().find(({ isOlder }) => isOlder)?.peerId
+  init.connectOutside({ time, violated, isHealed: () => isEnding })
+  const activities = new ActivityWatch({
+    oracle: () => oracle,
+    activities: init.activities,
+    mayStartLate: plan.upgrades || restored !== undefined,
+    olderMember,
+    isHealed: () => isEnding,
+    mayThrow,
+    record: trace.record,
+    violated,
+    restored,
+  })
   const reactions = new ReactionWatch({
+    activities,
     oracle: () => oracle,
     handlers: init.handlers,
     processes: init.processes,
@@ -164,6 +181,7 @@ export async function runSimulation(
     aggregates: init.aggregates,
     queries: init.queries,
     processes: init.processes,
+    activities: init.activities,
     reactions,
     violated,
     oracle: () => oracle,
@@ -179,7 +197,7 @@ export async function runSimulation(
     now: time.now,
     violated,
     isAskedFor: isOrdered,
-    olderMember: () => present().find(({ isOlder }) => isOlder)?.peerId,
+    olderMember,
   })
   const archive =
     plan.archive &&
@@ -216,6 +234,7 @@ export async function runSimulation(
         .map(query => withGapReport(query, oracle, plan.partitions))
         .map(query => ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId)),
     handlersOf: peerId => reactions.handlers(peerId),
+    activitiesOf: (peerId, process) => activities.activities(peerId, process),
     processes: reactions.processes(),
     settings: {
       topic: 'simulation',
@@ -318,10 +337,12 @@ export async function runSimulation(
     isViolated,
     queries: init.queries,
     handlers: init.handlers,
+    activities: init.activities,
     processes: init.processes,
     isCodeBroken: () => pluginsThrow > 0,
   })
   const { converge } = phases
+  const activityPhases = { ...outside, dice: dice.apart('activities'), watch: activities }
   const orderPhases = createOrderPhases({
     plan,
     time,
@@ -353,7 +374,6 @@ export async function runSimulation(
     })
   const clients = Array.from({ length: plan.clients }, (_, index) => clientOf(firstClient + index))
   let working = clients.length
-  let isEnding = false
   let backups: Backups | undefined
   async function work(client: ClientHandle, roundsMax = Number.POSITIVE_INFINITY): Promise<void> {
     const reportingErrors = async (action: () => Promise<void>): Promise<void> => {
@@ -395,6 +415,7 @@ export async function runSimulation(
         onEvent: erasure.read,
       })
     }
+    await resumeAfterRestore(activityPhases)
     await converge(formingMsMax, 'the cluster forms', () => null)
     if (typeof restored?.orderToken === 'string' && !isViolated())
       await orderPhases.checkRefusesToken(restored.orderToken)
@@ -447,6 +468,7 @@ export async function runSimulation(
     nemesis.heal()
     archive?.heal()
     setClocksRight?.()
+    if (init.activities.length > 0) startSkippingToGiveUp(activityPhases)
     for (const copy of fleet.copies) for (const other of present()) network.heal(copy.peerId, other.peerId)
     if (!isViolated()) trace.record('everything is healed')
     await converge(
@@ -507,13 +529,14 @@ export async function runSimulation(
     removed: [...oracle.released.values()].reduce((a, b) => a + b, 0),
     consumed: consumers.handledCount(),
     forgotten: erasure.forgottenCount(),
+    activities: activities.counts,
     archive: archive?.counts() ?? null,
     backup: archive === null ? backup : archive.restoreInsteadOf(backup),
   }
 }
 
-/** The system aggregates that the nodes host, including those of the process managers. */
-const ownAggregates = (processes: readonly AnyProcess[]): readonly AnyAggregate[] => [
+/** The system aggregates that the nodes host, including those of process managers and activities. */
+const ownAggregates = ({ processes, activities }: SimulationInit): readonly AnyAggregate[] => [
   checkpointAggregate,
   consumersAggregate,
   refusedAggregate,
@@ -525,6 +548,7 @@ const ownAggregates = (processes: readonly AnyProcess[]): readonly AnyAggregate[
   cutsAggregate,
   retentionAggregate,
   ...processes.map(process => processAggregate(process)),
+  ...activities.flatMap(({ name }) => activityAggregate(instanceType(activityProcess(name))) ?? []),
 ]
 
 interface Violation {
