@@ -21,6 +21,7 @@ import type { QueriesResult } from './queries.ts'
 import { medianMeasurements, ratiosOf } from './ratios.ts'
 import type { RebuildResult } from './rebuild.ts'
 import type { BenchSettings } from './settings.ts'
+import type { SqlEventsResult } from './sql-events.ts'
 import type { StreamsResult } from './streams.ts'
 import { type BenchReport, formatReport, type MeasuredPart } from './table.ts'
 import type { ThreadsResult } from './threads.ts'
@@ -65,18 +66,19 @@ const partNames: readonly string[] = [
     'check',
     'activities',
     'fan-out',
+    'sql-events',
     'history',
   ]),
 ]
 
-const usage = `  npm run bench                       raw limit, one node, three nodes, failover, visibility, isolation, rebuild, projection, streams, queries, timers, growth, joining, threads, orders, costs, check, activities, fan-out: some 40 minutes
+const usage = `  npm run bench                       raw limit, one node, three nodes, failover, visibility, isolation, rebuild, projection, streams, queries, timers, growth, joining, threads, orders, costs, check, activities, fan-out, sql-events: some 40 minutes
   npm run bench -- --peers            Emmett, Restate and NATS JetStream too; installs them into bench/peers/node_modules, except nats-server
   npm run bench -- --quick            a second per figure, three kills: to see that it works
   npm run bench -- --rounds 1         how often the parts are measured, one after the other; 3 if left out, the median counts
   npm run bench -- --only one-node    one part (${partNames.join(', ')}); several times
   npm run bench -- --only history     a long history in rows and in blocks; only when it is named, some 20 minutes
   npm run bench -- --events <count>   of that history; 20,000,000 if left out, which take 8 GB
-  npm run bench -- --history <folder> keeps that history there, and uses it again if it is there
+  npm run bench -- --history <folder> keeps that history (or that of sql-events) there, and uses it again if it is there
   npm run bench -- --json <file>      the report as JSON
   npm run bench -- --dir <folder>     measures on the disk of this folder (bench/results if left out)`
 
@@ -180,6 +182,7 @@ async function bench(): Promise<number> {
   let check: CheckResult | null = null
   let activities: readonly Figure[] | null = null
   let fanOut: readonly Figure[] | null = null
+  let sqlEvents: SqlEventsResult | null = null
   let history: HistoryResult | null = null
   let failures = 0
   const attempt = async <Result>(name: string, file: string, timeoutMs?: number): Promise<Result | null> => {
@@ -237,6 +240,7 @@ async function bench(): Promise<number> {
     if (isWanted('check')) check = await attempt<CheckResult>('check', 'check.ts')
     if (isWanted('activities')) activities = await attempt<Figure[]>('activities', 'activities.ts')
     if (isWanted('fan-out')) fanOut = await attempt<Figure[]>('fan-out', 'fan-out.ts')
+    if (isWanted('sql-events')) sqlEvents = await attempt<SqlEventsResult>('sql-events', 'sql-events.ts')
     if (flags.only.includes('history') && !isInterrupted)
       history = await attempt<HistoryResult>('history', 'history.ts', historyTimeoutMs)
     const report: BenchReport = {
@@ -263,6 +267,7 @@ async function bench(): Promise<number> {
       check,
       activities,
       fanOut,
+      sqlEvents,
       history,
       ratios: ratiosOf(measured, { rebuild, streams, joining }),
       notes,

@@ -14,6 +14,7 @@ import type { ProjectionResult } from './projection.ts'
 import type { QueriesResult } from './queries.ts'
 import type { Ratio } from './ratios.ts'
 import type { RebuildResult } from './rebuild.ts'
+import type { SqlEventsResult } from './sql-events.ts'
 import type { StreamsResult } from './streams.ts'
 import type { ThreadsResult } from './threads.ts'
 import type { TimersResult } from './timers.ts'
@@ -44,6 +45,7 @@ export interface BenchReport {
   readonly check: CheckResult | null
   readonly activities: readonly Figure[] | null
   readonly fanOut: readonly Figure[] | null
+  readonly sqlEvents: SqlEventsResult | null
   readonly ratios: readonly Ratio[]
   /** What was not measured, or failed, and why. */
   readonly notes: readonly string[]
@@ -78,6 +80,7 @@ export function formatReport(report: BenchReport): string {
     check,
     activities,
     fanOut,
+    sqlEvents,
     history,
     ratios,
     notes,
@@ -131,6 +134,7 @@ export function formatReport(report: BenchReport): string {
     ...(check === null ? [] : [formatCheck(check)]),
     ...(activities === null ? [] : [formatFigures('activities', activities)]),
     ...(fanOut === null ? [] : [formatFigures('fan-out', fanOut)]),
+    ...(sqlEvents === null ? [] : [formatSqlEvents(sqlEvents)]),
     ...(timers === null ? [] : [formatTimers(timers)]),
     ...(growth === null ? [] : [formatGrowth(growth)]),
     ...(joining === null ? [] : [formatJoining(joining)]),
@@ -231,17 +235,11 @@ function formatCosts({ costs }: CostsResult): string {
   return table.toString()
 }
 
-function formatCheck({ orders, events, times, memory }: CheckResult): string {
+/** A table whose rows compare a measurement with a baseline, and their ratio with an upper limit. */
+function createRatioTable(title: string) {
   const table = new Table({
     ...plain,
-    head: [
-      `check of ${orders.toLocaleString('en')} orders (${events.toLocaleString('en')} events)`,
-      'baseline',
-      'measured',
-      'ratio',
-      'goal',
-      '',
-    ],
+    head: [title, 'baseline', 'measured', 'ratio', 'goal', ''],
     colAligns: ['left', 'right', 'right', 'right', 'right', 'left'],
   })
   const row = (what: string, baseline: number, measured: number, goal: number): void => {
@@ -255,6 +253,22 @@ function formatCheck({ orders, events, times, memory }: CheckResult): string {
       ratio <= goal ? 'reached' : 'missed',
     ])
   }
+  return { table, row }
+}
+
+function formatSqlEvents({ events, sources }: SqlEventsResult): string {
+  const { table, row } = createRatioTable(`sql --events on ${events.toLocaleString('en')} events`)
+  for (const { source, exportSeconds, sqlSeconds, bytes, bytesForTenth } of sources) {
+    row(`seconds from ${source}, against export`, exportSeconds, sqlSeconds, 2)
+    row(`MB from ${source}, against a tenth of the events`, bytesForTenth / 1e6, bytes / 1e6, 1.5)
+  }
+  return table.toString()
+}
+
+function formatCheck({ orders, events, times, memory }: CheckResult): string {
+  const { table, row } = createRatioTable(
+    `check of ${orders.toLocaleString('en')} orders (${events.toLocaleString('en')} events)`,
+  )
   for (const { source, exportSeconds, checkSeconds } of times)
     row(`seconds from ${source}, against export`, exportSeconds, checkSeconds, 4)
   const [short, long] = memory
