@@ -1,4 +1,4 @@
-// README.md, docs/cli.md, docs/commands.md, and the snippets of docs/http.md and docs/operations.md, are true: their files are written
+// README.md, docs/cli.md, docs/commands.md, and the snippets of docs/http.md and docs/quorum-loss.md, are true: their files are written
 // and their commands run, from top to bottom, on real nodes.
 import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -149,11 +149,11 @@ t.test('the commands run', async t => {
     await curl(t, folder, batches.join())
   })
 
-  await t.test('docs/operations.md: what recover would do', async t => {
+  await t.test('docs/quorum-loss.md: what recover would do', async t => {
     for (const node of nodes.toReversed()) t.equal(await node.stop(), 0)
     symlinkSync('node-2', join(folder, 'node-4'), 'dir')
     // The others are for a cluster of several machines.
-    const lines = linesOf('docs/operations.md').filter(line => line.startsWith('glyn-node recover'))
+    const lines = linesOf('docs/quorum-loss.md').filter(line => line.startsWith('glyn-node recover'))
     t.strictSame(lines, ['glyn-node recover --data-dir ./node-3 --data-dir ./node-4'])
     const { code, out, err } = await runCli(folder, (lines[0] ?? '').split(' ').slice(1))
     // Two of three are a majority: there is nothing to recover.
