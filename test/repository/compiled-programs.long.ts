@@ -18,11 +18,14 @@ const documents = [
   'docs/library.md',
   'docs/queries.md',
   'docs/reactions.md',
+  'docs/retention.md',
+  'docs/snapshots.md',
   'docs/stores.md',
   'docs/testing.md',
   'docs/timers.md',
   'docs/tutorial.md',
   'docs/types.md',
+  'docs/unique.md',
 ]
 
 /** The folder as a reader has it at each moment: a file that the document changes begins another one. */

@@ -1,7 +1,7 @@
 // docs/library.md and docs/aggregates.md: every program runs as it stands there, in a process of its own.
 import { execFile, spawn } from 'node:child_process'
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
@@ -17,7 +17,11 @@ const hooks = join(root, 'test', 'support', 'resolve-glyn-node.ts')
 t.test('the programs of docs/library.md', async t => {
   const folder = directoryOf(t)
   cpSync(join(root, 'config'), join(folder, 'config'), { recursive: true })
-  for (const { language, file, text } of ['docs/library.md', 'docs/aggregates.md'].flatMap(snippetsOf)) {
+  // test/e2e/page-examples.edge.ts runs the commands of docs/aggregates.md. Its files stay out of the bank's config directory.
+  const aggregates = snippetsOf('docs/aggregates.md')
+    .filter(({ language }) => language === 'ts')
+    .map(snippet => ({ ...snippet, file: snippet.file === null ? null : basename(snippet.file) }))
+  for (const { language, file, text } of [...snippetsOf('docs/library.md'), ...aggregates]) {
     if (text.startsWith('// part of ')) continue
     if (file === null) throw new Error(`a snippet of ${language} without a name: ${text}`)
     writeFileSync(join(folder, file), text)
