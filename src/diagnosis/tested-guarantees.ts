@@ -70,7 +70,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   {
     name: 'closed',
     holds: 'Without the secret of the cluster, or the right of a token, nobody joins, reads or writes',
-    promisedIn: ['G7', 'access.md', 'http.md'],
+    promisedIn: ['G7', 'security.md', 'rotate-secrets.md', 'access.md', 'http.md'],
     tests: [
       'test/e2e/strangers.edge.ts',
       'test/mesh/private-network.system.ts',
@@ -118,6 +118,14 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
         'custom-store.md',
         'frameworks.md',
         'first-years.md',
+        'how-it-works.md',
+        'coming-from.md',
+        'glossary.md',
+        'json.md',
+        'limits.md',
+        'sizing.md',
+        'snapshots.md',
+        'troubleshooting.md',
         'settings.md',
         'dashboard.md',
       ],
@@ -125,6 +133,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     tests: [
       'test/repository/documents.test.ts',
       'test/repository/readme.system.ts',
+      'test/e2e/page-examples.edge.ts',
       'test/repository/library-document.long.ts',
       'test/repository/first-years-document.system.ts',
       'test/repository/frameworks-document.system.ts',

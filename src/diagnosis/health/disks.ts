@@ -51,7 +51,7 @@ const checkDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[] =>
 export const ownStoreCheck: HealthCheck<StatusSources> = {
   name: 'own-store',
   holds: 'What a node has confirmed rests in its folder, which nobody else holds up or takes away',
-  promisedIn: ['G1', 'stores.md'],
+  promisedIn: ['G1', 'stores.md', 'data-directory.md'],
   kind: 'disk',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
@@ -61,7 +61,7 @@ export const ownStoreCheck: HealthCheck<StatusSources> = {
 export const diskSpaceCheck: HealthCheck<StatusSources> = {
   name: 'disk-space',
   holds: 'Each disk has room for what comes',
-  promisedIn: ['G1', 'production.md'],
+  promisedIn: ['G1', 'production.md', 'disk-full.md'],
   kind: 'disk',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

@@ -270,7 +270,7 @@ export const certificateCheck: HealthCheck<StatusSources> = {
 export const releasesCheck: HealthCheck<StatusSources> = {
   name: 'releases',
   holds: 'Each member can read what the others write',
-  promisedIn: ['ARCHITECTURE.md', 'operations.md'],
+  promisedIn: ['ARCHITECTURE.md', 'upgrading.md'],
   kind: 'upgrade',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,

@@ -174,7 +174,7 @@ function checkStalledMoves({ stalledMoves, state, contacts, only }: StatusSource
 export const commandsCheck: HealthCheck<StatusSources> = {
   name: 'commands',
   holds: 'Each partition has a majority and a leader, and takes commands',
-  promisedIn: ['README.md', 'cli.md', 'http.md'],
+  promisedIn: ['README.md', 'cli.md', 'http.md', 'quorum-loss.md'],
   kind: 'partition',
   severity: 'critical',
   reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
@@ -185,7 +185,7 @@ export const commandsCheck: HealthCheck<StatusSources> = {
 export const copiesCheck: HealthCheck<StatusSources> = {
   name: 'copies',
   holds: 'Each event is on as many machines as `replicas` says',
-  promisedIn: ['G1', 'production.md'],
+  promisedIn: ['G1', 'production.md', 'replace-node.md'],
   kind: 'replica',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

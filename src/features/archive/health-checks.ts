@@ -44,7 +44,7 @@ export const sameArchiveCheck: HealthCheck<ArchiveHealthSources> = {
 export const oldEventsCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'old-events',
   holds: 'Events that rest in the archive only are whole there, and can be read',
-  promisedIn: ['archive-repair.md', 'operations.md'],
+  promisedIn: ['archive-repair.md', 'tiered-storage.md'],
   kind: 'backup',
   severity: 'warning',
   reportedWithinMs: clusterCheckIntervalMs,
@@ -55,7 +55,7 @@ export const oldEventsCheck: HealthCheck<ArchiveHealthSources> = {
 export const fullCopyCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'full-copy',
   holds: 'Without `--archive-alone`, a voter keeps the events that other nodes have offloaded to the archive',
-  promisedIn: ['operations.md'],
+  promisedIn: ['tiered-storage.md'],
   kind: 'replica',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

@@ -82,7 +82,7 @@ const checkBlockedRemovals = ({ blockedRemovals = [], nowMs }: RetentionHealthSo
 export const endsAllowedCheck: HealthCheck<RetentionHealthSources> = {
   name: 'ends-allowed',
   holds: 'No query needs the events that `ends` and `carry` are to remove',
-  promisedIn: ['history.md'],
+  promisedIn: ['retention.md'],
   kind: 'plugin',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -92,7 +92,7 @@ export const endsAllowedCheck: HealthCheck<RetentionHealthSources> = {
 export const endsCheck: HealthCheck<RetentionHealthSources> = {
   name: 'ends',
   holds: 'Events are removed when their time is over',
-  promisedIn: ['history.md'],
+  promisedIn: ['retention.md'],
   kind: 'history',
   severity: 'info',
   gracePeriodMs: 600_000,
