@@ -58,11 +58,16 @@ const descriptions = {
   resume: 'Ends the pause of a handler or an activity, including the pause after a restore.',
 }
 
+const pauseExamples = `
+Examples:
+  $ glyn-node handlers pause charge
+  $ glyn-node handlers resume charge`
+
 function createPauseCommand({ io }: CommandContext, action: 'pause' | 'resume'): Command {
   return new Command(action)
     .description(descriptions[action])
     .argument('<handler>', 'the name of the handler or the activity')
-    .addHelpText('after', `\nExamples:\n  $ glyn-node handlers ${action} charge`)
+    .addHelpText('after', pauseExamples)
     .action(async (name: string, _: object, command: Command) => {
       const flags = command.optsWithGlobals<TargetFlags & { readonly json?: boolean }>()
       await withControlClient(io, flags, async client => {
