@@ -18,6 +18,7 @@ const documents = [
   join('bench', 'README.md'),
   join('examples', 'README.md'),
   join('examples', 'orders', 'README.md'),
+  join('examples', 'shop', 'README.md'),
   join('proto', 'README.md'),
   join('test', 'parity', 'README.md'),
   ...globSync('src/**/README.md', { cwd: root }),
