@@ -4,6 +4,7 @@ import type { Flow, FlowBox, FlowLine } from '../api/activity.ts'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { isSystemType } from '../core/system-types.ts'
+import { activityProcess } from '../readers/activity/activity-steps.ts'
 import type { QueryHost } from '../readers/query/query-host.ts'
 import type { Reactions } from '../readers/reactions/reactions.ts'
 import type { EventKind } from '../store/store.ts'
@@ -54,7 +55,17 @@ export const createFlow =
       const [process = '', type = ''] = names.split(' ')
       return [`${nameOf(process)} ${type}`, count] as const
     })
-    return { ...flowOf(types, readers, { ...others, sent: new Map(ofProcesses) }), silent }
+    // An activity sends its commands as a process manager does, but is shown as a handler.
+    const sentByHandlers = new Map(others.sentByHandlers)
+    for (const [names, count] of sent) {
+      const [process = '', type = ''] = names.split(' ')
+      const activity = reactions.find(
+        one => one.kind === 'handler' && activityProcess(one.formerly) === process,
+      )
+      const key = `${activity?.name} ${type}`
+      if (activity !== undefined) sentByHandlers.set(key, (sentByHandlers.get(key) ?? 0) + count)
+    }
+    return { ...flowOf(types, readers, { ...others, sent: new Map(ofProcesses), sentByHandlers }), silent }
   }
 
 /** Builds the graph. `types` maps each aggregate type to its known event types. */

@@ -1,6 +1,8 @@
 // Finds features that the cluster's format version (its level) does not allow yet.
 import { commandLevels, levelForClaims, levelForCuts, levelForRemovals } from '../../cluster/cluster-state.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { levelForActivities } from '../../readers/activity/activity-steps.ts'
+import type { NormalHandler } from '../../readers/handler/define-handler.ts'
 import { levelNeededBy } from '../../readers/process/action-level.ts'
 import type { ProcessAction } from '../../readers/process/actions.ts'
 import type { NormalQuery } from '../../readers/query/define-query.ts'
@@ -28,6 +30,10 @@ const ofQueries: Features<NormalQuery> = [
     level: levelForCuts,
     isUsed: ({ definition }) => definition?.order !== undefined,
   },
+]
+
+const ofHandlers: Features<NormalHandler> = [
+  { name: '`defineActivity`', level: levelForActivities, isUsed: ({ activity }) => activity !== undefined },
 ]
 
 const usedBy = <Value>(features: Features<Value>, value: Value | undefined): readonly Feature[] =>
@@ -60,8 +66,7 @@ export function checkFeatures(
           ]
         : []
     if (level >= feature.level) return []
-    const remedy =
-      'Upgrade all members first, and wait until `glyn-node status` shows the higher level.'
+    const remedy = 'Upgrade all members first, and wait until `glyn-node status` shows the higher level.'
     return [
       finding(
         isNew ? 'failed' : 'warning',
@@ -101,6 +106,14 @@ export function checkAggregateFeatures(
     ...findings,
     finding('failed', 'replay', loaded, text, 'Remove `grouped`, or use a new aggregate type.'),
   ]
+}
+
+export function checkHandlerFeatures(
+  context: CheckContext,
+  handler: Definition<NormalHandler>,
+): readonly ReleaseFinding[] {
+  const before = context.old?.handlers.get(handler.storedName)?.definition
+  return checkFeatures(context, handler, usedBy(ofHandlers, handler.definition), usedBy(ofHandlers, before))
 }
 
 export function checkQueryFeatures(

@@ -2,7 +2,7 @@
 import { GlynError } from '../../core/errors.ts'
 import { checkAggregate, checkEventKinds } from './check-aggregates.ts'
 import { checkFiles, checkFilters, checkRemovedReaders } from './check-definitions.ts'
-import { checkAggregateFeatures, checkQueryFeatures } from './check-level.ts'
+import { checkAggregateFeatures, checkHandlerFeatures, checkQueryFeatures } from './check-level.ts'
 import { checkProcess } from './check-processes.ts'
 import { checkQuery } from './check-queries.ts'
 import { checkNewEvents, commandRollback, namedNewCommands } from './check-rollback.ts'
@@ -95,6 +95,7 @@ async function runChecks(context: CheckContext): Promise<readonly ReleaseFinding
   }
   for (const handler of next.handlers.values())
     findings.push(
+      ...checkHandlerFeatures(context, handler),
       ...[...namedNewCommands(context, handler).values()].map(command => commandRollback(handler, command)),
     )
   findings.push(...checkFilters(context), ...checkRemovedReaders(context))

@@ -250,6 +250,14 @@ t.test('a new kind of timer fails while a member may still run 0.4.0', async t =
   t.equal((await (await runShop(t)).check(next, '--strict')).code, 0)
 })
 
+t.test('an activity fails while a member may still run 0.4.0', async t => {
+  const activity = "export default { kind: 'activity', name: 'charge', handle() {} }"
+  const old = await runShop(t, shop, { tuning: { release: { understood: 4, needed: 4, wayBackMs: 0 } } })
+  t.same(textsOf(await old.check({ ...shop, 'handlers/charge.js': activity }), 'failed'), [
+    'handler charge: `defineActivity` needs cluster level 5, and the cluster is at level 4',
+  ])
+})
+
 t.test('other broken releases', async t => {
   const { check, world, write } = await runShop(t)
   const failuresOf = async (files: Files) => textsOf(await check(files), 'failed')

@@ -39,6 +39,12 @@ t.test('the result becomes an event, which the story connects to the call', t =>
     t.match(contexts, [{ idempotencyKey: 'charge:order/o1/1', attempt: 1, cursor: undefined }])
     const [, recorded] = await node.loadEvents('order', 'o1')
     t.match(recorded.metadata, { 'glyn.causationId': 'order/o1/1', correlationId: paid.commandId })
+    const flow = await node.flow()
+    t.match(
+      flow.lines.filter(({ from }) => flow.boxes[from].name === 'charge'),
+      [{ count: 2 }],
+      'the flow shows its commands',
+    )
     const { lanes, boxes } = await node.story('order/o1')
     const step = boxes.find(({ kind }) => kind === 'step')
     t.match(step, { told: 'order/o1/1', commands: [{ command: 'Record', state: 'done' }, { state: 'done' }] })
