@@ -1,6 +1,7 @@
 // Schemas that several routes share: events, outcomes and errors.
 import { z } from 'zod'
-import { type ErrorBody, errorTable } from '../core/errors.ts'
+import { errorSummaries } from '../core/error-summaries.ts'
+import type { ErrorBody, ErrorCode } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { count, named, schemaOf, time } from './schema-of.ts'
@@ -61,8 +62,8 @@ const rejected = named(
 export const outcomes = { accepted, rejected }
 export const outcome = schemaOf<Outcome>()('Outcome', z.discriminatedUnion('type', [accepted, rejected]))
 
-const codes = Object.entries(errorTable).map(
-  ([code, { summary }]) => `- \`${code}\` (${statusOfError[code as keyof typeof errorTable]}): ${summary}`,
+const codes = Object.entries(errorSummaries).map(
+  ([code, summary]) => `- \`${code}\` (${statusOfError[code as ErrorCode]}): ${summary}`,
 )
 
 export const errorBody = schemaOf<ErrorBody>()(

@@ -1,6 +1,7 @@
 // The one table of errors: complete, documented, and the same on both sides of a wire.
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
+import { errorSummaries } from '../../src/core/error-summaries.ts'
 import {
   type ErrorCode,
   errorTable,
@@ -28,7 +29,7 @@ const groups = [
 ] as const
 
 /** How to retry is said once. */
-const summaryOf = (code: ErrorCode): string => errorTable[code].summary.replace(/ Retry .*$/, '')
+const summaryOf = (code: ErrorCode): string => errorSummaries[code].replace(/ Retry .*$/, '')
 
 t.test('docs/errors.md has all of the table', async t => {
   const lists = groups.flatMap(([exitCode, what]) => {
@@ -57,9 +58,9 @@ t.test('docs/errors.md has all of the table', async t => {
 
 t.test('every summary is a sentence, and what may be retried exits with 4', async t => {
   for (const code of codes) {
-    const { summary, retryable, exitCode } = errorTable[code]
+    const { retryable, exitCode } = errorTable[code]
     t.match(code, /^[A-Z][A-Z_]*[A-Z]$/)
-    t.match(summary, /^[A-Z].*\.$/, code)
+    t.match(errorSummaries[code], /^[A-Z].*\.$/, code)
     t.equal(exitCode === 4, retryable, `${code} exits with ${exitCode}`)
     t.equal(exitCodeOf(code), exitCode)
   }
