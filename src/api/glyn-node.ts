@@ -31,10 +31,7 @@ import type {
 import { subscribeOptions } from './subscribe-options.ts'
 import type { WatchOptions, WatchUpdate } from './watch-api.ts'
 
-/** The default number of events that one read returns. */
-export const defaultEventsLimit = 1000
-/** The default timeout of a call. */
-export const callTimeoutMs = 10_000
+export { callTimeoutMs, defaultEventsLimit } from './timeouts.ts'
 
 /** The range of events to load. */
 export interface LoadEventsOptions extends ReadOptions {

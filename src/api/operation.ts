@@ -6,8 +6,7 @@ import type { everything, Verb } from '../core/rights.ts'
 import type { ConsumersApi } from './consumers-api.ts'
 import type { MemberApi, NodeApi } from './node-api.ts'
 
-/** The longest timeout that a caller may request. */
-export const timeoutMsMax = 600_000
+export { timeoutMsMax } from './timeouts.ts'
 
 /** One operation, by `METHOD /path`. */
 export interface Operation {

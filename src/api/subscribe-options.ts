@@ -1,15 +1,15 @@
-// The single definition of subscription options. `GET /v1/events`, the OpenAPI document, clients, mesh paging and the
+// The schemas and descriptions of subscription options. `GET /v1/events`, the OpenAPI document, clients, mesh paging and the
 // flags of `events` use these tables.
-import { GlynError } from '../core/errors.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
 import { pickOptions } from './check-option-names.ts'
 import type { NodeApi, SubscribeOptions } from './node-api.ts'
 import type { Option } from './operation.ts'
+import { parameterNames, type SentName } from './subscribe-protocol.ts'
+
+export { checkConfirmed, confirm, confirmedNames, toSent } from './subscribe-protocol.ts'
 
 interface StreamOption extends Option {
   readonly description: string
-  /** The name in the URL, if it differs. */
-  readonly parameter?: string
 }
 
 /** Every option except the signal can be serialised. */
@@ -48,10 +48,9 @@ const severalTimes = {
 
 /** The options of a subscription's filter. */
 export const filterOptions: { readonly [Name in keyof SubscriptionFilter]-?: StreamOption } = {
-  aggregateTypes: { ...severalTimes, parameter: 'aggregateType' },
+  aggregateTypes: severalTimes,
   eventTypes: {
     ...severalTimes,
-    parameter: 'eventType',
     flag: ['--event-type <type>', 'only events of this type; several times'],
   },
   aggregateId: {
@@ -69,10 +68,6 @@ export const streamOptions = { ...subscribeOptions, ...filterOptions }
 
 /** The options in the form that `subscribe` takes. */
 type NodeOptions = Parameters<NodeApi['subscribe']>[0]
-type SentOptions = Partial<Omit<SubscribeOptions, 'signal'>> & SubscriptionFilter
-
-export const toSent = ({ filter = {}, ...options }: NodeOptions): SentOptions =>
-  pickOptions({ ...options, ...filter }, streamOptions)
 
 /** Does not validate. The subscription reports invalid options. */
 export function fromSent(sent: object): NodeOptions {
@@ -82,34 +77,9 @@ export function fromSent(sent: object): NodeOptions {
 }
 
 /** The options under their URL parameter names. */
-export const streamParameters = Object.entries(streamOptions).map(
-  ([name, { parameter = name, description, schema }]) => ({
-    name: parameter,
-    option: name as keyof typeof streamOptions,
-    description,
-    schema,
-  }),
-)
-
-/**
- * Release 0.1.0 supports these options, or the client emulates them. A node ignores options newer than itself, at least
- * over the mesh, so it must confirm all others.
- */
-const firstNames = ['from', 'until', 'aggregateTypes', 'eventTypes', 'aggregateId', 'fromSequence']
-export const confirmedNames = Object.keys(streamOptions).filter(name => !firstNames.includes(name))
-
-/** Returns the confirmation that a node sends before the events of a stream. */
-export const confirm = (options: NodeOptions): Readonly<Record<string, true>> =>
-  Object.fromEntries(
-    Object.entries(toSent(options)).flatMap(([name, value]) =>
-      confirmedNames.includes(name) && value !== false ? [[name, true]] : [],
-    ),
-  )
-
-/** Throws INVALID_ARGUMENT if the node did not confirm an option. */
-export function checkConfirmed(options: NodeOptions, answer: object, node: string): void {
-  const missing = Object.keys(confirm(options)).find(name => !Object.hasOwn(answer, name))
-  if (missing === undefined) return
-  const text = `${node} runs an older glyn-node, whose subscriptions do not know ${missing}; upgrade it`
-  throw new GlynError('INVALID_ARGUMENT', text)
-}
+export const streamParameters = Object.entries(streamOptions).map(([name, { description, schema }]) => ({
+  name: parameterNames[name as SentName],
+  option: name as SentName,
+  description,
+  schema,
+}))

@@ -1,12 +1,13 @@
 // Generates a client method for each operation that calls a node method.
 import { argumentsOf, type Call, type Operation } from '../api/operation.ts'
 import { type CalledApi, operations } from '../api/operations.ts'
+import { graceMs } from '../api/timeouts.ts'
 import { hasCode } from '../core/errors.ts'
 import type { HttpCalls } from './http-calls.ts'
 
+export { graceMs }
+
 const defaultTimeoutMs = 10_000
-/** The node enforces the deadline and explains a timeout. This allows extra time for the network. */
-export const graceMs = 1000
 
 interface Options {
   readonly timeoutMs?: number

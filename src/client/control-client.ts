@@ -2,23 +2,17 @@
 import { v7 as uuidv7 } from 'uuid'
 import { pickSent } from '../api/execute-options.ts'
 import type { InspectionApi, SnapshotRebuildProgress, SnapshotRebuildSummary } from '../api/inspection.ts'
-import { endMark } from '../api/media-types.ts'
 import type { LeaveProgress, NodeApi } from '../api/node-api.ts'
 import { readAnswerLines } from '../api/read-lines.ts'
-import { statusOfRejection } from '../api/status-of-error.ts'
-import { toJsonCommand } from '../core/command.ts'
-import { type ErrorBody, fromErrorBody, GlynError, hasCode } from '../core/errors.ts'
-import type { EventEnvelope } from '../core/event.ts'
-import { parseEnvelope } from '../core/json.ts'
-import type { Outcome } from '../core/outcome.ts'
+import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withCause } from '../readers/reactions/cause.ts'
-import { withHardDeadline } from '../time/waiting.ts'
 import { withAfterNow } from './after-now.ts'
+import { aggregatePath, requestEvents, sendCommand } from './aggregate-calls.ts'
 import { sendAppends } from './append-call.ts'
 import { type BatchConnection, openBatchConnection } from './batch-connection.ts'
-import { createCalledApi, graceMs } from './call-client.ts'
-import { createHttpCalls, type HttpBody, type HttpCalls, type HttpTarget } from './http-calls.ts'
+import { createCalledApi } from './call-client.ts'
+import { createHttpCalls, type HttpCalls, type HttpTarget } from './http-calls.ts'
 import { createHttpWatch } from './http-watch.ts'
 import { createHttpSource } from './server-sent-events.ts'
 import { subscribeResuming } from './subscribe-resuming.ts'
@@ -98,56 +92,18 @@ export function createControlClient(target: HttpTarget): ControlClient {
     queries: { ...called.queries, sql: withAfterNow(called.queries.sql, called.heads) },
     watch: createHttpWatch(target, { currentUrl: () => calls.name, closed: closed.signal }),
     name: calls.name,
-    async execute(type, id, command, options = {}) {
-      const { timeoutMs = defaultTimeoutMs, signal } = options
-      const { data } = toJsonCommand(command)
-      const { retry, commandId = uuidv7(), metadata, ...others } = pickSent(options)
-      const own = { commandId, metadata: withCause(metadata, type), timeoutMs }
-      const body = { command: command.type, data, ...others, ...own }
-      const send = async (sent: object): Promise<Outcome> => {
-        const path = `${aggregatePath(type, id)}/commands`
-        const call = { method: 'POST', path, body: sent, timeoutMs: timeoutMs + graceMs, signal } as const
-        return (await calls.call(call, [statusOfRejection])) as Outcome
-      }
-      if (retry === undefined || retry === false) return await send(body)
-      try {
-        return await send({ ...body, retry })
-      } catch (error) {
-        // An older node does not know the field, and refuses the request before executing anything.
-        if (!isRefusedField(error, 'retry')) throw error
-        return await send(body)
-      }
+    async execute(type, id, command, { signal, ...options } = {}) {
+      const { commandId = uuidv7(), metadata, ...others } = pickSent(options)
+      const caused = withCause(metadata, type)
+      const own = { ...others, commandId, ...(caused && { metadata: caused }), ...(signal && { signal }) }
+      return await sendCommand(calls, aggregatePath(type, id), command, own)
     },
     append: (appends, { timeoutMs = defaultTimeoutMs, signal } = {}) =>
       sendAppends(calls, appends, { timeoutMs, signal }),
-    async loadEvents(type, id, options = {}) {
-      const { fromSequence = 1, limit, timeoutMs = defaultTimeoutMs, signal } = options
-      const parameters = new URLSearchParams({
-        from: String(fromSequence),
-        ...(limit === undefined ? {} : { limit: String(limit) }),
-        timeoutMs: String(timeoutMs),
-      })
-      const read = async (deadline: AbortSignal): Promise<EventEnvelope[]> => {
-        const body = await calls.stream({
-          method: 'GET',
-          path: `${aggregatePath(type, id)}/events?${parameters}`,
-          headers: { prefer: endMark.preference },
-          silenceMsMax: timeoutMs + graceMs,
-          signal: deadline,
-        })
-        return await readEnvelopes(body, calls.name)
-      }
-      const late = (): GlynError =>
-        new GlynError('TIMEOUT', `${calls.name} did not answer within ${timeoutMs} ms`)
-      try {
-        return await withHardDeadline(systemClock, timeoutMs + graceMs, read, { late, outer: signal })
-      } catch (error) {
-        signal?.throwIfAborted()
-        throw calls.explain(error)
-      }
-    },
+    loadEvents: (type, id, options = {}) =>
+      requestEvents(systemClock, calls, aggregatePath(type, id), options),
     rebuildSnapshots: (type, options) => rebuildSnapshots(calls, type, options),
-    subscribe: options => subscribeResuming(createHttpSource(calls, options), options),
+    subscribe: options => subscribeResuming(systemClock, createHttpSource(calls, options), options),
     backup: ({ signal } = {}) => readBackupBytes(calls, signal ?? new AbortController().signal),
     async leave({ signal, onProgress } = {}) {
       await followProgress(calls, {
@@ -168,27 +124,6 @@ export function createControlClient(target: HttpTarget): ControlClient {
       await calls.close()
     },
   }
-}
-
-const isRefusedField = (error: unknown, field: string): boolean =>
-  hasCode(error, 'INVALID_ARGUMENT') && (error.details as { found?: unknown } | undefined)?.found === field
-
-const aggregatePath = (type: string, id: string): string =>
-  `/v1/aggregates/${encodeURIComponent(type)}/${encodeURIComponent(id)}`
-
-async function readEnvelopes(body: HttpBody, name: string): Promise<EventEnvelope[]> {
-  const events: EventEnvelope[] = []
-  for await (const group of readAnswerLines(body)) {
-    for (const line of group) {
-      if (line === '') continue
-      if (body.hasEndMark && line === endMark.line) return events
-      if (body.hasEndMark && line.startsWith('{"error":'))
-        throw fromErrorBody((JSON.parse(line) as { readonly error: ErrorBody }).error)
-      events.push(parseEnvelope(line))
-    }
-  }
-  if (!body.hasEndMark) return events
-  throw new GlynError('UNAVAILABLE', `the answer of ${name} was cut after ${events.length} events`)
 }
 
 // The client side of GET /v1/backup.

@@ -3,10 +3,18 @@ import { createSecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
 import { reachSocket } from '../api/control-socket.ts'
 import { toKeyPair } from '../api/key-pair.ts'
-import { endMark, eventStream, inOrder, ndjson, octets } from '../api/media-types.ts'
-import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
+import { GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
+import {
+  type Endpoint,
+  isStream,
+  mayFailOver,
+  parseAnswer,
+  parseUrl,
+  preferencesOf,
+  toCallError,
+} from './http-protocol.ts'
 
 const connectMsMax = 3000
 /** The maximum number of concurrent calls per pool. Further calls queue. */
@@ -14,8 +22,6 @@ const connectionsMax = 64
 
 /** Proxies refuse larger requests by default. The limit of nginx is 1 MiB. */
 export const bodyBytesMax = 1_000_000
-
-const streamTypes = [ndjson, eventStream, octets]
 
 /** TLS settings of a client, as PEM strings. */
 export interface ClientTls {
@@ -83,6 +89,9 @@ export interface HttpCalls {
   isClosed(): boolean
   close(): Promise<void>
 }
+
+/** The part of {@link HttpCalls} that `glyn-node/client` implements with `fetch`. */
+export type HttpTransport = Pick<HttpCalls, 'name' | 'call' | 'stream' | 'explain' | 'isClosed'>
 
 /** Splits lines into request bodies. An oversized line gets a request of its own. */
 export function* inBodies<Item extends { readonly line: string }>(items: readonly Item[]): Generator<Item[]> {
@@ -182,8 +191,7 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
   /** Explains a failed call, and fails over if another node might succeed. */
   const failed = (error: unknown, endpoint: Endpoint): unknown => {
     const found = explain(error, endpoint)
-    if (hasCode(found, 'NODE_NOT_RUNNING', 'UNAVAILABLE', 'SHUTTING_DOWN', 'TIMEOUT') || isBuilding(found))
-      failOver(endpoint)
+    if (mayFailOver(found)) failOver(endpoint)
     return found
   }
 
@@ -242,13 +250,8 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
           signal: call.signal,
         })
         hasAnswered = true
-        const type = String(response.headers['content-type'])
-        // Check the media type. Otherwise a login page, for example, would be read as an empty stream.
-        if (response.statusCode === 200 && streamTypes.some(known => type.startsWith(known)))
-          return Object.assign(response.body, {
-            hasEndMark: response.headers['preference-applied'] === endMark.preference,
-            isInOrder: response.headers['preference-applied'] === inOrder,
-          })
+        if (isStream(response.statusCode, String(response.headers['content-type'])))
+          return Object.assign(response.body, preferencesOf(response.headers['preference-applied']))
         const answer = parseAnswer(await response.body.text(), response.statusCode, name)
         throw toCallError(answer, response.statusCode, name)
       } catch (error) {
@@ -270,11 +273,6 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
   }
 }
 
-/** Whether a question failed because the node is still building the read model. */
-const isBuilding = (error: unknown): boolean =>
-  hasCode(error, 'QUERY_LAGGING') &&
-  (error.details as { readonly building?: unknown } | undefined)?.building !== undefined
-
 /** Resolves the socket for each connection, because on some systems it changes when the node restarts. */
 const connectTo =
   (socketPath: string): buildConnector.connector =>
@@ -288,49 +286,6 @@ const connectTo =
     }
     connect().catch((error: Error) => callback(error, null))
   }
-
-interface Endpoint {
-  readonly name: string
-  readonly origin: string
-  readonly prefix: string
-}
-
-/** Keeps the URL's path, because a proxy may serve the API under a prefix. */
-function parseUrl(url: string): Endpoint {
-  const parsed = URL.canParse(url) ? new URL(url) : null
-  if (parsed !== null && (parsed.protocol === 'http:' || parsed.protocol === 'https:'))
-    return { name: url, origin: parsed.origin, prefix: parsed.pathname.replace(/\/+$/, '') }
-  throw new GlynError('INVALID_ARGUMENT', `the URL is ${JSON.stringify(url)}; allowed: http://host:port`)
-}
-
-function parseAnswer(text: string, status: number, name: string): unknown {
-  try {
-    return text === '' ? null : (JSON.parse(text) as unknown)
-  } catch (cause) {
-    if (status === 413)
-      throw new GlynError(
-        'MESSAGE_TOO_LARGE',
-        `a proxy at ${name} refuses requests of this size (HTTP 413); it has to allow 3 MiB, with nginx by client_max_body_size`,
-        { cause },
-      )
-    throw new GlynError(
-      'UNAVAILABLE',
-      `${name} answered with something else than JSON: ${text.slice(0, 80)}`,
-      {
-        cause,
-      },
-    )
-  }
-}
-
-function toCallError(answer: unknown, status: number, name: string): GlynError {
-  const error = (answer as { error?: ErrorBody } | null)?.error
-  if (typeof error?.code === 'string' && typeof error.message === 'string') return fromErrorBody(error)
-  return new GlynError(
-    'UNAVAILABLE',
-    `${name} answered with HTTP ${status} and no explanation: is it a glyn-node?`,
-  )
-}
 
 /** The socket's backlog is full, or this process is out of file descriptors, buffers or ports. */
 const tooMany = ['EAGAIN', 'EMFILE', 'ENFILE', 'ENOBUFS', 'EADDRNOTAVAIL']

@@ -4,6 +4,7 @@ import type { MemberApi, NodeApi } from '../api/node-api.ts'
 import { checkConfirmed, filterOptions, toSent } from '../api/subscribe-options.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { createEventCursor } from '../core/event-cursor.ts'
+import { systemClock } from '../platform/system-clock.ts'
 import { withAfterNow } from './after-now.ts'
 import { type ClientCalls, type EventsPage, isUnknownThere } from './client-calls.ts'
 import { createMemberApi, type SendOptions } from './member-api.ts'
@@ -88,7 +89,7 @@ export function createPeerCalls(init: {
   return {
     ...api,
     query: withAfterNow(api.query, api.heads),
-    subscribe: options => subscribeResuming(createPageSource(options), options),
+    subscribe: options => subscribeResuming(systemClock, createPageSource(options), options),
   }
 
   /** Reads pages of events from whichever member responds. */

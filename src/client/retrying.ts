@@ -1,134 +1,15 @@
-// The retry policy of all external callers: the CLI, `connect` and batches.
-//
-// Only two loops retry a command. This one resends it to a node until the outcome is known or time runs out. That
-// node's router (src/registry/router.ts) looks for the leader within the remaining time. A mesh client has its own
-// router, and needs no second loop for commands. All attempts share the command id, and those after one that may have
-// arrived are marked as retries.
-import { checkPositive, checkRetry } from '../api/check-arguments.ts'
+// The retry policy of retry-policy.ts, for Node.js.
 import { createCommandId } from '../api/command-id.ts'
-import { callTimeoutMs } from '../api/glyn-node.ts'
 import type { NodeApi } from '../api/node-api.ts'
-import { timeoutMsMax } from '../api/operation.ts'
-import { GlynError, isGlynError } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
-import { type Attempt, type RetryOptions, retrying, within } from '../time/waiting.ts'
+import { type Act, type CallOptions, type RetryHooks, retryCall, retryCommands } from './retry-policy.ts'
 
-const policy = {
-  clock: systemClock,
-  random: Math.random,
-  backoff: { backoffMsMin: 50, backoffMsMax: 1000 },
-  attemptMsMax: timeoutMsMax,
-}
+export type { CallOptions }
 
-/** A hedged attempt starts after a quarter of the timeout, but not before an intercontinental call could succeed. */
-const patienceMsMin = 1000
-/** Queries may be slow, but commands are not. A node tries another leader after the same time. */
-const commandPatienceMsMax = 2500
-
-export interface CallOptions extends Pick<RetryOptions, 'timeoutMs' | 'signal' | 'mayRetry' | 'onRetry'> {
-  /**
-   * Enables hedging. A dead machine does not close its connections, so a call to it would hang until the timeout. The
-   * callback runs before the second attempt, so that it can avoid the route used at or before `sinceMs`.
-   */
-  readonly onSilence?: ((sinceMs: number) => void) | undefined
-  /**
-   * If true, the second attempt replaces the first, because outcomes are stored only for retries. Otherwise the first
-   * response wins.
-   */
-  readonly isCommand?: boolean
-}
-
-/** The signal aborts when the attempt is abandoned. */
-type Act<Result> = (attempt: Attempt, signal: AbortSignal | undefined) => Promise<Result>
-
-/** Tries a call until it succeeds or the time is up, see `retrying` in src/time. */
-export function callRetrying<Result>(act: Act<Result>, options: CallOptions): Promise<Result> {
-  const { timeoutMs, signal, onSilence, isCommand } = options
-  const patienceMs = Math.max(
-    patienceMsMin,
-    Math.min(timeoutMs / 4, isCommand === true ? commandPatienceMsMax : timeoutMs),
-  )
-  if (onSilence === undefined || patienceMs >= timeoutMs)
-    return retrying(attempt => act(attempt, signal), { ...policy, ...options })
-  return hedging(act, { ...options, patienceMs, onSilence })
-}
-
-/** Hedged requests, see Dean and Barroso, The Tail at Scale (2013). */
-async function hedging<Result>(
-  act: Act<Result>,
-  options: CallOptions & { readonly patienceMs: number; readonly onSilence: (sinceMs: number) => void },
-): Promise<Result> {
-  const { clock } = policy
-  const { signal, patienceMs } = options
-  const beganMs = clock.now()
-  const endings: AbortController[] = []
-  const endAll = (): void => {
-    for (const ending of endings) ending.abort(signal?.reason)
-  }
-  const begin = (isSecond: boolean): Promise<Result> => {
-    const ending = new AbortController()
-    endings.push(ending)
-    return retrying(
-      ({ timeoutMs, isRetry }) => act({ timeoutMs, isRetry: isRetry || isSecond }, ending.signal),
-      {
-        ...policy,
-        ...options,
-        timeoutMs: Math.max(1, beganMs + options.timeoutMs - clock.now()),
-        signal: ending.signal,
-      },
-    )
-  }
-  signal?.throwIfAborted()
-  signal?.addEventListener('abort', endAll)
-  try {
-    const first = begin(false)
-    const answered = await within(
-      clock,
-      patienceMs,
-      first.then(result => ({ result })),
-    )
-    if (answered !== undefined) return answered.result
-    signal?.throwIfAborted()
-    options.onRetry?.(new GlynError('TIMEOUT', `no answer came within ${Math.round(patienceMs)} ms`))
-    options.onSilence(beganMs)
-    if (options.isCommand === true) {
-      endAll()
-      return await begin(true)
-    }
-    const second = begin(true)
-    /** If one attempt times out, the other may still succeed. */
-    const either = (one: Promise<Result>, other: Promise<Result>): Promise<Result> =>
-      one.catch((error: unknown) => {
-        if (isGlynError(error) && error.retryable) return other
-        throw error
-      })
-    return await Promise.race([either(first, second), either(second, first)])
-  } finally {
-    signal?.removeEventListener('abort', endAll)
-    endAll()
-  }
-}
+/** Tries a call until it succeeds or the time is up. */
+export const callRetrying = <Result>(act: Act<Result>, options: CallOptions): Promise<Result> =>
+  retryCall(systemClock, act, options)
 
 /** Wraps `execute` with retries for connection and node failures. */
-export function executeRetrying(
-  execute: NodeApi['execute'],
-  more: Pick<CallOptions, 'mayRetry' | 'onRetry' | 'onSilence'> = {},
-): NodeApi['execute'] {
-  return async (type, id, command, { retry: isRetry, ...options } = {}) => {
-    const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
-    const retry = checkRetry({ ...options, retry: isRetry })
-    // The id is created once, so that every retry is the same command.
-    const commandId = options.commandId ?? createCommandId()
-    return await callRetrying(
-      (attempt, signal) =>
-        execute(type, id, command, {
-          ...options,
-          ...(signal === undefined ? {} : { signal }),
-          commandId,
-          retry: retry || attempt.isRetry,
-          timeoutMs: attempt.timeoutMs,
-        }),
-      { ...more, timeoutMs, signal: options.signal, isCommand: true },
-    )
-  }
-}
+export const executeRetrying = (execute: NodeApi['execute'], more: RetryHooks = {}): NodeApi['execute'] =>
+  retryCommands({ clock: systemClock, createCommandId }, execute, more)

@@ -1,17 +1,18 @@
 // The event stream over HTTP: https://html.spec.whatwg.org/multipage/server-sent-events.html#parsing-an-event-stream
+// This file also runs in browsers.
 import { eventStream, streamHeartbeatMs } from '../api/media-types.ts'
-import { readAnswerLines } from '../api/read-lines.ts'
-import { checkConfirmed, streamParameters, toSent } from '../api/subscribe-options.ts'
+import { checkConfirmed, parameterNames, type SentName, toSent } from '../api/subscribe-protocol.ts'
 import { type ErrorBody, fromErrorBody, GlynError, hasCode } from '../core/errors.ts'
 import { parseEnvelope } from '../core/json.ts'
-import type { HttpCalls } from './http-calls.ts'
+import type { HttpTransport } from './http-calls.ts'
+import { readResponseLines } from './http-protocol.ts'
 import type { StreamMessage, StreamSource, SubscribeOptions } from './subscribe-resuming.ts'
 
 /** A node sends the response headers at once. */
 const beginMsMax = 5000
 
 /** Reads `GET /v1/events`. A failure of the first connection is reported at once. */
-export function createHttpSource(calls: HttpCalls, options: SubscribeOptions): StreamSource {
+export function createHttpSource(calls: HttpTransport, options: SubscribeOptions): StreamSource {
   async function* read(body: AsyncIterable<Uint8Array>): AsyncGenerator<StreamMessage> {
     try {
       for await (const { event, data, id } of readServerSentEvents(body)) {
@@ -36,8 +37,8 @@ export function createHttpSource(calls: HttpCalls, options: SubscribeOptions): S
     async open(from, signal) {
       const sent = toSent({ ...options, from })
       const parameters = new URLSearchParams()
-      for (const { name, option } of streamParameters)
-        for (const value of [sent[option] ?? []].flat())
+      for (const [option, name] of Object.entries(parameterNames))
+        for (const value of [sent[option as SentName] ?? []].flat())
           if (value !== false) parameters.append(name, String(value))
       const call = {
         method: 'GET',
@@ -66,12 +67,12 @@ export interface ServerSentEvent {
 
 /** Parses the stream. Drops comments, joins `data` lines, and discards an incomplete final event. */
 export async function* readServerSentEvents(
-  source: AsyncIterable<Uint8Array | string>,
+  source: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<ServerSentEvent> {
   let event = 'message'
   let id = ''
   let data: string[] = []
-  for await (const group of readAnswerLines(source)) {
+  for await (const group of readResponseLines(source)) {
     for (const line of group) {
       if (line === '') {
         if (data.length > 0) yield { event, data: data.join('\n'), id }

@@ -1,16 +1,15 @@
 // An event stream that resumes after a lost connection. An HTTP connection delivers messages until it breaks, and a
-// mesh request delivers one page. Both resume in the same way.
+// mesh request delivers one page. Both resume in the same way. This file also runs in browsers.
 import type { NodeApi, Subscription } from '../api/node-api.ts'
 import { type GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { checkEventFilter, isOfAggregate } from '../core/event-filter.ts'
 import { isArchiveFailure } from '../core/history-offloaded.ts'
-import { systemClock } from '../platform/system-clock.ts'
 import { pause } from '../time/waiting.ts'
-import { callRetrying } from './retrying.ts'
+import { type ClientPlatform, retryCall } from './retry-policy.ts'
 
 /** How long all nodes may be down, as during a restart, before the stream gives up. */
-const resumeMsMax = 60_000
+const reconnectMsDefault = 60_000
 /** The delay between connections. It prevents a busy loop if they fail immediately. */
 const gapMs = 100
 
@@ -31,6 +30,8 @@ export interface StreamSource {
   open(from: string, signal: AbortSignal): Promise<AsyncIterable<StreamMessage> | Iterable<StreamMessage>>
   /** How long to retry the first connection. At least one attempt is made. */
   readonly openMsMax: number
+  /** How long to retry after a connection was lost. */
+  readonly reconnectMsMax?: number
   isClosed(): boolean
 }
 
@@ -38,6 +39,7 @@ export type SubscribeOptions = Parameters<NodeApi['subscribe']>[0]
 
 /** `NodeApi.subscribe` over connections that may be lost. Ends quietly when the signal aborts. */
 export function subscribeResuming(
+  clock: ClientPlatform['clock'],
   source: StreamSource,
   options: SubscribeOptions,
 ): AsyncGenerator<EventEnvelope> & Subscription {
@@ -51,8 +53,12 @@ export function subscribeResuming(
       error.retryable && !hasCode(error, 'KEY_UNAVAILABLE') && !isArchiveFailure(error) && !source.isClosed()
     let timeoutMs = source.openMsMax
     while (!signal.aborted) {
-      const messages = await callRetrying(() => source.open(cursor, signal), { timeoutMs, signal, mayRetry })
-      timeoutMs = resumeMsMax
+      const messages = await retryCall(clock, () => source.open(cursor, signal), {
+        timeoutMs,
+        signal,
+        mayRetry,
+      })
+      timeoutMs = source.reconnectMsMax ?? reconnectMsDefault
       try {
         for await (const message of messages) {
           if (message.isEnd === true || signal.aborted) return
@@ -63,7 +69,7 @@ export function subscribeResuming(
         }
       } catch (error) {
         if (signal.aborted || !isGlynError(error) || !mayRetry(error)) throw error
-        await pause(systemClock, gapMs, signal)
+        await pause(clock, gapMs, signal)
       }
     }
   }

@@ -96,9 +96,9 @@ const hasInternalState = (value: object, tag: string): boolean =>
   /^(Error|Map|Set|RegExp|Promise|[A-Z]\w+Array)$/.test(tag) ||
   (tag !== 'Object' && Object.keys(value).length === 0)
 
-/** Detects values created with `JSON.rawJSON`. */
+/** Detects values created with `JSON.rawJSON`, which some browsers lack. */
 const isRaw = (value: object): value is { readonly rawJSON: string } =>
-  (JSON as unknown as { isRawJSON(value: unknown): boolean }).isRawJSON(value)
+  (JSON as unknown as { isRawJSON?(value: unknown): boolean }).isRawJSON?.(value) === true
 
 const refuse = (path: string, found: string): never => {
   throw new NotJson(`${path} is ${found}; allowed: JSON`)

@@ -234,7 +234,7 @@ export interface Attempt {
 }
 
 export interface RetryOptions {
-  readonly clock: Clock
+  readonly clock: Pick<Clock, 'now' | 'after'>
   readonly random: Random
   readonly backoff: Backoff
   /** The timeout for all attempts together. */

@@ -1,0 +1,89 @@
+// Single attempts to execute a command and to load events, for both HTTP clients. This file also runs in browsers.
+import type { LoadEventsOptions } from '../api/glyn-node.ts'
+import { endMark } from '../api/media-types.ts'
+import type { ExecuteOptions } from '../api/node-api.ts'
+import { statusOfRejection } from '../api/status-of-error.ts'
+import { callTimeoutMs, graceMs } from '../api/timeouts.ts'
+import { type Command, toJsonCommand } from '../core/command.ts'
+import { type ErrorBody, fromErrorBody, GlynError, hasCode } from '../core/errors.ts'
+import type { EventEnvelope } from '../core/event.ts'
+import { parseEnvelope } from '../core/json.ts'
+import type { Outcome } from '../core/outcome.ts'
+import { type Timers, withHardDeadline } from '../time/waiting.ts'
+import type { HttpBody, HttpTransport } from './http-calls.ts'
+import { readResponseLines } from './http-protocol.ts'
+
+export const aggregatePath = (type: string, id: string): string =>
+  `/v1/aggregates/${encodeURIComponent(type)}/${encodeURIComponent(id)}`
+
+/** Every option except the signal is sent, and the node refuses those that it does not know. */
+export async function sendCommand(
+  calls: HttpTransport,
+  path: string,
+  command: Command,
+  { signal, retry, timeoutMs = callTimeoutMs, ...others }: ExecuteOptions,
+): Promise<Outcome> {
+  const body = { command: command.type, data: toJsonCommand(command).data, ...others, timeoutMs }
+  const send = async (sent: object): Promise<Outcome> =>
+    (await calls.call(
+      { method: 'POST', path: `${path}/commands`, body: sent, timeoutMs: timeoutMs + graceMs, signal },
+      [statusOfRejection],
+    )) as Outcome
+  if (retry === undefined || retry === false) return await send(body)
+  try {
+    return await send({ ...body, retry })
+  } catch (error) {
+    // An older node does not know the field, and refuses the request before executing anything.
+    if (!isRefusedField(error, 'retry')) throw error
+    return await send(body)
+  }
+}
+
+const isRefusedField = (error: unknown, field: string): boolean =>
+  hasCode(error, 'INVALID_ARGUMENT') && (error.details as { found?: unknown } | undefined)?.found === field
+
+export async function requestEvents(
+  timers: Timers,
+  calls: HttpTransport,
+  path: string,
+  { fromSequence = 1, limit, timeoutMs = callTimeoutMs, signal }: LoadEventsOptions,
+): Promise<EventEnvelope[]> {
+  const parameters = new URLSearchParams({
+    from: String(fromSequence),
+    ...(limit === undefined ? {} : { limit: String(limit) }),
+    timeoutMs: String(timeoutMs),
+  })
+  const read = async (deadline: AbortSignal): Promise<EventEnvelope[]> => {
+    const body = await calls.stream({
+      method: 'GET',
+      path: `${path}/events?${parameters}`,
+      headers: { prefer: endMark.preference },
+      silenceMsMax: timeoutMs + graceMs,
+      signal: deadline,
+    })
+    return await readEnvelopes(body, calls.name)
+  }
+  const late = (): GlynError =>
+    new GlynError('TIMEOUT', `${calls.name} did not answer within ${timeoutMs} ms`)
+  try {
+    return await withHardDeadline(timers, timeoutMs + graceMs, read, { late, outer: signal })
+  } catch (error) {
+    signal?.throwIfAborted()
+    throw calls.explain(error)
+  }
+}
+
+async function readEnvelopes(body: HttpBody, name: string): Promise<EventEnvelope[]> {
+  const events: EventEnvelope[] = []
+  for await (const group of readResponseLines(body)) {
+    for (const line of group) {
+      if (line === '') continue
+      if (body.hasEndMark && line === endMark.line) return events
+      if (body.hasEndMark && line.startsWith('{"error":'))
+        throw fromErrorBody((JSON.parse(line) as { readonly error: ErrorBody }).error)
+      events.push(parseEnvelope(line))
+    }
+  }
+  if (!body.hasEndMark) return events
+  throw new GlynError('UNAVAILABLE', `the answer of ${name} was cut after ${events.length} events`)
+}
