@@ -11,6 +11,7 @@ import { processOperations } from './process-operations.ts'
 import { projectionOperations } from './projection-operations.ts'
 import { queryOperations } from './query-operations.ts'
 import { storyOperations } from './story-operations.ts'
+import { ticketOperations } from './ticket-operations.ts'
 import { tokenOperations } from './token-operations.ts'
 import { watchOperations } from './watch-operations.ts'
 
@@ -28,6 +29,7 @@ const all = {
   ...clusterOperations,
   ...archiveOperations,
   ...tokenOperations,
+  ...ticketOperations,
 }
 
 export const operations: Readonly<Record<string, Operation>> = all

@@ -28,6 +28,11 @@ export const watchOperations = {
       },
       { ...timeoutMs, description: 'How many milliseconds to wait for the first answer.' },
       {
+        name: 'ticket',
+        description: 'A restricted ticket, in place of the token, which an `EventSource` cannot send.',
+        schema: { type: 'string' },
+      },
+      {
         name: 'Last-Event-ID',
         in: 'header',
         description: 'Replaces `after` when a client reconnects.',

@@ -65,6 +65,7 @@ async function startAndServe(options: StartOptions): Promise<GlynNode> {
         : {
             tcp: { host: '127.0.0.1', ...http },
             origins: http.origins ?? [],
+            ticketOrigins: http.ticketOrigins ?? [],
             accessLog: http.accessLog === true,
             keepAliveMs: http.keepAliveMs,
           }),

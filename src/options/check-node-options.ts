@@ -18,6 +18,7 @@ const httpOptions: OptionNames<HttpOptions> = {
   token: true,
   tls: true,
   origins: true,
+  ticketOrigins: true,
   accessLog: true,
   keepAliveMs: true,
 }

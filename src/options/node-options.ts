@@ -169,6 +169,8 @@ export interface HttpOptions {
   readonly tls?: TlsFiles
   /** The origins under which browsers reach this node through a proxy, such as `https://glyn.example.org`. */
   readonly origins?: readonly string[]
+  /** The origins whose pages may use restricted tickets (CORS), such as `https://shop.example.org`. They gain no other access. */
+  readonly ticketOrigins?: readonly string[]
   /** Logs every request except health checks. */
   readonly accessLog?: boolean
   /**

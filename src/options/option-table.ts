@@ -284,6 +284,17 @@ export const optionTable = {
       },
       {
         flag: [
+          '--http-ticket-origin <url>',
+          'an origin whose pages may use restricted tickets (CORS), such as https://shop.example.org; repeatable',
+        ],
+        value: ({ z, httpUrl }) => ({
+          schema: z.array(httpUrl).default([]),
+          allowed: 'the exact origin of a page, such as https://shop.example.org',
+          isList: true,
+        }),
+      },
+      {
+        flag: [
           '--http-keep-alive <duration>',
           'how long an HTTP connection without a call is kept; longer than the load balancer in front keeps it (default: 72s)',
         ],

@@ -9,6 +9,8 @@ import { operations } from '../api/operations.ts'
 import { secretPrefix } from '../api/tokens-api.ts'
 import { GlynError } from '../core/errors.ts'
 import { type About, everything, type Verb, verbs } from '../core/rights.ts'
+import { outsideGrant, type RestrictedTickets } from './browsers/restricted-tickets.ts'
+import { restrictedTicketOf, ticketRouteOf, unlistedOrigin } from './browsers/ticket-requests.ts'
 import {
   type Caller,
   type Callers,
@@ -28,6 +30,9 @@ export interface Access {
   readonly callers: Callers
   /** Tickets replace tokens for event streams in browsers. */
   readonly tickets: Tickets
+  readonly restrictedTickets: RestrictedTickets
+  /** The origins whose pages may use restricted tickets. */
+  readonly ticketOrigins: readonly string[]
   /** The public origins of this node behind a proxy, such as `https://glyn.example.org`. */
   readonly origins?: readonly string[]
 }
@@ -61,6 +66,9 @@ export async function checkAccess(request: FastifyRequest, access: Access): Prom
   const right = operationOf(request)?.right ?? 'any'
   const isWithoutToken = access.isTcp && access.token === undefined
   if (isWithoutToken) checkHost(request, access.origins ?? [])
+  // A restricted ticket limits its request even where the caller would otherwise have full access.
+  const ticket = right === 'open' ? undefined : restrictedTicketOf(request)
+  if (ticket !== undefined) return await checkTicketAccess(request, ticket, access)
   const caller = !access.isTcp
     ? throughSocket
     : right === 'open'
@@ -68,6 +76,15 @@ export async function checkAccess(request: FastifyRequest, access: Access): Prom
       : await identify(request, access)
   setCaller(request, caller)
   if (!safeMethods.has(request.method)) checkOrigin(request, access.origins ?? [])
+}
+
+/** `checkTicketScope` checks the rest when the body is read. */
+async function checkTicketAccess(request: FastifyRequest, ticket: string, access: Access): Promise<void> {
+  const holder = await access.restrictedTickets.holderOf(ticket)
+  setCaller(request, holder)
+  if (ticketRouteOf(request) === undefined) throw outsideGrant(holder.grant)
+  if (!isFromAllowedPage(request, [...(access.origins ?? []), ...access.ticketOrigins]))
+    throw unlistedOrigin(request.headers.origin)
 }
 
 /** Authorises the call after the body is read, because the body may name its target. Throws FORBIDDEN. */
@@ -184,18 +201,22 @@ function checkHost(request: FastifyRequest, origins: readonly string[]): void {
  * Other clients send neither.
  */
 function checkOrigin(request: FastifyRequest, origins: readonly string[]): void {
-  const { origin, host = '', 'sec-fetch-site': site } = request.headers
-  if (origin !== undefined && origins.includes(origin)) return
-  const isOurs =
-    site === undefined
-      ? origin === undefined || isHostOf(origin, host)
-      : origin !== 'null' && (site === 'same-origin' || site === 'none')
-  if (isOurs) return
+  if (isFromAllowedPage(request, origins)) return
+  const { origin } = request.headers
   const from = origin === undefined ? 'another site' : JSON.stringify(origin)
   throw new GlynError(
     'FORBIDDEN',
     `a page of ${from} may not ${request.method} here; allowed: the pages of this node. If that is its address behind a proxy, start the node with --http-origin ${origin ?? 'https://…'}`,
   )
+}
+
+/** True for a page of this node or of one of the origins, and for a client that is no browser. */
+function isFromAllowedPage({ headers }: FastifyRequest, origins: readonly string[]): boolean {
+  const { origin, host = '', 'sec-fetch-site': site } = headers
+  if (origin !== undefined && origins.includes(origin)) return true
+  return site === undefined
+    ? origin === undefined || isHostOf(origin, host)
+    : origin !== 'null' && (site === 'same-origin' || site === 'none')
 }
 
 /** Whether a `Host` header names the host and port of this origin; the port of the scheme may be left out. */

@@ -151,7 +151,7 @@ const typeDescriptions: Readonly<Record<string, string>> = {
 }
 
 /** Throws INVALID_ARGUMENT or NON_POSITIVE_ARGUMENT that names the field, its value and what is allowed. */
-function checkBody(body: unknown, schema: z.ZodType): Fields {
+export function checkBody(body: unknown, schema: z.ZodType): Fields {
   const { shape } = schema as z.ZodObject<Record<string, z.ZodType>>
   const fields = `an object with ${Object.keys(shape).join(', ')}`
   if (typeof body !== 'object' || body === null || Array.isArray(body))
@@ -204,7 +204,7 @@ export function addQueryRoute(app: FastifyInstance, context: ServerContext): voi
  * `parameters={"id":"a"}`. A JSON value for a parameter that is itself called `parameters` is written as
  * `parameters[parameters]={"id":"a"}`.
  */
-function parametersOfQuestion(query: Question['Querystring']): Fields {
+export function parametersOfQuestion(query: Question['Querystring']): Fields {
   const entries = Object.entries(query).flatMap(([name, value]): readonly (readonly [string, unknown])[] => {
     if (ownParameters.some(own => own.in === undefined && own.name === name)) return []
     const object = name === 'parameters' ? parseObject(value) : null

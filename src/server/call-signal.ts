@@ -21,7 +21,8 @@ export function createCallSignal(reply: FastifyReply): AbortSignal {
       gone.abort(error)
     }
   }
-  const watch = caller.name === null ? undefined : setInterval(checkToken, checkTokenMs).unref()
+  const mayLoseAccess = caller.name !== null || caller.isRestricted === true
+  const watch = mayLoseAccess ? setInterval(checkToken, checkTokenMs).unref() : undefined
   raw.once('close', () => {
     clearInterval(watch)
     if (!raw.writableFinished) gone.abort(new GlynError('UNAVAILABLE', 'the caller went away'))

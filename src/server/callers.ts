@@ -23,6 +23,8 @@ export interface Caller {
   readonly label: string
   /** The name that is recorded in the events of its commands. Null for an unnamed caller with full access. */
   readonly name: string | null
+  /** True for the holder of a restricted ticket. `name` is then that of the token that issued the ticket. */
+  readonly isRestricted?: true
   /** Returns the permissions in their textual form. */
   rights(): readonly string[]
   /** Full access includes managing tokens and setting reserved metadata. */
@@ -33,7 +35,7 @@ export interface Caller {
   maySome(verb: Verb): boolean
   /** Throws FORBIDDEN that names the missing permission. With `isPart`, what `about` omits is checked later. */
   check(verb: Verb, options: { readonly about: About; readonly isPart?: boolean }): void
-  /** Throws UNAUTHORIZED once its token was revoked, or has expired. */
+  /** Throws UNAUTHORIZED once its token was revoked, or its token or restricted ticket has expired. */
   checkToken(): void
 }
 

@@ -20,6 +20,9 @@ import { addAppendRoute } from './append-route.ts'
 import { createAudit } from './audit.ts'
 import { addBackupRoute } from './backup-route.ts'
 import { addBatchRoute } from './batch-route.ts'
+import { createRestrictedTickets } from './browsers/restricted-tickets.ts'
+import { applyCors, parseTicketOrigins } from './browsers/ticket-requests.ts'
+import { addTicketRoutes, checkTicketScope } from './browsers/ticket-routes.ts'
 import { fieldsOf, logCalls, requestIdOf } from './call-log.ts'
 import {
   addCallRoutes,
@@ -74,6 +77,8 @@ export interface ControlServerOptions {
   }
   /** The public origins of this node behind a proxy, such as `https://glyn.example.org`. */
   readonly origins?: readonly string[]
+  /** The origins whose pages may use restricted tickets (CORS). */
+  readonly ticketOrigins?: readonly string[]
   /** Logs each call, except health checks. */
   readonly accessLog?: boolean
   /** How long an idle connection is kept open. */
@@ -103,6 +108,7 @@ export interface ControlServer {
 /** Listens. Throws INSECURE_LISTEN for TCP off loopback without a token, ALREADY_RUNNING for a socket in use. */
 export async function createControlServer(options: ControlServerOptions): Promise<ControlServer> {
   const { tcp, socketPath, log, origins = [] } = options
+  const ticketOrigins = parseTicketOrigins(options.ticketOrigins ?? [])
   if (tcp !== undefined && tcp.token === undefined && !isLoopback(tcp.host)) {
     throw new GlynError(
       'INSECURE_LISTEN',
@@ -121,6 +127,12 @@ export async function createControlServer(options: ControlServerOptions): Promis
   const stallWatch = startStallDetector(systemClock, metrics.noteLoopDelay)
   const callers = createCallers(() => context.node())
   const tickets = createTickets({ token: tcp?.token, callers })
+  const restrictedTickets = createRestrictedTickets({
+    token: tcp?.token,
+    callers,
+    clusterId: () => context.node().clusterId,
+  })
+  const shared = { tickets, restrictedTickets, ticketOrigins, callers }
   const audit = createAudit(log)
   const context: ServerContext = {
     callers,
@@ -137,10 +149,10 @@ export async function createControlServer(options: ControlServerOptions): Promis
     log,
   }
   const apps: FastifyInstance[] = []
-  const open = (access: Omit<Access, 'tickets' | 'callers'>, tls?: SecureContextOptions): FastifyInstance => {
+  const open = (access: Omit<Access, keyof typeof shared>, tls?: SecureContextOptions): FastifyInstance => {
     const app = createApp(
       context,
-      { ...access, tickets, callers, isLogged: options.accessLog === true, keepAliveMs: options.keepAliveMs },
+      { ...access, ...shared, isLogged: options.accessLog === true, keepAliveMs: options.keepAliveMs },
       tls,
     )
     const sockets = watchIdleSockets(app.server)
@@ -268,6 +280,7 @@ function createApp(
   const remember = (socket: Socket): void => void (context.closing.aborted && late.add(socket))
   app.server.on('connection', remember).on('secureConnection', remember)
   app.addHook('onRequest', async (request, reply) => {
+    if (applyCors(request, reply, access.ticketOrigins)) return reply
     if (context.closing.aborted) {
       // Close the connection, or the client would send its next call here too. One last call is accepted on an existing
       // connection, because a client behind a load balancer could not know about the shutdown.
@@ -278,8 +291,12 @@ function createApp(
     await checkAccess(request, access)
     refuseUnknownParameters(request)
     refuseOtherType(request)
+    return undefined
   })
-  app.addHook('preHandler', async request => await checkRight(request, access.callers))
+  app.addHook('preHandler', async request => {
+    checkTicketScope(request)
+    await checkRight(request, access.callers)
+  })
   const parseBody = app.getDefaultJsonParser('error', 'error')
   app.addContentTypeParser('application/json', { parseAs: 'buffer' }, (request, body, done) => {
     try {
@@ -307,6 +324,7 @@ function createApp(
   addBackupRoute(app, context)
   addQueryRoute(app, context)
   addWatchRoute(app, context)
+  addTicketRoutes(app, access.restrictedTickets)
   addCallRoutes(app, context)
   addClusterRoutes(app, context)
   return app

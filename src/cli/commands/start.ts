@@ -123,6 +123,7 @@ async function runNode(
         socketPath: join(dataDirectory, controlSocketName),
         log,
         origins: settings['http-origin'],
+        ticketOrigins: settings['http-ticket-origin'],
         accessLog: settings['access-log'],
         keepAliveMs: settings['http-keep-alive'],
         ...(settings.http === undefined
