@@ -1,10 +1,11 @@
 // Builds the JavaScript in `dist`; tsc emits the declarations. Node takes longer to resolve and load a thousand modules
 // than to run them, so bundling the source with its dependencies halves the CPU time of a start. `dist` is created in
 // the project's root, or in the folder passed as an argument.
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
 import { build, type Metafile } from 'esbuild'
-import { entryPoints } from '../src/core/entry-points.ts'
+import { clientEntryPoint, entryPoints } from '../src/core/entry-points.ts'
+import { buildClient } from './build-client.ts'
 
 /** Native code cannot be bundled, and few nodes use PostgreSQL. */
 const notBundled = ['better-sqlite3', 'pg']
@@ -32,6 +33,9 @@ const { metafile } = await build({
   metafile: true,
   logLevel: 'warning',
 })
+const clientPath = join(outdir, `${clientEntryPoint}.js`)
+mkdirSync(dirname(clientPath), { recursive: true })
+writeFileSync(clientPath, (await buildClient()).code)
 cpSync('src/server/dashboard/dashboard.html', join(outdir, 'server/dashboard/dashboard.html'))
 writeFileSync(join(outdir, 'LICENSES.txt'), licencesOf(metafile))
 

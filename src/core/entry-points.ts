@@ -22,11 +22,14 @@ export const entryPoints = [
   'store/sqlite/sqlite-writer-thread',
 ] as const
 
+/** `glyn-node/client` has a build of its own, for browsers. */
+export const clientEntryPoint = 'client/fetch/index'
+
 /**
  * Resolves a path relative to `src` or `dist`. Other modules cannot use `import.meta.url` for this, because bundling
  * moves them.
  */
 export const ownFileUrl = (path: string): URL => new URL(`../${path}`, import.meta.url)
 
-export const entryPointUrl = (name: (typeof entryPoints)[number]): URL =>
+export const entryPointUrl = (name: (typeof entryPoints)[number] | typeof clientEntryPoint): URL =>
   ownFileUrl(`${name}${import.meta.url.endsWith('.ts') ? '.ts' : '.js'}`)

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { type LoadFnOutput, registerHooks } from 'node:module'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { entryPointUrl, ownFileUrl } from '../core/entry-points.ts'
+import { clientEntryPoint, entryPointUrl, ownFileUrl } from '../core/entry-points.ts'
 import { type CodePart, hashBytes, type PluginPart } from './plugin-parts.ts'
 import { stripTypes, type TypeStripper } from './type-stripper.ts'
 
@@ -150,6 +150,7 @@ function renewedUrl(url: string, parent: string): string {
 
 const installation: ReadonlyMap<string, string> = new Map([
   ['glyn-node', entryPointUrl('index').href],
+  ['glyn-node/client', entryPointUrl(clientEntryPoint).href],
   ['glyn-node/testing', entryPointUrl('testing/index').href],
   ['glyn-node/zod', entryPointUrl('zod').href],
 ])

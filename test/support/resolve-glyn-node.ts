@@ -11,6 +11,7 @@ else {
   const urlOf = (file: string): string => pathToFileURL(join(built, 'dist', file)).href
   const urls = new Map([
     ['glyn-node', urlOf('index.js')],
+    ['glyn-node/client', urlOf('client/fetch/index.js')],
     ['glyn-node/testing', urlOf('testing/index.js')],
     ['glyn-node/zod', urlOf('zod.js')],
   ])

@@ -1,0 +1,250 @@
+// A client that needs only `fetch`, for browsers and edge functions. The retry, resume and reconnect rules are those of the
+// Node.js client.
+import type { LoadEventsOptions, QueryOptions, TypedCalls } from '../../api/glyn-node.ts'
+import { streamHeartbeatMs } from '../../api/media-types.ts'
+import type { ExecuteOptions, LoadOptions, ReadOptions } from '../../api/node-api.ts'
+import type { Ticket, TicketScope } from '../../api/ticket-api.ts'
+import { callTimeoutMs, defaultEventsLimit, graceMs } from '../../api/timeouts.ts'
+import type { WatchOptions } from '../../api/watch-api.ts'
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { Command } from '../../core/command.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import type { SubscriptionFilter } from '../../core/event-filter.ts'
+import type { AnyQuery } from '../../readers/query/define-query.ts'
+import type { ParametersOf, QuestionOf } from '../../readers/query/query-types.ts'
+import { aggregatePath, requestEvents, sendCommand } from '../aggregate-calls.ts'
+import type { HttpCall, HttpTransport } from '../http-calls.ts'
+import { retryCommands, retryRead } from '../retry-policy.ts'
+import { createHttpSource, readServerSentEvents } from '../server-sent-events.ts'
+import { type SubscribeOptions, subscribeResuming } from '../subscribe-resuming.ts'
+import {
+  explainUnsupported,
+  toWatchMessages,
+  watchHeaders,
+  watchPath,
+  watchResuming,
+} from '../watch-resuming.ts'
+import { createTicketCredentials, type GetTicket } from './credentials.ts'
+import { createFetchNodes, type Fetch } from './fetch-transport.ts'
+import { clock, createCommandId } from './web-platform.ts'
+
+/** Options of {@link createClient}. */
+export interface FetchClientOptions {
+  /** The HTTP address of a node, or the addresses of several nodes of one cluster for failover. */
+  readonly url: string | readonly string[]
+  /** An access token, for servers and edge functions. Never put one in a page. */
+  readonly token?: string | undefined
+  /** For pages, instead of `token`. The client calls it again when a ticket has expired. */
+  readonly ticket?: GetTicket
+  /** How long a watch or subscription tries to reconnect before it throws. Default 60 000; may be `Infinity`. */
+  readonly reconnectMsMax?: number
+  /** Defaults to the global `fetch`. */
+  readonly fetch?: Fetch
+}
+
+/** Options of a new restricted ticket. */
+export interface TicketOptions extends ReadOptions {
+  /** How long the ticket is valid. The default is ten minutes, and the maximum is one day. */
+  readonly validForMs?: number
+}
+
+/** A client from {@link createClient}. Its calls work as those of a node, and throw GlynError with the same codes. */
+export interface FetchClient extends TypedCalls {
+  /**
+   * Issues a restricted ticket with which a page can ask and watch this question, with exactly these parameters. The client's
+   * access token needs the permission `query <name> <question>`.
+   */
+  createAnswerTicket<Definition extends AnyQuery, Question extends QuestionOf<Definition>>(
+    query: Definition,
+    question: Question,
+    parameters: ParametersOf<Definition, Question>,
+    options?: TicketOptions,
+  ): Promise<Ticket>
+  /** The same, by the name of the query. */
+  createAnswerTicket(
+    query: string,
+    question: string,
+    parameters: Readonly<Record<string, unknown>>,
+    options?: TicketOptions,
+  ): Promise<Ticket>
+  /**
+   * Issues a restricted ticket with which a page can load and subscribe to the events of this aggregate. The client's access
+   * token needs the permission `events <type>/<id>`.
+   */
+  createEventsTicket(aggregate: AnyAggregate | string, id: string, options?: TicketOptions): Promise<Ticket>
+}
+
+type Parameters = Readonly<Record<string, unknown>>
+type Aggregate = AnyAggregate | string
+type Query = AnyQuery | string
+
+const typeOf = (aggregate: Aggregate): string => (typeof aggregate === 'string' ? aggregate : aggregate.type)
+const nameOf = (query: Query): string => (typeof query === 'string' ? query : query.name)
+const toPath = (...names: readonly string[]): string => names.map(encodeURIComponent).join('/')
+const invalid = (message: string): GlynError => new GlynError('INVALID_ARGUMENT', message)
+
+/** A misspelt option, such as `afer`, must not be ignored silently. */
+function checkNames(call: string, options: object, allowed: string): void {
+  const unknown = Object.keys(options).find(name => !allowed.split(', ').includes(name))
+  if (unknown !== undefined) throw invalid(`${unknown} is no option of ${call}; allowed: ${allowed}`)
+}
+
+/** Creates a client. It makes no request yet, and needs no closing: a watch or subscription ends with its loop or signal. */
+export function createClient(options: FetchClientOptions): FetchClient {
+  checkNames('createClient', options, 'url, token, ticket, reconnectMsMax, fetch')
+  const { url, token, ticket, reconnectMsMax = 60_000, fetch: send = fetch } = options
+  if (ticket !== undefined && (token !== undefined || typeof ticket !== 'function'))
+    throw invalid('ticket must be a function that gets a ticket, and cannot be combined with token')
+  if (!(reconnectMsMax >= 0)) throw invalid('reconnectMsMax must be a number of milliseconds, or Infinity')
+  const urls = [url].flat()
+  const nodes = createFetchNodes(urls.length === 0 ? [''] : urls, send)
+  const hooks = { onSilence: nodes.failOver }
+  const ticketFor = ticket && createTicketCredentials(ticket)
+
+  /** Calls without a scope are those that no ticket allows. */
+  function transport(scope?: TicketScope): HttpTransport {
+    if (ticketFor === undefined) return nodes.with({ get: () => token })
+    if (scope !== undefined) return nodes.with(ticketFor(scope))
+    throw new GlynError(
+      'FORBIDDEN',
+      'a ticket opens only one answer or the events of one aggregate. Make this call through your own server',
+    )
+  }
+
+  /** Sends a read with retries. The options that are set become its query string. */
+  const read = (
+    calls: HttpTransport,
+    request: Omit<HttpCall, 'timeoutMs'>,
+    readOptions: ReadOptions,
+  ): Promise<unknown> =>
+    retryRead(
+      clock,
+      readOptions,
+      ({ signal, ...sent }) => {
+        const entries = Object.entries(sent).filter(([, value]) => value !== undefined)
+        const path = `${request.path}?${new URLSearchParams(entries as unknown as [string, string][])}`
+        return calls.call({ ...request, path, timeoutMs: (sent.timeoutMs ?? 0) + graceMs, signal })
+      },
+      hooks,
+    )
+
+  async function createTicket(path: string, parameters: Parameters | undefined, own: TicketOptions = {}) {
+    checkNames('a ticket', own, 'validForMs, timeoutMs, signal')
+    const { validForMs, ...others } = own
+    const request = { method: 'POST', path: `/v1/tickets/${path}`, body: { parameters, validForMs } } as const
+    return await read(transport(), request, others)
+  }
+
+  const execute = retryCommands(
+    { clock, createCommandId },
+    (type, id, command, own = {}) => sendCommand(transport(), aggregatePath(type, id), command, own),
+    hooks,
+  )
+
+  const client: Record<keyof FetchClient, unknown> = {
+    execute: async (aggregate: Aggregate, id: string, command: Command, own?: ExecuteOptions) =>
+      await execute(typeOf(aggregate), id, command, own),
+
+    loadAggregate: async (aggregate: Aggregate, id: string, own: LoadOptions = {}) =>
+      await read(transport(), { method: 'GET', path: aggregatePath(typeOf(aggregate), id) }, own),
+
+    async loadEvents(aggregate: Aggregate, aggregateId: string, own: LoadEventsOptions = {}) {
+      checkNames('loadEvents', own, 'fromSequence, limit, timeoutMs, signal')
+      const aggregateType = typeOf(aggregate)
+      const calls = transport({ type: 'events', aggregateType, aggregateId })
+      const path = aggregatePath(aggregateType, aggregateId)
+      const all = { limit: defaultEventsLimit, ...own }
+      return await retryRead(clock, all, attempt => requestEvents(clock, calls, path, attempt), hooks)
+    },
+
+    async query(definition: Query, question: string, parameters: Parameters, own: QueryOptions = {}) {
+      const query = nameOf(definition)
+      const { partial = false, ...others } = own
+      const headers = { 'glyn-failover': 'true', 'glyn-partial': String(partial) }
+      const path = `/v1/queries/${toPath(query, question)}`
+      const calls = transport({ type: 'answer', query, question, parameters })
+      return await read(calls, { method: 'POST', path, headers, body: parameters }, others)
+    },
+
+    watch(definition: Query, question: string, parameters: Parameters, own: WatchOptions = {}) {
+      checkNames('watch', own, 'after, timeoutMs, signal')
+      const query = nameOf(definition)
+      const scope = { type: 'answer', query, question, parameters } as const
+      const calls = transport(scope)
+      return watchResuming(
+        {
+          nodes: nodes.count,
+          reconnectMsMax,
+          async *open(connection) {
+            const beganMs = clock.now()
+            let isOpen = false
+            try {
+              const body = await calls.stream({
+                method: 'GET',
+                path: watchPath(query, question, parameters, connection),
+                headers: watchHeaders,
+                beginMsMax: connection.timeoutMs + graceMs,
+                silenceMsMax: 2 * streamHeartbeatMs,
+                signal: connection.signal,
+              })
+              isOpen = true
+              yield* toWatchMessages(readServerSentEvents(body))
+            } catch (error) {
+              // The ticket has expired. The watch reconnects with a new one, as after a lost connection.
+              if (isOpen && ticketFor !== undefined && hasCode(error, 'UNAUTHORIZED')) {
+                ticketFor(scope).discard?.()
+                return
+              }
+              const explained = explainUnsupported(error, calls.name)
+              // Another node may be more up to date, have room for the watch, or run a newer release.
+              if (explained !== error || hasCode(error, 'QUERY_LAGGING', 'OVERLOADED'))
+                nodes.failOver(beganMs)
+              throw explained
+            }
+          },
+        },
+        own,
+      )
+    },
+
+    subscribe(
+      supplied: SubscribeOptions & { readonly filter?: { readonly aggregates?: readonly Aggregate[] } },
+    ) {
+      checkNames('subscribe', supplied, 'from, until, order, upcast, filter, signal')
+      const { aggregates, ...named } = supplied.filter ?? {}
+      const filter: SubscriptionFilter = {
+        ...named,
+        ...(aggregates && { aggregateTypes: aggregates.map(typeOf) }),
+      }
+      const own = { ...supplied, filter }
+      const { aggregateTypes: [aggregateType] = [], aggregateId } = filter
+      const isOne = aggregateType !== undefined && aggregateId !== undefined
+      const calls = transport(isOne ? { type: 'events', aggregateType, aggregateId } : undefined)
+      const source = { ...createHttpSource(calls, own), openMsMax: callTimeoutMs, reconnectMsMax }
+      return subscribeResuming(clock, source, own)
+    },
+
+    async createAnswerTicket(query: Query, question: string, parameters: Parameters, own?: TicketOptions) {
+      // JSON would drop the parameter, and a question without it might answer for all users.
+      const missing = Object.keys(parameters).find(name => parameters[name] === undefined)
+      if (missing !== undefined) throw invalid(`the parameter ${missing} of the ticket is undefined`)
+      return await createTicket(`queries/${toPath(nameOf(query), question)}`, parameters, own)
+    },
+
+    createEventsTicket: async (aggregate: Aggregate, id: string, own?: TicketOptions) =>
+      await createTicket(`aggregates/${toPath(typeOf(aggregate), id)}`, undefined, own),
+  }
+  // The cast is needed because a definition's types exist only at compile time.
+  return client as FetchClient
+}
+
+/**
+ * Stands in for an aggregate definition whose type was imported with `import type`, so that calls are typed and the bundle
+ * contains none of the definition's code: `aggregateNamed<typeof order>('order')`. It is only for the calls of a client.
+ */
+export const aggregateNamed = <Definition extends AnyAggregate>(type: Definition['type']): Definition =>
+  ({ type }) as Definition
+
+/** Like {@link aggregateNamed}, for a query: `queryNamed<typeof seats>('seats')`. */
+export const queryNamed = <Definition extends AnyQuery>(name: Definition['name']): Definition =>
+  ({ name }) as Definition

@@ -1,0 +1,146 @@
+// HTTP calls with `fetch`. Every call has a deadline, and every connection failure becomes a GlynError.
+import { GlynError, messageOf } from '../../core/errors.ts'
+import { withHardDeadline } from '../../time/waiting.ts'
+import type { HttpCall, HttpTransport } from '../http-calls.ts'
+import {
+  type Endpoint,
+  isStream,
+  mayFailOver,
+  parseAnswer,
+  parseUrl,
+  preferencesOf,
+  toCallError,
+} from '../http-protocol.ts'
+import type { Credential } from './credentials.ts'
+import { clock } from './web-platform.ts'
+
+/** The part of `fetch` that the client uses. */
+export type Fetch = (url: string, init: RequestInit) => Promise<Response>
+
+export interface FetchNodes {
+  readonly count: number
+  /** Returns a transport that sends this credential. All transports use the same node, and fail over together. */
+  with(credential: Credential): HttpTransport
+  /** Moves on to the next node, unless another call has done so after `sinceMs`. */
+  failOver(sinceMs: number): void
+}
+
+type Request = Pick<HttpCall, 'method' | 'path' | 'headers' | 'body'>
+
+/** Browsers do not say why a request failed, and a refusal by CORS looks like any other failure. */
+const unreachable = (name: string, cause: unknown): GlynError =>
+  new GlynError(
+    'UNAVAILABLE',
+    `the connection to ${name} failed (${messageOf(cause)}). Check that the node is running and, for a page of another origin, that --http-ticket-origin lists it`,
+    { cause },
+  )
+
+export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNodes {
+  const endpoints = urls.map(parseUrl)
+  let turn = 0
+  let turnedMs = 0
+  const current = (): Endpoint => endpoints[turn % endpoints.length] as Endpoint
+  function failOver(sinceMs: number): void {
+    if (turnedMs > sinceMs) return
+    turn += 1
+    turnedMs = clock.now()
+  }
+
+  /** Runs one step of a call. */
+  async function step<Result>(
+    { name }: Endpoint,
+    { timeoutMs, signal }: Pick<HttpCall, 'timeoutMs' | 'signal'>,
+    act: (signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    const late = (): GlynError => new GlynError('TIMEOUT', `${name} did not answer within ${timeoutMs} ms`)
+    try {
+      return await withHardDeadline(clock, timeoutMs, act, { late, outer: signal })
+    } catch (error) {
+      if (signal?.aborted !== true && mayFailOver(error) && name === current().name) failOver(clock.now())
+      throw error
+    }
+  }
+
+  const overNetwork = <Result>({ name }: Endpoint, promise: Promise<Result>): Promise<Result> =>
+    promise.catch((cause: unknown) => {
+      throw unreachable(name, cause)
+    })
+
+  async function send(
+    endpoint: Endpoint,
+    credential: Credential,
+    request: Request,
+    signal: AbortSignal,
+    isRenewed = false,
+  ): Promise<Response> {
+    const { method, path, body } = request
+    // `fetch` would resolve such a segment, and so request another route.
+    if (/^[^?]*\/\.\.?(\/|\?|$)/.test(path))
+      throw new GlynError('INVALID_ARGUMENT', 'fetch cannot send the names "." and ".."; use another name')
+    const bearer = await credential.get(signal)
+    const headers = {
+      ...request.headers,
+      ...(bearer !== undefined && { authorization: `Bearer ${bearer}` }),
+      ...(body !== undefined && { 'content-type': 'application/json' }),
+    }
+    const init = { method, headers, body: body === undefined ? null : JSON.stringify(body), signal }
+    const response = await overNetwork(endpoint, fetch(endpoint.origin + endpoint.prefix + path, init))
+    if (response.status !== 401 || credential.discard === undefined) return response
+    credential.discard()
+    if (isRenewed) return response
+    await overNetwork(endpoint, response.text())
+    return await send(endpoint, credential, request, signal, true)
+  }
+
+  const readAnswer = async (endpoint: Endpoint, response: Response): Promise<unknown> =>
+    parseAnswer(await overNetwork(endpoint, response.text()), response.status, endpoint.name)
+
+  return {
+    count: endpoints.length,
+    failOver,
+    with: credential => ({
+      get name() {
+        return current().name
+      },
+      explain: error => error,
+      isClosed: () => false,
+      call(call, alsoFine = []) {
+        const endpoint = current()
+        return step(endpoint, call, async signal => {
+          const response = await send(endpoint, credential, call, signal)
+          const answer = await readAnswer(endpoint, response)
+          if (response.ok || alsoFine.includes(response.status)) return answer
+          throw toCallError(answer, response.status, endpoint.name)
+        })
+      },
+      stream(call) {
+        const endpoint = current()
+        const { silenceMsMax, beginMsMax = silenceMsMax, signal } = call
+        async function* read(reader: ReadableStreamDefaultReader<Uint8Array>): AsyncGenerator<Uint8Array> {
+          // This closes the connection. It fails only for a connection whose failure has been reported.
+          const cancel = (): void => void reader.cancel().catch(() => {})
+          signal.addEventListener('abort', cancel)
+          try {
+            for (;;) {
+              const { value } = await step(endpoint, { timeoutMs: silenceMsMax, signal }, () =>
+                overNetwork(endpoint, reader.read()),
+              )
+              if (value === undefined) return
+              yield value
+            }
+          } finally {
+            signal.removeEventListener('abort', cancel)
+            cancel()
+          }
+        }
+        return step(endpoint, { timeoutMs: beginMsMax, signal }, async deadline => {
+          const response = await send(endpoint, credential, call, deadline)
+          const { status, headers, body } = response
+          if (body === null || !isStream(status, String(headers.get('content-type'))))
+            throw toCallError(await readAnswer(endpoint, response), status, endpoint.name)
+          return Object.assign(read(body.getReader()), preferencesOf(headers.get('preference-applied')))
+        })
+      },
+    }),
+  }
+}

@@ -1,0 +1,21 @@
+/**
+ * `glyn-node/client`: a client for browsers and edge functions that needs only `fetch`. See docs/browsers.md.
+ *
+ * @module client
+ */
+// Everything that this file imports, except types, must run in a browser and fit into 10 KB.
+export type { Ticket, TicketScope } from '../../api/ticket-api.ts'
+export type { WatchOptions, WatchUpdate } from '../../api/watch-api.ts'
+export { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
+export { coversToken } from '../../core/token.ts'
+export type { AnswerOf, ParametersOf } from '../../readers/query/query-types.ts'
+export {
+  aggregateNamed,
+  createClient,
+  type FetchClient,
+  type FetchClientOptions,
+  queryNamed,
+  type TicketOptions,
+} from './create-client.ts'
+export type { GetTicket } from './credentials.ts'
+export type { Fetch } from './fetch-transport.ts'

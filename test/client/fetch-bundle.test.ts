@@ -1,0 +1,38 @@
+// What `glyn-node/client` adds to the bundle of a page.
+import { gzipSync } from 'node:zlib'
+import { build } from 'esbuild'
+import t from 'tap'
+import { buildClient, forBrowsers } from '../../tools/build-client.ts'
+
+const gzippedBytesMax = 10_000
+
+t.test('the client has at most 10 KB gzipped, and uses no package and nothing of Node.js', async t => {
+  const { code, inputs } = await buildClient()
+  const bytes = gzipSync(code).length
+  t.ok(bytes > 1000 && bytes <= gzippedBytesMax, `it has ${bytes} bytes`)
+  t.strictSame(
+    inputs.filter(path => !/^src\/(api|client|core|time)\//.test(path)),
+    [],
+  )
+  t.notMatch(code, /\b(Buffer|setImmediate|require)\b|\bprocess\.\w/)
+})
+
+t.test('importing the types of definitions brings none of their code into a bundle', async t => {
+  const contents = `
+    import { aggregateNamed, createClient, queryNamed } from 'glyn-node/client'
+    import type account from './config/aggregates/bank-account.ts'
+    import type balance from './config/queries/balance.ts'
+    const client = createClient({ url: location.origin })
+    await client.loadAggregate(aggregateNamed<typeof account>('bank_account'), 'a')
+    await client.query(queryNamed<typeof balance>('balance'), 'all', {})`
+  const { metafile } = await build({
+    ...forBrowsers,
+    stdin: { contents, loader: 'ts', resolveDir: forBrowsers.absWorkingDir },
+  })
+  const inputs = Object.keys(metafile.inputs)
+  t.ok(inputs.includes('src/client/fetch/create-client.ts'))
+  t.strictSame(
+    inputs.filter(path => !/^src\/(api|client|core|time)\//.test(path)),
+    ['<stdin>'],
+  )
+})
