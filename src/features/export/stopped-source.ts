@@ -24,8 +24,8 @@ import type { RecoveredPartition } from '../../store/store.ts'
 import { hashAt } from '../../store/verify-log.ts'
 import type { EventSource } from './event-source.ts'
 
-/** The number of bytes of entries that are read at a time. */
-const pageBytes = 1024 * 1024
+/** The number of bytes of entries that are read at a time. Larger pages outlive garbage collections, and nearly double the peak memory. */
+const pageBytes = 32 * 1024
 
 /**
  * Throws ENTITY_NOT_FOUND for a directory without a database or a cluster, ALREADY_RUNNING, and INVALID_ARGUMENT if
