@@ -101,6 +101,13 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     ],
   },
   {
+    name: 'history-copies-are-private',
+    holds:
+      'SQL over the history sees every selected event, and its temporary copy is private and always removed',
+    promisedIn: ['history-sql.md'],
+    tests: ['test/features/export/sqlite-export.test.ts', 'test/features/export/history-sql.system.ts'],
+  },
+  {
     name: 'broken-releases-are-stopped',
     holds: '`check` fails for code that does not fit the history, and passes harmless changes',
     promisedIn: ['check.md', 'deploying.md'],

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { mkdirSync, readdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import bankAccount from '../../../config/aggregates/bank-account.ts'
 import { defineAggregate } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -18,7 +19,7 @@ const endless = 'with recursive n(i) as (select 1 union all select i + 1 from n)
 
 async function setUp(t: Test) {
   const cwd = await createFolder(t)
-  const served = await serveNode(t, join(cwd, 'data'), { aggregates: [counter, book] })
+  const served = await serveNode(t, join(cwd, 'data'), { aggregates: [counter, book, bankAccount] })
   const sql = (...argv: string[]) => runCli(cwd, ['sql', '--events', ...argv])
   return { cwd, ...served, sql }
 }
@@ -53,6 +54,22 @@ t.test('flags select events, from a running node and from a stopped one', async 
   await close()
   t.same(await ids('--until', '2020-03-01'), ['b-1'])
   t.match(await sql('select 1', '--upcast'), { code: 2, err: /shows events only as they are stored/ })
+})
+
+t.test('the examples of the manual print what it shows', async t => {
+  const { cwd } = await setUp(t)
+  const manual = ['moving', 'history-sql']
+    .map(page => readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url), 'utf8'))
+    .join('')
+  writeFileSync(join(cwd, 'deposits.csv'), /```csv\n([^`]*)/.exec(manual)?.[1] ?? '')
+  const examples = [...manual.matchAll(/```console\n\$ npx glyn-node (.*(?:\n {4}.*)*)\n([^`]*)/g)]
+  t.equal(examples.length, 4)
+  const withoutToken = (text: string): string => text.replace(/^token .*/m, '')
+  for (const [, line = '', shown = ''] of examples) {
+    const argv = [...line.matchAll(/"([^"]*)"|[^\s\\]+/g)].map(([word, quoted]) => quoted ?? word)
+    const { out, err } = await runCli(cwd, argv)
+    t.equal(withoutToken(out + err), withoutToken(shown), line)
+  }
 })
 
 t.test('a statement that is invalid, writes, or exceeds a limit fails', async t => {
@@ -94,6 +111,9 @@ t.test(
       let err = ''
       cli.stderr.on('data', chunk => (err += chunk))
       let child = ''
+      t.teardown(() => {
+        if (child !== '' && targetOf(`/proc/${child}/exe`) !== '') process.kill(Number(child), 'SIGKILL')
+      })
       const copies = (): string[] =>
         readdirSync(`/proc/${child}/fd`)
           .map(fd => `/proc/${child}/fd/${fd}`)
