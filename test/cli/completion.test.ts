@@ -73,7 +73,7 @@ const expected: Readonly<Record<string, readonly string[]>> = {
   'glyn-node start --role ': ['full', 'query'],
   'glyn-node start --role=q': ['query'],
   'glyn-node start --log-level w': ['warn'],
-  'glyn-node export --format ': ['cloudevents', 'ndjson'],
+  'glyn-node export --format ': ['cloudevents', 'ndjson', 'sqlite'],
   'glyn-node state --url http://127.0.0.1:1 bank_account acc-1 --ti': ['--timeout'],
   'glyn-node snapshot bank_account acc-1 --ti': ['--timeout'],
   'glyn-node completion ': ['bash', 'fish', 'zsh'],
