@@ -84,12 +84,15 @@ async function plantAndSearch(bug: PlantedBug): Promise<Result> {
   }
 }
 
-function searchIn(folder: string, { seedsMax, world = {}, inGroups = false }: PlantedBug): Promise<Search> {
+function searchIn(
+  folder: string,
+  { seedsMax, world = {}, inGroups = false, inWorld = 'any' }: PlantedBug,
+): Promise<Search> {
   return new Promise((resolve, reject) => {
     const program = join(folder, 'test', 'sim', 'seeds-until-found.ts')
     const child = spawn(
       process.execPath,
-      [program, String(seedsMax), JSON.stringify(world), String(inGroups)],
+      [program, String(seedsMax), JSON.stringify(world), String(inGroups), inWorld],
       {
         stdio: ['ignore', 'pipe', 'pipe'],
       },

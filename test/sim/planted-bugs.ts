@@ -1,8 +1,10 @@
 // Bugs that others have had, each as a change of our own source. The simulator must find every one of them: that is how we
 // know that it sees. `npm run sim:bugs` plants them one after the other in a copy of the source.
 import type { SimulateOptions } from '../../src/testing/index.ts'
+import { activityBugs } from './planted-activity-bugs.ts'
 import { plantedArchiveBugs } from './planted-archive-bugs.ts'
 import { featureBugs } from './planted-bugs-of-features.ts'
+import type { WorldName } from './worlds.ts'
 
 export interface PlantedBug {
   readonly name: string
@@ -13,6 +15,8 @@ export interface PlantedBug {
   readonly seedsMax: number
   /** Clients send commands that change several aggregates of a group: see `purses.ts`. */
   readonly inGroups?: boolean
+  /** The world of `worlds.ts` in which the bug is searched. */
+  readonly inWorld?: WorldName
   /** Where it shows, if it is too rare in the worlds that seeds choose. */
   readonly world?: Pick<
     SimulateOptions,
@@ -134,6 +138,7 @@ const restoredOrderWorld: PlantedBug['world'] = { ...orderedWorld, seconds: 2, r
 export const plantedBugs: readonly PlantedBug[] = [
   ...plantedArchiveBugs,
   ...featureBugs,
+  ...activityBugs,
   {
     name: 'cut-of-the-uncommitted',
     what: 'a cut names what is in the log of a replica, and not yet committed',

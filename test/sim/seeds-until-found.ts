@@ -1,7 +1,8 @@
 // Runs seeds from 1 until one fails. It runs in its own process, because the source next to it may have a planted bug.
-// `node seeds-until-found.ts <seeds> [<options of the simulation, as JSON> [true: purses]]` prints one line of JSON.
+// `node seeds-until-found.ts <seeds> [<options of the simulation, as JSON> [true: purses [<world>]]]` prints one line of JSON.
 import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
 import { purses } from './purses.ts'
+import { type WorldName, worlds } from './worlds.ts'
 
 export interface Search {
   /** The seed that failed, or null if all seeds passed. */
@@ -20,7 +21,7 @@ const world = {
 
 let search: Search = { foundBy: null, violation: null }
 for (let seed = 1; seed <= seeds && search.foundBy === null; seed += 1) {
-  const report = await simulate({ seed, ...world })
+  const report = await simulate({ ...worlds[(process.argv[5] ?? 'any') as WorldName](seed), ...world })
   if (/ReferenceError|\b\w+ is not defined\b/.test([report.violation, ...report.story].join('\n')))
     throw new Error(`the planted code does not run: ${report.violation}`)
   if (!report.ok) search = { foundBy: seed, violation: report.violation }
