@@ -14,6 +14,7 @@ import type {
   SimulatedOutside,
   SimulateOptions,
 } from '../../src/testing/index.ts'
+import { faultKinds } from '../../src/testing/simulator/nemesis.ts'
 import { createDice } from '../../src/testing/simulator/seeded-random.ts'
 import { createProvider } from './fake-provider.ts'
 
@@ -48,7 +49,9 @@ interface Settings {
   readonly isRateLimited: boolean
 }
 
-const timeoutMs = 1500
+/** Every seed has these faults, and some others. A leader that survives its deposition can still return an answer. */
+const leaderFaults = ['crash', 'restart', 'pause', 'partition'] as const
+const timeoutMs = 2500
 /** This exceeds the difference between the clocks of two nodes, including their drift. */
 const keyMarginMs = 200_000
 
@@ -112,7 +115,7 @@ function createWorkload() {
     await client.execute(buyer, id, { type: 'Order', data: { order: name, card } })
     if (count % 8 === 2)
       await client.execute(campaign, `c${number}`, { type: 'Start', data: { round: name, after: id } })
-    await client.pause(dice.between(100, 500))
+    await client.pause(dice.between(50, count < 4 ? 150 : 700))
   }
 }
 
@@ -121,13 +124,18 @@ const linesOf = (states, type: string, lineType: string) =>
     lines.filter(line => line.type === lineType).map(line => ({ id, ...line })),
   )
 
-const invariants: readonly Invariant[] = [
+/** With `upgrades`, the activities are deployed under load, and ignore the events before that. */
+const invariantsOf = (upgrades: boolean): readonly Invariant[] => [
   {
     name: 'each order has one result, and all its commands come from the same answer',
     check({ states, isOver }) {
       if (!isOver) return null
       const booked = [...linesOf(states, 'till', 'Booked'), ...linesOf(states, 'buyer', 'Unbooked')]
       const settled = linesOf(states, 'buyer', 'Settled')
+      const open = linesOf(states, 'buyer', 'Order').find(({ order }) =>
+        settled.every(one => one.order !== order),
+      )
+      if (open !== undefined && !upgrades) return `order ${open.order} has no result`
       for (const [order, lines] of Map.groupBy([...settled, ...booked], line => line.order)) {
         const [{ type, answer }] = lines
         // Without `rejected`, a refused booking is only listed.
@@ -148,7 +156,7 @@ const invariants: readonly Invariant[] = [
       const rewards = Map.groupBy(linesOf(states, 'buyer', 'Rewarded'), line => line.round)
       for (const { round, after } of linesOf(states, 'campaign', 'Start')) {
         const ids = (rewards.get(round) ?? []).map(({ id }) => id)
-        const isMissed = ids.length > 0 && states('buyer').has(after) && !ids.includes(after)
+        const isMissed = (ids.length > 0 || !upgrades) && states('buyer').has(after) && !ids.includes(after)
         if (isMissed || new Set(ids).size < ids.length)
           return `round ${round}, after ${after}, rewarded ${ids}`
       }
@@ -165,6 +173,7 @@ export function activityWorld(seed: number): SimulateOptions {
     handlesRejections: dice.chance(0.5),
     isRateLimited: dice.chance(0.2),
   }
+  const upgrades = dice.chance(0.25)
   return {
     seed,
     nodes: 3,
@@ -172,12 +181,13 @@ export function activityWorld(seed: number): SimulateOptions {
     clients: 2,
     seconds: 3,
     expect: null,
-    upgrades: dice.chance(0.25),
+    upgrades,
+    faults: [...leaderFaults, ...faultKinds.filter(() => dice.chance(0.15))],
     restores: dice.chance(0.3),
     aggregates: [buyer, till, campaign],
     queries: [buyers],
     handlers: outside => [chargeActivity(outside, settings), rewardActivity(outside)],
     workload: createWorkload(),
-    invariants,
+    invariants: invariantsOf(upgrades),
   }
 }

@@ -33,7 +33,7 @@ export function createProvider(
         charged.add(order)
         keysSinceMs.set(key, nowMs)
       }
-      await pause(misbehaves(0.4) ? dice.between(300, timeoutMs * 1.2) : dice.between(1, 100))
+      await pause(misbehaves(0.5) ? dice.between(300, timeoutMs * 1.15) : dice.between(1, 100))
       if (misbehaves(0.1)) throw new Error('the connection was lost after the charge')
       answers += 1
       return answers

@@ -18,7 +18,7 @@ import { refusedAggregate } from '../../readers/dead-letters/refused-commands.ts
 import { instanceType, processAggregate } from '../../readers/process/process-aggregate.ts'
 import { checkpointAggregate } from '../../readers/reactions/checkpoint-aggregate.ts'
 import { restoredAggregate } from '../../readers/reactions/restores.ts'
-import { resumeAfterRestore, startSkippingToGiveUp } from './activities/activity-phases.ts'
+import { startActivities, startSkippingToGiveUp } from './activities/activity-phases.ts'
 import { ActivityWatch } from './activities/activity-watch.ts'
 import { startAnswerWatch, withGapReport } from './answer-watch.ts'
 import { createArchiveWorld } from './archive/archive-world.ts'
@@ -415,7 +415,6 @@ export async function runSimulation(
         onEvent: erasure.read,
       })
     }
-    await resumeAfterRestore(activityPhases)
     await converge(formingMsMax, 'the cluster forms', () => null)
     if (typeof restored?.orderToken === 'string' && !isViolated())
       await orderPhases.checkRefusesToken(restored.orderToken)
@@ -444,6 +443,7 @@ export async function runSimulation(
     await phases.changeSize()
     if (plan.slowDisk && !isViolated()) await phases.slowDown()
     await archive?.start()
+    if (init.activities.length > 0) await startActivities(activityPhases)
     if (plan.restores)
       backups = startBackups({
         time,

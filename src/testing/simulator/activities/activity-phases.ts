@@ -1,28 +1,27 @@
 // What the simulator does so that activities can finish: it resumes them after a restore, and skips to the end of
 // `giveUpAfter` if their calls keep failing.
-import { findMisplacement } from '../convergence.ts'
 import { createOperator, type OperatorInit } from '../operator.ts'
-import { clocksApartMs, convergenceMsMax } from '../phases.ts'
+import { clocksApartMs, type Phases } from '../phases.ts'
 import { trueTimeMs } from '../simulated-outside.ts'
 import type { Trace } from '../trace.ts'
 import type { ActivityWatch } from './activity-watch.ts'
 
-/** A restored cluster runs for this long before the operator resumes it, so that a missing pause shows. */
-const pausedMs = 500
+/** The workload runs for this long without faults. The activities of a restored cluster stay paused meanwhile. */
+const warmUpMs = 500
 /** After healing, a failing call has this long to succeed before the calendar moves. */
 const retryMsMax = 5000
 
 export interface ActivityPhasesInit extends OperatorInit {
+  readonly phases: () => Pick<Phases, 'converge' | 'runUntil'>
   readonly trace: Trace
   readonly watch: ActivityWatch
 }
 
-export async function resumeAfterRestore(init: ActivityPhasesInit): Promise<void> {
+/** Runs just before the faults, so that the first of them already meets calls in flight. */
+export async function startActivities(init: ActivityPhasesInit): Promise<void> {
   const { watch, time, trace } = init
-  if (watch.paused.size === 0) return
-  const untilMs = time.now() + pausedMs
-  const findEarly = (): string | null => (time.now() < untilMs ? 'it has just started' : null)
-  await init.phases().converge(convergenceMsMax, 'the restored cluster forms', findEarly, findMisplacement)
+  const untilMs = time.now() + warmUpMs
+  await init.phases().runUntil(() => time.now() >= untilMs)
   const operator = createOperator(init)
   for (const name of watch.paused) {
     watch.paused.delete(name)

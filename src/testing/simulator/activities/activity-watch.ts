@@ -106,9 +106,10 @@ export class ActivityWatch {
     return false
   }
 
-  /** Describes the first unfinished work, or returns null. */
+  /** Describes the first unfinished work of an activity that is not paused, or returns null. */
   missing(): string | null {
     for (const work of this.#work.values()) {
+      if (this.paused.has(work.activity.name)) continue
       const open = this.#findUnfinished(work) ?? this.#findDiscardedAnswer(work)
       if (open !== null) return `activity ${work.activity.name}: ${open}`
     }
