@@ -4,7 +4,10 @@ import test from 'node:test'
 import { defineActivity, defineAggregate, send } from 'glyn-node'
 import { eventsOf, givenActivity, type SimulatedOutside, simulate } from 'glyn-node/testing'
 
-type Message = { type: 'Pay' | 'Paid' | 'Unknown'; data: object }
+type Message =
+  | { type: 'Pay'; data: object }
+  | { type: 'Paid'; data: object }
+  | { type: 'Unknown'; data: object }
 /** Charges a card once per key. */
 type Provider = (key: string) => Promise<void>
 
