@@ -2,14 +2,14 @@
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
-import type { Server } from 'node:http'
+import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createNode } from 'glyn-node'
 import show from './config/aggregates/show.ts'
 import { createProviderServer } from './provider/serve-provider.ts'
-import { createShopServer } from './web/server.ts'
+import { createShopListener } from './web/server.ts'
 
 async function listen(server: Server, port: number): Promise<string> {
   await once(server.listen(port, '127.0.0.1'), 'listening')
@@ -19,6 +19,10 @@ async function listen(server: Server, port: number): Promise<string> {
 // The mock provider keeps its charges in memory, so the shop starts empty too.
 const dataDirectory = mkdtempSync(join(tmpdir(), 'shop-'))
 process.once('exit', () => rmSync(dataDirectory, { recursive: true, force: true }))
+
+// The node must know the origin of the page, so the web server listens first.
+const shop = createServer()
+const shopUrl = await listen(shop, Number(process.env['PORT'] ?? 3000))
 
 const secret = randomUUID()
 const provider = createProviderServer({ url: () => `${shopUrl}/webhook`, secret })
@@ -33,14 +37,13 @@ const node = await createNode({
   mdns: false,
   partitions: 4,
   control: true,
-  http: { port: 0 },
+  http: { port: 0, ticketOrigins: [shopUrl, shopUrl.replace('127.0.0.1', 'localhost')] },
   log: { debug() {}, info() {}, warn: print, error: print },
 })
 const seats = [...'ABCDE'].flatMap(row => Array.from({ length: 10 }, (_, index) => `${row}${index + 1}`))
 await node.execute(show, 'hamlet', { type: 'ScheduleShow', data: { title: 'Hamlet', seats, cents: 2500 } })
 
-const shop = createShopServer(node, secret)
-const shopUrl: string = await listen(shop, Number(process.env['PORT'] ?? 3000))
+shop.on('request', createShopListener(node, secret, { urls: [String(node.http)] }))
 
 async function stop(): Promise<void> {
   shop.close()

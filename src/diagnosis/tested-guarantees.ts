@@ -50,6 +50,16 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     tests: ['test/repository/outbox-examples.test.ts'],
   },
   {
+    name: 'restricted-tickets',
+    holds: 'A restricted ticket opens one answer or the events of one aggregate, and nothing else',
+    promisedIn: ['browsers.md'],
+    tests: [
+      'test/server/restricted-tickets.test.ts',
+      'test/client/fetch-client.test.ts',
+      'test/edge/shop-page.edge.ts',
+    ],
+  },
+  {
     name: 'no-false-acknowledgement',
     holds: 'A minority acknowledges nothing, and answers no linearizable read',
     promisedIn: ['G5'],

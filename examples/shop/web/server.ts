@@ -1,7 +1,7 @@
 // The shop's web server: one page, a JSON API and the webhook. It has no login, so it trusts the name of the customer.
 import { randomUUID } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
-import { createServer, type IncomingMessage, type Server } from 'node:http'
+import type { IncomingMessage, RequestListener } from 'node:http'
 import { type GlynNode, isGlynError, type Outcome } from 'glyn-node'
 import { z } from 'glyn-node/zod'
 import order from '../config/aggregates/order.ts'
@@ -10,6 +10,7 @@ import seats from '../config/queries/seats.ts'
 import tickets from '../config/queries/tickets.ts'
 import { cards } from '../provider/mock-provider.ts'
 import { isSigned, recordWebhook } from '../webhook.ts'
+import { createTicketIssuer, type LiveOptions, readClient } from './live.ts'
 
 interface Answer {
   readonly status: number
@@ -39,7 +40,17 @@ async function readBody(request: IncomingMessage): Promise<string | undefined> {
   return bytes > bodyBytesMax ? undefined : Buffer.concat(chunks).toString()
 }
 
-export function createShopServer(node: GlynNode, webhookSecret: string): Server {
+/** Stands in for a login. A real shop takes the customer from the session, which the page cannot choose. */
+const customerOf = ({ headers }: IncomingMessage): string =>
+  decodeURIComponent(String(headers['customer'] ?? ''))
+
+export function createShopListener(
+  node: GlynNode,
+  webhookSecret: string,
+  live: LiveOptions,
+): RequestListener {
+  const issueTicket = createTicketIssuer(live)
+
   /** The show may be cancelled right after this check. The activity `late-payment` then refunds the order. */
   async function holdSeats(request: z.infer<typeof holdRequest>): Promise<Answer> {
     const { state } = await node.loadAggregate(show, request.show)
@@ -64,6 +75,8 @@ export function createShopServer(node: GlynNode, webhookSecret: string): Server 
           status: 200,
           body: await node.query(tickets, 'ofCustomer', { customer: parameter('customer') }, options),
         }
+      case '/api/nodes':
+        return { status: 200, body: live.urls }
       case '/api/cards':
         return { status: 200, body: cards }
       default:
@@ -78,6 +91,8 @@ export function createShopServer(node: GlynNode, webhookSecret: string): Server 
     if (text === undefined) return refuse(413, `Send at most ${bodyBytesMax} bytes.`)
     const body = JSON.parse(text)
     switch (pathname) {
+      case '/api/access':
+        return { status: 200, body: await issueTicket(customerOf(request), body) }
       case '/api/hold':
         return await holdSeats(holdRequest.parse(body))
       case '/api/pay': {
@@ -97,7 +112,7 @@ export function createShopServer(node: GlynNode, webhookSecret: string): Server 
 
   function answerOfError(error: unknown): Answer {
     if (error instanceof z.ZodError) return refuse(400, z.prettifyError(error))
-    if (error instanceof SyntaxError) return refuse(400, error.message)
+    if (error instanceof SyntaxError || error instanceof URIError) return refuse(400, error.message)
     if (isGlynError(error)) return refuse(error.retryable ? 503 : 400, error.message)
     console.error(error)
     return refuse(500, 'The shop failed. See its log.')
@@ -111,13 +126,15 @@ export function createShopServer(node: GlynNode, webhookSecret: string): Server 
         type: 'text/html',
         text: await readFile(new URL('index.html', import.meta.url), 'utf8'),
       }
+    if (url.pathname === '/client.js')
+      return { status: 200, type: 'text/javascript', text: await readClient() }
     return asJson(await (request.method === 'POST' ? post(url, request) : get(url)))
   }
 
-  return createServer(async (request, response) => {
+  return async (request, response) => {
     const { status, type, text } = await respond(request).catch(error => asJson(answerOfError(error)))
     response.writeHead(status, { 'content-type': `${type}; charset=utf-8` }).end(text)
-  })
+  }
 }
 
 const asJson = ({ status, body }: Answer) => ({
