@@ -65,8 +65,8 @@ t.test('actions name what is wrong with them', async t => {
   t.throws(() => after('1s', sent, { name: '__proto__' }), invalid(/name of a timer/))
   t.throws(() => cancel(''), invalid(/name of a timer/))
   t.throws(() => sortActions([{ type: 'sned' }]), invalid(/an action: found .*sned/))
-  t.throws(() => sortActions('no'), invalid(/a list of at most 100/))
-  t.throws(() => sortActions(Array(101).fill(sent)), invalid(/a list of at most 100/))
+  t.throws(() => sortActions('no'), invalid(/allowed: a list/))
+  t.equal(sortActions(Array(101).fill(sent)).sends.length, 101)
   t.throws(() => sortActions([after('1s', sent), end()]), invalid(/together with end/))
   const twice = [after('1s', sent, { name: 'x' }), after('2s', sent, { name: 'x' })]
   t.throws(() => sortActions(twice), invalid(/each name once/))
