@@ -60,6 +60,16 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     ],
   },
   {
+    name: 'one-result',
+    holds: 'An activity records at most one result per event, and starts no call after giveUpAfter',
+    promisedIn: ['outside-calls.md'],
+    tests: [
+      'test/readers/activity/results.test.ts',
+      'test/readers/activity/giving-up.test.ts',
+      'test/readers/activity/fan-out.test.ts',
+    ],
+  },
+  {
     name: 'no-false-acknowledgement',
     holds: 'A minority acknowledges nothing, and answers no linearizable read',
     promisedIn: ['G5'],
