@@ -27,6 +27,7 @@ import { type BenchReport, formatReport, type MeasuredPart } from './table.ts'
 import type { ThreadsResult } from './threads.ts'
 import type { TimersResult } from './timers.ts'
 import type { VisibilityResult } from './visibility.ts'
+import type { WatchResult } from './watch.ts'
 
 const here = fileURLToPath(new URL('.', import.meta.url))
 const peers = join(here, 'peers')
@@ -56,6 +57,7 @@ const partNames: readonly string[] = [
     'rebuild',
     'projection',
     'streams',
+    'watch',
     'queries',
     'timers',
     'growth',
@@ -71,7 +73,7 @@ const partNames: readonly string[] = [
   ]),
 ]
 
-const usage = `  npm run bench                       raw limit, one node, three nodes, failover, visibility, isolation, rebuild, projection, streams, queries, timers, growth, joining, threads, orders, costs, check, activities, fan-out, sql-events: some 40 minutes
+const usage = `  npm run bench                       raw limit, one node, three nodes, failover, visibility, isolation, rebuild, projection, streams, watch, queries, timers, growth, joining, threads, orders, costs, check, activities, fan-out, sql-events: some 40 minutes
   npm run bench -- --peers            Emmett, Restate and NATS JetStream too; installs them into bench/peers/node_modules, except nats-server
   npm run bench -- --quick            a second per figure, three kills: to see that it works
   npm run bench -- --rounds 1         how often the parts are measured, one after the other; 3 if left out, the median counts
@@ -172,6 +174,7 @@ async function bench(): Promise<number> {
   let rebuild: RebuildResult | null = null
   let projection: ProjectionResult | null = null
   let streams: StreamsResult | null = null
+  let watch: WatchResult | null = null
   let queries: QueriesResult | null = null
   let timers: TimersResult | null = null
   let growth: GrowthResult | null = null
@@ -230,6 +233,7 @@ async function bench(): Promise<number> {
       else notes.push(`projection: not measured, because ${missing}`)
     }
     if (isWanted('streams')) streams = await attempt<StreamsResult>('streams', 'streams.ts')
+    if (isWanted('watch')) watch = await attempt<WatchResult>('watch', 'watch.ts')
     if (isWanted('queries')) queries = await attempt<QueriesResult>('queries', 'queries.ts')
     if (isWanted('timers')) timers = await attempt<TimersResult>('timers', 'timers.ts')
     if (isWanted('growth')) growth = await attempt<GrowthResult>('growth', 'growth.ts')
@@ -257,6 +261,7 @@ async function bench(): Promise<number> {
       rebuild,
       projection,
       streams,
+      watch,
       queries,
       timers,
       growth,

@@ -19,6 +19,7 @@ import type { StreamsResult } from './streams.ts'
 import type { ThreadsResult } from './threads.ts'
 import type { TimersResult } from './timers.ts'
 import type { VisibilityResult } from './visibility.ts'
+import type { WatchResult } from './watch.ts'
 
 export interface BenchReport {
   readonly machine: MachineFacts
@@ -33,6 +34,7 @@ export interface BenchReport {
   readonly visibility: VisibilityResult | null
   readonly rebuild: RebuildResult | null
   readonly streams: StreamsResult | null
+  readonly watch: WatchResult | null
   readonly queries: QueriesResult | null
   readonly timers: TimersResult | null
   readonly growth: GrowthResult | null
@@ -69,6 +71,7 @@ export function formatReport(report: BenchReport): string {
     visibility,
     rebuild,
     streams,
+    watch,
     queries,
     timers,
     growth,
@@ -126,6 +129,7 @@ export function formatReport(report: BenchReport): string {
     ...(visibility === null ? [] : [formatVisibility(visibility)]),
     ...rebuilds,
     ...(streams === null ? [] : [formatStreams(streams)]),
+    ...(watch === null ? [] : [formatWatch(watch)]),
     ...(queries === null ? [] : [formatQueries(queries)]),
     ...(projection === null ? [] : [formatProjection(projection)]),
     ...(orders === null ? [] : [formatOrders(orders)]),
@@ -296,6 +300,17 @@ function formatRebuild({ events, queries }: RebuildResult): string {
     table.push([titles[name], Math.round(perSecond).toLocaleString('en'), seconds.toFixed(1), memory])
   }
   return table.toString()
+}
+
+function formatWatch({ watchers, alone, watched, arrival, coresAlone, coresWatched }: WatchResult): string {
+  const verdict = (valueMs: number, goalMs: number): string =>
+    `${milliseconds(valueMs)} ms (goal: ${goalMs} ms, ${valueMs <= goalMs ? 'reached' : 'missed'})`
+  return [
+    `live queries: ${watchers} watchers of different accounts, ${Math.round(watched.perSecond)} commands per second, one node`,
+    `  from sending a command to the changed answer: p50 ${milliseconds(arrival.p50Ms)} ms, p99 ${verdict(arrival.p99Ms, 250)}`,
+    `  median command: ${milliseconds(alone.p50Ms)} ms without watchers, ${milliseconds(watched.p50Ms)} ms with them, a difference of ${verdict(watched.p50Ms - alone.p50Ms, 2)}`,
+    `  cores of the node: ${coresAlone.toFixed(2)} without watchers, ${coresWatched.toFixed(2)} with them`,
+  ].join('\n')
 }
 
 function formatStreams(found: StreamsResult): string {

@@ -8,7 +8,7 @@ import {
   type WatchUpdate,
   watchTimeoutMs,
 } from '../api/watch-api.ts'
-import type { Clock } from '../core/clock.ts'
+import type { Clock, Random } from '../core/clock.ts'
 import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import { backoffMs, pause, startTimer } from '../time/waiting.ts'
 
@@ -44,6 +44,7 @@ export interface WatchSource {
   /** Aborted when the client closes. The watch then throws the reason. */
   readonly closed?: AbortSignal
   readonly clock?: WatchClock
+  readonly random?: Random
   /** Makes one connection, which may end or throw at any time. It must have its own deadlines. */
   open(connection: WatchConnection): AsyncIterable<WatchMessage>
 }
@@ -81,7 +82,7 @@ async function receive(
   { after, signal, timeoutMs = watchTimeoutMs }: WatchOptions & { readonly signal: AbortSignal },
   mailbox: LatestAnswer,
 ): Promise<void> {
-  const { clock = realClock, reconnectMsMax = reconnectMsDefault } = source
+  const { clock = realClock, random = Math.random, reconnectMsMax = reconnectMsDefault } = source
   if (!Number.isInteger(timeoutMs) || timeoutMs < 1)
     throw new GlynError(
       'NON_POSITIVE_ARGUMENT',
@@ -93,7 +94,7 @@ async function receive(
     const patienceMs = source.nodes > 1 ? Math.min(timeoutMs, attemptMsMax) : timeoutMs
     const leftMs = Math.max(1, Math.ceil(Math.min(patienceMs, deadlineMs - clock.now())))
     const before = mailbox.newest
-    let error: unknown = new GlynError('UNAVAILABLE', 'the node ended the watch without an answer')
+    let error: unknown = new GlynError('UNAVAILABLE', 'the node closed the connection of the watch')
     try {
       // Passing the last token as `after` is what prevents an older answer from another node.
       const connection = { after: before?.token ?? after, timeoutMs: leftMs, attempt, signal }
@@ -107,7 +108,7 @@ async function receive(
       failures = 0
     }
     failures += 1
-    const delayMs = backoffMs(failures, backoff, Math.random)
+    const delayMs = backoffMs(failures, backoff, random)
     // During an upgrade, another node may support watches.
     const mayTryAnother = isUnsupported(error) && (before !== undefined || failures < source.nodes)
     const mayRetry = isGlynError(error) && (error.retryable || mayTryAnother)

@@ -128,6 +128,16 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     tests: ['test/features/export/sqlite-export.test.ts', 'test/features/export/history-sql.system.ts'],
   },
   {
+    name: 'watches-never-go-back',
+    holds: 'A live query never yields an older answer than before, and its last answer arrives',
+    promisedIn: ['live-queries.md'],
+    tests: [
+      'test/features/live-queries/watch.test.ts',
+      'test/features/live-queries/mesh-client.test.ts',
+      'test/sim/watches.long.ts',
+    ],
+  },
+  {
     name: 'broken-releases-are-stopped',
     holds: '`check` fails for code that does not fit the history, and passes harmless changes',
     promisedIn: ['check.md', 'deploying.md'],

@@ -37,6 +37,7 @@ export const simulateFields = {
   ends: true,
   consumers: true,
   projections: true,
+  watches: true,
   forgets: true,
   clockJumps: true,
   upgrades: true,

@@ -109,6 +109,8 @@ export interface SimulateOptions {
   readonly consumers?: boolean
   /** Two instances of `project` copy all events into a database that fails at times. Defaults to false. */
   readonly projections?: boolean
+  /** Clients watch each query through the faults, and move between the nodes. Defaults to false. */
+  readonly watches?: boolean
   /**
    * Clients also write personal data, and subjects are forgotten during the faults. Ignored with your own `aggregates`.
    * If the seed is the only option, it decides.
@@ -353,6 +355,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
       (options.ends ?? (hasOnlySeed(options) && dice.apart('what goes').chance(0.1))),
     consumers: options.consumers ?? (hasOnlySeed(options) && dice.apart('consumers').chance(0.25)),
     projections: options.projections ?? false,
+    watches: options.watches ?? false,
     forgets:
       options.aggregates === undefined &&
       (options.forgets ?? (hasOnlySeed(options) && dice.apart('forgetting').chance(0.25))),

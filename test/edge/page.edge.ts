@@ -328,6 +328,29 @@ t.test('somebody asks a query, and a colleague opens the address of the answer',
   await look(t, page, 'answer')
 })
 
+t.test('an answer on the dashboard is live until it is paused', async t => {
+  const page = await openPage(t)
+  await view(page, 'Questions')
+  await page.getByLabel('Question').selectOption('orders get')
+  await page.getByLabel('Parameters, as JSON').fill('{"id":"o-watched"}')
+  await page.getByRole('form', { name: 'Ask' }).getByRole('button', { name: 'Ask' }).click()
+  await page.getByText('This answer is live.').waitFor()
+  await stock('watched', 1)
+  await send('o-watched', 'PlaceOrder', { sku: 'watched', quantity: 1 })
+  const answer = page.getByRole('table', { name: 'Answer' })
+  await answer.getByRole('row', { name: /^o-watched / }).waitFor()
+
+  await page.getByRole('button', { name: 'Pause' }).click()
+  await page.getByText('This answer is paused.').waitFor()
+  await send('o-watched', 'PayOrder')
+  for await (const update of client.watch('orders', 'get', { id: 'o-watched' }, { after: 'now' }))
+    if (update.answer.status === 'confirmed') break
+  const confirmed = answer.getByRole('row', { name: 'o-watched confirmed' })
+  t.equal(await confirmed.count(), 0)
+  await page.getByRole('button', { name: 'Resume' }).click()
+  await confirmed.waitFor()
+})
+
 t.test('somebody follows the events of one type, and what is read stays where it is', async t => {
   const page = await openPage(t)
   await view(page, 'Events')

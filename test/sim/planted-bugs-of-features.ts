@@ -190,6 +190,28 @@ export const featureBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'watch-goes-back',
+    what: 'a watch reconnects without its last token, and gets an older answer from another node',
+    seedsMax: 15,
+    world: { ...smallWorld, watches: true, faults: ['crash', 'slow-link'] },
+    changes: [
+      { file: 'src/client/watch-resuming.ts', find: 'after: before?.token ?? after', replace: 'after' },
+    ],
+  },
+  {
+    name: 'watch-misses-last-change',
+    what: 'a watch is not run again for a change within its minimum interval',
+    seedsMax: 15,
+    world: { ...smallWorld, watches: true },
+    changes: [
+      {
+        file: 'src/features/live-queries/query-watches.ts',
+        find: 'isOutdated ? Math.ceil(this.#dueInMs(next)) : undefined',
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
     name: 'partial-answer',
     what: 'a new read model answers before it has caught up',
     seedsMax: 10,

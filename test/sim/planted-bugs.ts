@@ -34,6 +34,7 @@ export interface PlantedBug {
     | 'ends'
     | 'consumers'
     | 'projections'
+    | 'watches'
     | 'forgets'
     | 'clockJumps'
     | 'upgrades'

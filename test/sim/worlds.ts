@@ -90,6 +90,10 @@ export const worlds = {
       restores: dice.chance(0.25),
     }
   },
+  /** Clients watch the queries, and reconnect to nodes that lag, crash or have lost part of their read model. */
+  watches(seed: number): SimulateOptions {
+    return { ...smallCluster(seed), watches: true, ordered: createDice(seed).apart('world').chance(0.3) }
+  },
   /** Personal data is encrypted, and subjects are forgotten while members are down, join or leave. */
   erasure(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')

@@ -85,6 +85,16 @@ export async function questions(node: GlynNode): Promise<void> {
   same<typeof byName, unknown>()
 }
 
+export async function watches(node: GlynNode): Promise<void> {
+  for await (const { answer } of node.watch(balance, 'top', { limit: 3 }, { after: 'now' }))
+    same<typeof answer, Balance[]>()
+  for await (const { answer } of node.watch('balance', 'worst', {})) same<typeof answer, unknown>()
+  // @ts-expect-error: there is no such question
+  node.watch(balance, 'worst', {})
+  // @ts-expect-error: the id is a string
+  node.watch(balance, 'get', { id: 1 })
+}
+
 const checked = defineQuery({
   name: 'checked',
   handle(_id, events: readonly EnvelopesOf<typeof bankAccount>[]) {

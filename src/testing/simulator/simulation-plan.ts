@@ -60,6 +60,8 @@ export interface SimulationPlan {
   readonly consumers: boolean
   /** Whether a projection copies all events into another database. */
   readonly projections: boolean
+  /** Whether clients watch the queries. */
+  readonly watches: boolean
   /** Whether clients write personal data, and subjects are forgotten during the faults. */
   readonly forgets: boolean
   /** Whether wall clocks jump by seconds, hours and years under load. */

@@ -50,6 +50,7 @@ import { createRemovalWatch } from './removal-watch.ts'
 import { createSimulatedConsumers, type SimulatedConsumers } from './simulated-consumers.ts'
 import { createSimulatedNetwork } from './simulated-network.ts'
 import { firstWallTimeMs, type SimulatedWorld } from './simulated-node.ts'
+import { startSimulatedWatches, withCheckpointReport } from './simulated-watches.ts'
 import type { SimulationInit, SimulationReport } from './simulation-plan.ts'
 import type { TakenBackup } from './taken-backup.ts'
 import { createTrace, type TraceSubject } from './trace.ts'
@@ -232,6 +233,7 @@ export async function runSimulation(
     queriesOf: peerId =>
       init.queries
         .map(query => withGapReport(query, oracle, plan.partitions))
+        .map(query => (plan.watches ? withCheckpointReport(query) : query))
         .map(query => ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId)),
     handlersOf: peerId => reactions.handlers(peerId),
     activitiesOf: (peerId, process) => activities.activities(peerId, process),
@@ -433,6 +435,15 @@ export async function runSimulation(
       isOver: () => isEnding,
     })
     startAnswerWatch({ time, nodes: ready, violated, isOver: () => isEnding })
+    const watches = startSimulatedWatches({
+      names: plan.watches ? init.queries.map(({ name }) => name) : [],
+      partitions: plan.partitions,
+      time,
+      dice: dice.apart('watches'),
+      oracle,
+      nodes: ready,
+      violated,
+    })
     health.start()
     if (plan.upgrades && !isViolated()) await orderPhases.upgrade()
     if (plan.standstill && isOrdered && !isViolated())
@@ -481,6 +492,9 @@ export async function runSimulation(
     await erasure.finish()
     await phases.fireLateTimers()
     if (!isViolated()) await phases.handleParked()
+    if (plan.watches && !isViolated())
+      await converge(convergenceMsMax, 'the last answer reaches every watch', watches.expectCommitted())
+    watches.stop()
     if (ends.hasRules && !isViolated())
       await runRemovalPhases({
         dice: dice.apart('ends'),
