@@ -4,7 +4,6 @@ import { once } from 'node:events'
 import { mkdirSync, readdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import bankAccount from '../../../config/aggregates/bank-account.ts'
 import { defineAggregate } from '../../../src/index.ts'
 import { counter } from '../../support/counter.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -15,6 +14,7 @@ import { serveNode } from '../backup/served-node.ts'
 t.setTimeout(200_000)
 
 const book = defineAggregate({ type: 'book', emptyState: {}, handle: () => [], apply: state => state })
+const bankAccount = defineAggregate({ ...book, type: 'bank_account' })
 const endless = 'with recursive n(i) as (select 1 union all select i + 1 from n) select count(*) from n'
 
 async function setUp(t: Test) {
