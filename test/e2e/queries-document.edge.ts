@@ -14,7 +14,10 @@ import { repository } from './real-node.ts'
 
 t.setTimeout(600_000)
 
-const document = readFileSync(join(repository, 'docs/queries.md'), 'utf8')
+// The examples of the other two pages continue those of the first.
+const document = ['queries.md', 'global-order.md', 'failed-events.md']
+  .map(page => readFileSync(join(repository, 'docs', page), 'utf8'))
+  .join('\n')
 const patienceMs = 120_000
 
 interface Block {

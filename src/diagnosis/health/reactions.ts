@@ -139,7 +139,7 @@ const checkTimeZones = ({ reactions }: StatusSources): Finding[] =>
 export const reactionsCheck: HealthCheck<StatusSources> = {
   name: 'reactions',
   holds: 'Each event reaches each handler and each process that wants it',
-  promisedIn: ['reactions.md'],
+  promisedIn: ['reactions.md', 'handlers.md', 'processes.md'],
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

@@ -29,7 +29,7 @@ const checkRefusedCommands = ({ reactions }: DeadLetterHealthSources): Finding[]
 export const processCommandsCheck: HealthCheck<DeadLetterHealthSources> = {
   name: 'process-commands',
   holds: 'What a process decides is done',
-  promisedIn: ['reactions.md'],
+  promisedIn: ['failed-events.md'],
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

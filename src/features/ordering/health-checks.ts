@@ -37,7 +37,7 @@ function checkCausalOrder({ self, unordered }: OrderingHealthSources): Finding[]
 export const causesCheck: HealthCheck<OrderingHealthSources> = {
   name: 'causes',
   holds: "With `order: 'cluster'`, what an event leads to comes after it",
-  promisedIn: ['queries.md'],
+  promisedIn: ['global-order.md'],
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: 2000 + healthCheckIntervalMs,

@@ -9,7 +9,7 @@ export interface HandlerContext {
   /**
    * `<handler>:<event id>`: the same for every attempt, after every restart and on every node. Pass it as the `Idempotency-Key` of an API,
    * or store it in a unique column. Many APIs forget a key after 24 hours, and a retry can come later than that: before you charge
-   * money, also look for an earlier charge (see "Late retries can charge twice" in docs/reactions.md).
+   * money, also look for an earlier charge (see "Late retries can charge twice" in docs/handlers.md).
    */
   readonly idempotencyKey: string
   /** Aborted when the call times out, the node stops or another node becomes the partition's leader. */

@@ -1,4 +1,4 @@
-// The examples of docs/reactions.md do what is said there.
+// The examples of docs/handlers.md and docs/processes.md behave as those pages say.
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -16,7 +16,9 @@ import { eventually } from '../../support/eventually.ts'
 t.setTimeout(300_000)
 installPluginResolution()
 const root = fileURLToPath(new URL('../../..', import.meta.url))
-const document = readFileSync(join(root, 'docs', 'reactions.md'), 'utf8')
+const document = ['handlers.md', 'processes.md']
+  .map(page => readFileSync(join(root, 'docs', page), 'utf8'))
+  .join('\n')
 
 /** Each example under the path that its first line names, beside a copy of the bank, and the processes of which the manual shows a part. */
 function lay(folder: string): void {
