@@ -3,6 +3,7 @@ import { access, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
+import { agentsFileName, writeAgentsGuide } from '../agents-guide.ts'
 import { asCalled } from '../as-called.ts'
 import { copyTemplate, templateFiles } from '../config-template.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
@@ -10,7 +11,9 @@ import { type CommandContext, writeJson, writeLine } from '../io.ts'
 const examples = `
 Examples:
   $ glyn-node init            makes ./config
-  $ glyn-node init my-bank    makes ./my-bank/config`
+  $ glyn-node init my-bank    makes ./my-bank/config
+
+It also writes AGENTS.md, a guide for coding assistants, unless that file exists.`
 
 export function createInitCommand({ io }: CommandContext): Command {
   return new Command('init')
@@ -36,6 +39,8 @@ export function createInitCommand({ io }: CommandContext): Command {
         files.push('package.json')
       }
       const shown = files.map(file => join(relative(io.cwd, target) || '.', file))
+      const project = dirname(target)
+      if (await writeAgentsGuide(project)) shown.push(relative(io.cwd, join(project, agentsFileName)))
       if (flags.json === true) return await writeJson(io.stdout, { config: target, files: shown })
       await writeLine(
         io.stdout,

@@ -1,0 +1,100 @@
+// The AGENTS.md that `init` writes: the main rules for coding assistants, and an index of the installed manual.
+import { existsSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { dirname, join, relative, sep } from 'node:path'
+
+export const agentsFileName = 'AGENTS.md'
+
+const installedPath = join('node_modules', 'glyn-node')
+
+/** Writes the guide into a project. Returns false, and changes nothing, if the project already has such a file. */
+export async function writeAgentsGuide(project: string): Promise<boolean> {
+  const packagePath = relative(project, findPackage(project) ?? join(project, installedPath))
+  try {
+    await writeFile(join(project, agentsFileName), guide(packagePath.replaceAll(sep, '/')), { flag: 'wx' })
+    return true
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false
+    throw error
+  }
+}
+
+/** Searches upwards, as Node.js does, because `init my-bank` writes below the folder that has the package. */
+function findPackage(directory: string): string | null {
+  const candidate = join(directory, installedPath)
+  if (existsSync(candidate)) return candidate
+  const parent = dirname(directory)
+  return parent === directory ? null : findPackage(parent)
+}
+
+function guide(packagePath: string): string {
+  const page = (title: string, name: string): string => `[${title}](${packagePath}/docs/${name}.md)`
+  return `# Working on this glyn-node project
+
+This project uses glyn-node, an event-sourcing runtime for Node.js. A command goes to an aggregate, which decides on events. The events are
+stored permanently, and everything else is derived from them. Before you use a feature, read its page in the manual below: it matches the
+installed version. Do not guess the API from other event-sourcing libraries.
+
+## Layout
+
+Each definition is the default export of one ES module. A node strips TypeScript types without checking them, so run \`tsc\` yourself.
+
+| folder | definition | job |
+| --- | --- | --- |
+| \`config/aggregates\` | \`defineAggregate\` | business rules: turns commands into events |
+| \`config/queries\` | \`defineQuery\` | a read model (projection) in SQLite, and its answers |
+| \`config/processes\` | \`defineProcess\` | a workflow (saga): sends commands and sets timers |
+| \`config/handlers\` | \`defineHandler\`, \`defineActivity\` | side effects, such as emails and payments |
+
+Settings are in \`config/glyn.yaml\`. Start the name of a shared module in these folders with \`_\`.
+
+## Commands
+
+\`\`\`sh
+npx glyn-node dev                     # runs a node, and reloads files when they are saved
+npx glyn-node send-command bank_account acc-1 DepositMoney amount:=100   # key=string, key:=JSON
+npx glyn-node events bank_account acc-1
+npx glyn-node query balance get id=acc-1
+npx glyn-node status                  # says what is wrong, and what to do
+\`\`\`
+
+\`dev\` runs until it is stopped, and the other commands need it. Every command has \`--help\`, and those that read have \`--json\`.
+
+## Rules
+
+1. **Keep an aggregate's \`handle\` and \`apply\`, and a process manager's \`react\`, pure and synchronous.** They use no I/O, clock or
+   random numbers, and do not mutate the state. Send outside data in the command. \`handle\` gets the \`time\` in its third argument.
+2. **Return \`reject(code, message)\` when a business rule fails.** Do not throw. \`execute\` returns a rejection, so check \`outcome.type\`.
+3. **Stored events never change.** \`apply\` must accept every event that was ever stored. To change the name or shape of an event, add an
+   \`upcast\`. Never change an aggregate's \`type\`.
+4. **Events and states are JSON.** A \`Date\` is read back as a string.
+5. **One command changes one aggregate.** Use a process manager or \`grouped\` for several, and \`claims\` for unique values. Do not enforce
+   a rule with a read model, because read models lag.
+6. **Retry a command with the same \`commandId\` and \`retry: true\`.** After a timeout it may have taken effect, and a new id would repeat it.
+7. **Pass \`{ after: outcome.token }\` to a query** to read your own write. Do not sleep.
+8. **A query writes only to its \`db\`.** It is rebuilt from the first event when its file changes. Write \`create table if not exists\` in \`init\`.
+9. **Events are ordered per aggregate.** A reader that needs an order across aggregates must ask for \`order: 'cluster'\`.
+10. **A handler can receive an event more than once.** Pass its \`idempotencyKey\` to the service that it calls. If the service's answer must
+    become a command, write an activity.
+11. **A process manager also receives the events that its own commands cause.** Make sure that it cannot loop. Use its timers, not \`setTimeout\`.
+12. **Rename a query, handler or process manager only with \`formerly\`.** Checkpoints and timers belong to the name.
+13. **Give an aggregate a \`subject\` before it stores personal data**, so that the data can be erased.
+14. **Never edit, delete or commit the data directory** (\`data\` by default). It holds the events. Ask before you run a command that discards
+    data, such as \`delete\`, \`forget\`, \`recover\` or any \`drop\`.
+15. **Test rules with \`glyn-node/testing\`**, which needs no server. Before a deployment, run \`glyn-node check\` against the real history.
+
+## Manual
+
+| task | pages |
+| --- | --- |
+| learn | ${page('Tutorial', 'tutorial')}, ${page('How it works', 'how-it-works')}, ${page('Guarantees', 'concepts')}, ${page('Glossary', 'glossary')} |
+| write rules | ${page('Aggregates', 'aggregates')}, ${page('Commands and retries', 'commands')}, ${page('Unique values', 'unique')}, ${page('Types', 'types')} |
+| read data | ${page('Queries', 'queries')}, ${page('Global order', 'global-order')}, ${page('Read models in your database', 'projections')}, ${page('Subscriptions', 'pubsub')} |
+| react to events | ${page('Event handlers', 'handlers')}, ${page('Calling outside services', 'outside-calls')}, ${page('Process managers', 'processes')}, ${page('Timers', 'timers')} |
+| test | ${page('Testing', 'testing')}, ${page('Checking new code', 'check')} |
+| connect an application | ${page('Library', 'library')}, ${page('HTTP', 'http')}, ${page('Next.js and NestJS', 'frameworks')}, ${page('Consumers', 'consumers')} |
+| change a live system | ${page('Deploying', 'deploying')}, ${page('Versioning events', 'history')}, ${page('Renaming and backfilling', 'first-years')}, ${page('Erasing personal data', 'erasure')} |
+| fix a problem | ${page('Troubleshooting', 'troubleshooting')}, ${page('Failed events', 'failed-events')}, ${page('Error codes', 'errors')} |
+| look up | ${page('Command line', 'cli')}, ${page('Settings', 'settings')}, ${page('Limits', 'limits')}, [Examples](${packagePath}/examples/README.md), [all pages](${packagePath}/README.md) |
+`
+}
