@@ -133,7 +133,7 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
 
 function lateError(name: string, question: string, timeoutMs: number, watcher: Watcher): GlynError {
   const missing = watcher.missingPosition()
-  const advice = `within ${timeoutMs} ms. See glyn-node queries for its state`
+  const advice = `within ${timeoutMs} ms. To see its state, run: glyn-node queries`
   return missing === undefined
     ? new GlynError('TIMEOUT', `query ${name} did not answer ${question} ${advice}`)
     : new GlynError('QUERY_LAGGING', `query ${name} has not seen ${missing} ${advice}`, {
