@@ -29,7 +29,7 @@ function findPackage(directory: string): string | null {
 
 function guide(packagePath: string): string {
   const page = (title: string, name: string): string => `[${title}](${packagePath}/docs/${name}.md)`
-  return `# Working on this glyn-node project
+  return `# Working on this project
 
 This project uses glyn-node, an event-sourcing runtime for Node.js. A command goes to an aggregate, which decides on events. The events are
 stored permanently, and everything else is derived from them. Before you use a feature, read its page in the manual below: it matches the

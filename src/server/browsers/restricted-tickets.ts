@@ -51,7 +51,7 @@ export function createRestrictedTickets(
     // Without a token, anyone could compute the signer's key. All members know the id of the cluster, but pages do not.
     const secret = name === null && init.token === undefined ? init.clusterId() : signer.key
     // With the key of full tickets, a page could rearrange the parts of its ticket into a valid full ticket.
-    return { caller: signer.caller, key: sign(secret, 'glyn-node restricted ticket') }
+    return { caller: signer.caller, key: sign(secret, 'glyn-node:restricted-ticket') }
   }
   return {
     async create({ name }, scope, validForMs) {
