@@ -3,6 +3,7 @@
 // read window to the list of parked events, and from then on reads its aggregate's events by itself.
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { type Clock, runningTime } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
 import { eventIdOf, isBefore, nextPartPosition, parseEventId, type StoredEvent } from '../../core/record.ts'
 import { requireProgress } from '../../store/event-page.ts'
 import { Alarm } from '../../time/alarm.ts'
@@ -167,7 +168,9 @@ class ConcurrentCursor implements Cursor {
       void this.#save(lane)
     }
     await this.#list.whenSaved()
-    this.#init.signal.throwIfAborted()
+    // The change may not be stored. With this code, the caller repeats the request on the next leader.
+    if (this.#init.signal.aborted)
+      throw new GlynError('NOT_LEADER', `this node no longer leads partition ${this.#init.partition}`)
     for (const lane of chosen) this.#start(lane)
     return chosen.length
   }
