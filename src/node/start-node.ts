@@ -40,7 +40,7 @@ import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { NodeOptions } from '../options/node-options.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import { freeReserve, keepReserve } from '../platform/disk-reserve.ts'
-import { releaseMemoryWhenIdle } from '../plugin/release-memory.ts'
+import { limitHeapGrowth, releaseMemoryWhenIdle } from '../plugin/release-memory.ts'
 import { learnHeads } from '../pubsub/learn-heads.ts'
 import { defaultTiming } from '../replication/raft-engine.ts'
 import { levelSetting } from '../store/check-write.ts'
@@ -352,6 +352,7 @@ function serve(
   const { api, finalCopy, retryProcess } = startFeatures(context, { ...start, ...storage, readiness })
   shutdown.onClose(start.code.watch(context, retryProcess))
   if (options.ownProcess === true) {
+    limitHeapGrowth()
     const written = (): number => [...feed.heads().values()].reduce((sum, head) => sum + head, 0)
     shutdown.onClose(releaseMemoryWhenIdle({ log, written }))
   }

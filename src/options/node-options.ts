@@ -116,7 +116,7 @@ export interface NodeOptions {
   readonly answerMbMax?: number
   /**
    * Set this if nothing else runs in the OS process, as `glyn-node start` does. The node then releases memory after a
-   * few idle seconds, which pauses the process for about 100 ms.
+   * few idle seconds, which pauses the process for about 100 ms. It also makes V8 collect garbage earlier under load.
    */
   readonly ownProcess?: boolean
   /** Finds nodes on the local network by multicast DNS. */

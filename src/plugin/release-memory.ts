@@ -33,6 +33,14 @@ function collectGarbage(): void {
   collect?.({ type: 'major', flavor: 'last-resort' })
 }
 
+/**
+ * Lets a heap grow to twice its live size between major collections. On a machine with much memory, V8 allows four times,
+ * which a long burst of commands fills with garbage. The setting applies to the whole process.
+ */
+export function limitHeapGrowth(): void {
+  setFlagsFromString('--heap-growing-percent=100')
+}
+
 const defaultPollIntervalMs = 10_000
 /** Less growth than this is not worth a pause. */
 const grownBytesMin = 48 * 1024 ** 2
