@@ -7,14 +7,22 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createNode } from 'glyn-node'
+import { Pool } from 'pg'
 import show from './config/aggregates/show.ts'
 import { createProviderServer } from './provider/serve-provider.ts'
+import { projectRevenue, resetRevenue } from './revenue.ts'
 import { createShopListener } from './web/server.ts'
 
 async function listen(server: Server, port: number): Promise<string> {
   await once(server.listen(port, '127.0.0.1'), 'listening')
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
+
+// The revenue table is optional, so that the shop also starts without PostgreSQL.
+const connectionString = process.env['DATABASE_URL']
+const pool = connectionString ? new Pool({ connectionString, connectionTimeoutMillis: 10_000 }) : undefined
+pool?.on('error', error => console.error(`an idle database connection was lost: ${error.message}`))
+if (pool !== undefined) await resetRevenue(pool)
 
 // The mock provider keeps its charges in memory, so the shop starts empty too.
 const dataDirectory = mkdtempSync(join(tmpdir(), 'shop-'))
@@ -45,8 +53,13 @@ await node.execute(show, 'hamlet', { type: 'ScheduleShow', data: { title: 'Hamle
 
 shop.on('request', createShopListener(node, secret, { urls: [String(node.http)] }))
 
+const stopping = new AbortController()
+const revenue = pool && projectRevenue(node, pool, stopping.signal).finally(() => pool.end())
+
 async function stop(): Promise<void> {
   shop.close()
+  stopping.abort()
+  await revenue
   // The node waits for its running calls, so the provider stops last.
   await node.close()
   provider.close()
