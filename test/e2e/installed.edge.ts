@@ -45,6 +45,7 @@ const packed = [
   'tsconfig.json',
   'tsconfig.build.json',
   join('tools', 'build.ts'),
+  join('tools', 'build-client.ts'),
   join('tools', 'hide-prepare.ts'),
 ]
 const alsoPacked = ['README.md', 'LICENSE', 'CHANGELOG.md']
