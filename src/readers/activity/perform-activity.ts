@@ -159,16 +159,16 @@ class ActivityRun {
     const running = runtime.calls.get(id)
     const earlier = running && (await running.catch(() => undefined))
     if (earlier !== undefined) return earlier
-    if (turn.isDropped())
-      return await this.#giveUp('dropped', turn.lastMessage ?? 'an operator dropped the event')
     const isExpired = (): boolean => clock.wallTime() > this.#deadlineMs
-    const release = isExpired() ? undefined : await turn.enter(gate, isExpired)
+    const release = turn.isDropped() || isExpired() ? undefined : await turn.enter(gate, isExpired)
     if (release !== undefined) {
       const calling = this.#callAndRecord(release)
       runtime.calls.set(id, calling)
       const step = await calling.finally(() => runtime.calls.delete(id))
       if (step !== undefined) return step
     }
+    if (turn.isDropped())
+      return await this.#giveUp('dropped', turn.lastMessage ?? 'an operator dropped the event')
     turn.throwIfHalted()
     const text = `giveUpAfter (${this.#settings.activity?.giveUpAfter}) has passed`
     const delayMs = this.#giveUpMs - clock.wallTime()
@@ -176,7 +176,10 @@ class ActivityRun {
     return await this.#giveUp('expired', turn.lastMessage ?? text)
   }
 
-  /** Returns undefined if the deadline passed before the call could start. The slot is freed as soon as the call ends. */
+  /**
+   * Returns undefined if the event expired or was dropped before the call could start. The slot is freed as soon as the
+   * call ends.
+   */
   async #callAndRecord(release: () => void): Promise<FoundStep | undefined> {
     const { environment, runtime, call } = this.#init
     const { clock, traceHandler } = environment
@@ -187,6 +190,7 @@ class ActivityRun {
     try {
       const found = clock.now() - this.#lookedUpMs > lookupFreshMs ? await this.#find(this.#page) : undefined
       if (found !== undefined) return found
+      if (this.#turn.isDropped()) return undefined
       this.#turn.throwIfHalted()
       const calling = (span: string | undefined): ReturnType<CallHandler> => {
         traceparent = span

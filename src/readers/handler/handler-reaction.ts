@@ -44,6 +44,8 @@ export function handlerReaction(
   async function callInTurn(row: StoredEvent, context: PerformContext, turn: LaneTurn): Promise<void> {
     if (turn.isDropped()) return
     const release = await turn.enter(gate)
+    // An operator may have dropped the event during the wait.
+    if (turn.isDropped()) return release?.()
     await callFor(row, context).finally(release)
   }
 

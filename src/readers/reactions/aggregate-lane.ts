@@ -39,6 +39,8 @@ export class AggregateLane {
   deferring: Promise<void> | undefined
   /** The number of rows that the reader has left to this deferred lane. */
   heldBack = 0
+  /** True if the lane was loaded from the list, so the checkpoint may have passed any of its events. */
+  isResumed = false
   isRunning = false
   isAtGate = false
   isParked = false
@@ -56,6 +58,7 @@ export class AggregateLane {
   static of(entry: DeferredEvent): AggregateLane {
     const lane = new AggregateLane(entry.aggregate)
     lane.entry = entry
+    lane.isResumed = true
     lane.isParked = entry.state === 'parked'
     lane.attempts = {
       event: entry.event,

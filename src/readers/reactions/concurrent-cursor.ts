@@ -5,9 +5,11 @@ import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { type Clock, runningTime } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { eventIdOf, isBefore, nextPartPosition, parseEventId, type StoredEvent } from '../../core/record.ts'
+import { forgottenEventType } from '../../core/system-types.ts'
 import { requireProgress } from '../../store/event-page.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { nextTurn } from '../../time/waiting.ts'
+import { parkedCommand } from '../dead-letters/parked-command.ts'
 import {
   type FailingAction,
   type FailingEvent,
@@ -20,8 +22,9 @@ import {
 } from '../dead-letters/parked-events.ts'
 import { plainReasons, type Reasons } from '../dead-letters/reasons.ts'
 import { AggregateLane } from './aggregate-lane.ts'
+import { readerOfKey } from './checkpoint-keys.ts'
 import type { Cursor, CursorInit, CursorStatus } from './cursor.ts'
-import { createDeferredList, type DeferredList } from './deferred-list.ts'
+import { createDeferredList, type DeferredEvent, type DeferredList } from './deferred-list.ts'
 import { createLaneAttempts, type LaneAttempts } from './lane-attempts.ts'
 import { canPark } from './reaction.ts'
 import { ReadWindow } from './read-window.ts'
@@ -380,17 +383,22 @@ class ConcurrentCursor implements Cursor {
     await this.#init.whenRoom?.()
   }
 
-  /** Reads the next events of a deferred lane. Returns false if it has none, and so has left the list. */
+  /** Reads the next events of a deferred lane. Returns false if it has left the list or was parked. */
   async #refill(lane: AggregateLane): Promise<boolean> {
-    const { environment, partition } = this.#init
-    const { entry, next, heldBack } = lane
+    const { environment, partition, reaction, fill } = this.#init
+    const { entry, next, heldBack, isResumed } = lane
     if (entry === undefined || next === undefined) return false
-    // After a leader change, the reader may not have reached the event yet.
-    const throughIndex = Math.max(this.#window.readIndex, entry.index ?? 0)
+    // After a leader change, the reader may not have reached the event yet. A backfill skips the events that the
+    // checkpoint has passed, so a resumed lane must find all of those by itself.
+    const passedIndex = isResumed ? (fill?.through ?? 0) : 0
+    const throughIndex = Math.max(this.#window.readIndex, entry.index ?? 0, passedIndex)
     const range = { partition, fromSequence: next.sequence, throughIndex, limit: refillRows }
     const found = await environment.store.readAggregate(lane.aggregate, range)
     const rows = found.filter(({ index }) => index <= throughIndex)
-    lane.rows = rows.filter(row => !isBefore(row, next) && this.#isWanted(row))
+    if (this.#parkIfForgotten(lane, entry, rows[0])) return false
+    const isWanted = (row: StoredEvent): boolean =>
+      isResumed ? reaction.laneOf(row) !== null : this.#isWanted(row)
+    lane.rows = rows.filter(row => !isBefore(row, next) && isWanted(row))
     const [first] = lane.rows
     const last = rows.at(-1)
     if (first !== undefined) {
@@ -405,6 +413,27 @@ class ConcurrentCursor implements Cursor {
       void this.#list.save(lane.aggregate, null)
       return false
     }
+    return true
+  }
+
+  /** An erased event no longer passes the filter. An activity may have called for it, so an operator must decide. */
+  #parkIfForgotten(lane: AggregateLane, entry: DeferredEvent, row: StoredEvent | undefined): boolean {
+    const { environment, partition, reaction } = this.#init
+    const isForgotten =
+      row?.type === forgottenEventType && row.sequence === parseEventId(entry.event)?.sequence
+    if (!isForgotten || reaction.isActivity !== true || reaction.laneOf(row) !== null) return false
+    if (lane.attempts?.isDropped === true) return false
+    const message =
+      'its subject was forgotten, so it cannot be retried, and the outcome of its calls is unknown'
+    const { sealed: _, ...rest } = entry
+    lane.entry = { ...rest, message }
+    lane.isParked = true
+    void this.#save(lane)
+    const { kind, name } = readerOfKey(reaction.key)
+    environment.log.error(
+      { reaction: reaction.key, partition, index: row.index },
+      `${reaction.key}: event ${entry.event}: ${message}; parked: ${parkedCommand(kind, name)}`,
+    )
     return true
   }
 
