@@ -5,6 +5,7 @@ import { checkFiles, checkFilters, checkRemovedReaders } from './check-definitio
 import { checkAggregateFeatures, checkHandlerFeatures, checkQueryFeatures } from './check-level.ts'
 import { checkProcess } from './check-processes.ts'
 import { checkQuery } from './check-queries.ts'
+import { checkResults } from './check-results.ts'
 import { checkNewEvents, commandRollback, namedNewCommands } from './check-rollback.ts'
 import { checkWaiting } from './check-waiting.ts'
 import type { CheckContext } from './context.ts'
@@ -93,11 +94,17 @@ async function runChecks(context: CheckContext): Promise<readonly ReleaseFinding
     else await add('process', process, () => checkWaiting(context, process))
     await add('process', process, () => checkProcess(context, process))
   }
-  for (const handler of next.handlers.values())
+  for (const handler of next.handlers.values()) {
     findings.push(
       ...checkHandlerFeatures(context, handler),
       ...[...namedNewCommands(context, handler).values()].map(command => commandRollback(handler, command)),
     )
+    if (handler.definition.activity === undefined) continue
+    if (facts.cluster.store === 'shared') {
+      const text = 'its pending commands, which a cluster on a shared store does not export'
+      findings.push(finding('skipped', 'commands', handler, text))
+    } else await add('commands', handler, () => checkResults(context, handler))
+  }
   findings.push(...checkFilters(context), ...checkRemovedReaders(context))
   if (old === null) {
     const text = 'whether states change, which queries are rebuilt, and whether a rollback is safe'

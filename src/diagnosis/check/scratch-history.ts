@@ -14,6 +14,7 @@ import type { KeyReader } from '../../store/key-store.ts'
 import type { EventKind } from '../../store/store.ts'
 import { CheckpointFold } from './checkpoint-fold.ts'
 import { openScratchDatabase, pagesOf } from './scratch-database.ts'
+import { ScratchOutcomes } from './scratch-outcomes.ts'
 
 type Row = readonly [
   number,
@@ -55,6 +56,7 @@ const toEvent = (row: Row): StoredEvent => ({
 export class ScratchHistory {
   readonly checkpoints = new CheckpointFold()
   readonly #db = openScratchDatabase()
+  readonly outcomes: ScratchOutcomes
   readonly #samplePercent: number
   readonly #insert
   readonly #insertTurn
@@ -79,6 +81,7 @@ export class ScratchHistory {
       create table turns (list, partition, through, turn, primary key (list, partition, through)) without rowid;
       create table cutoffs (aggregate_type, aggregate_id, sequence, primary key (aggregate_type, aggregate_id)) without rowid;
       begin`)
+    this.outcomes = new ScratchOutcomes(this.#db)
     this.#insert = this.#db.prepare('insert into events values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)')
     this.#insertTurn = this.#db.prepare('insert or ignore into turns values (?, ?, ?, ?)')
   }
@@ -86,6 +89,7 @@ export class ScratchHistory {
   /** Takes the events of each partition in log order. */
   add(event: StoredEvent): void {
     const { partition, aggregateType, aggregateId, data, timeMs } = event
+    this.outcomes.add(event)
     if (!isSystemType(aggregateType)) this.#count(event)
     else if (!aggregateType.startsWith(processPrefix)) {
       if (aggregateType === checkpointType) this.checkpoints.add(event)
