@@ -35,6 +35,8 @@ export interface ProjectionsApiNeeds extends PageNeeds, RegistryNeeds, Pick<Node
 export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi {
   const { clock, hashes } = needs
   const registry = createRegistry(needs)
+  /** The pages read so far, by projection. Each page starts with another partition, so that a backlog starves none. */
+  const pageCounts = new Map<string, number>()
 
   /** Throws UNAVAILABLE if a partition has no leader that this node can reach. */
   const headsWithin = ({ timeoutMs, signal }: Deadline): Promise<string> =>
@@ -84,7 +86,9 @@ export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi
       const { needsEnded } = await registry.find(name, filter, call)
       const before = await verifyProgress({ name, progress: state.progress }, needs, call)
       const from = positionsOf(before)
-      const page = await readPage(needs, { ...limits, from, filter, signal: call.signal })
+      const rotation = pageCounts.get(name) ?? 0
+      pageCounts.set(name, rotation + 1)
+      const page = await readPage(needs, { ...limits, from, filter, rotation, signal: call.signal })
       // A node that is cut off would otherwise return empty pages, and the client would never try another one.
       if (hasPassed(from, page.positions)) await headsWithin({ ...call, timeoutMs: confirmMs })
       // A release can slip in between the check in `open` and the registration.

@@ -1,5 +1,4 @@
 // Reads one page of whole commands from a subscription.
-import type { NodeApi } from '../../api/node-api.ts'
 import { InvariantError } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { EventBatch, EventEnvelope } from '../../core/event.ts'
@@ -9,6 +8,7 @@ import { formatToken, parseToken } from '../../core/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { copyEnvelope } from '../../store/event-envelope.ts'
 import { hasPassed } from '../../store/ordered-reader.ts'
+import type { SubscriptionsApi } from '../subscriptions/index.ts'
 
 /** A page of this size still fits a frame of the mesh after one more command of the largest size. */
 const pageBytesMax = 1024 * 1024
@@ -18,7 +18,7 @@ const pageBytesMax = 1024 * 1024
  */
 const lingerMs = 100
 
-export interface PageNeeds extends Pick<NodeApi, 'subscribe'> {
+export interface PageNeeds extends SubscriptionsApi {
   readonly clock: Clock
   readonly feed: Pick<Feed, 'heads'>
 }
@@ -28,6 +28,8 @@ export interface PageRequest {
   readonly filter: EventFilter
   readonly max: number
   readonly waitMs: number
+  /** Selects the partition that is read first. */
+  readonly rotation: number
   readonly signal: AbortSignal | undefined
 }
 
@@ -36,13 +38,21 @@ export interface Page {
   readonly positions: Positions
 }
 
+/** If a missing key or the archive keeps the page from making any progress, throws that failure. */
 export async function readPage({ subscribe, clock, feed }: PageNeeds, request: PageRequest): Promise<Page> {
-  const { from, filter, max, signal } = request
+  const { from, filter, max, rotation, signal } = request
   signal?.throwIfAborted()
   const leaving = new AbortController()
   const leave = (): void => leaving.abort()
   const start = formatToken(from) || 'start'
-  const batches = subscribe({ from: start, filter, upcast: true, signal: leaving.signal }).batches?.()
+  let stallError: unknown
+  const onStall = (error: unknown): void => {
+    stallError = error
+  }
+  const batches = subscribe(
+    { from: start, filter, upcast: true, signal: leaving.signal },
+    { rotation, onStall },
+  ).batches?.()
   if (batches === undefined) throw new InvariantError('the subscriptions of a node have batches')
   const events: EventEnvelope[] = []
   let positions = new Map(from)
@@ -81,5 +91,6 @@ export async function readPage({ subscribe, clock, feed }: PageNeeds, request: P
     signal?.removeEventListener('abort', leave)
   }
   signal?.throwIfAborted()
+  if (stallError !== undefined && hasPassed(from, positions)) throw stallError
   return { events, positions }
 }

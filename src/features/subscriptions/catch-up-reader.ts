@@ -27,6 +27,14 @@ const pageEvents = 50
 /** A bounded reader fails after stalling this long on a missing key or an unavailable archive. */
 const stallMsMax = 10_000
 
+/** For a caller that starts a new subscription for each page, and so keeps no reader between pages. */
+export interface Paging {
+  /** Rounds start this many partitions after the first one, and wrap around. */
+  readonly rotation: number
+  /** Called when a read fails on a missing key or an unavailable archive. The reader still retries. */
+  readonly onStall: (error: unknown) => void
+}
+
 export interface CatchUpInit {
   readonly feed: Feed
   readonly clock: Clock
@@ -35,6 +43,7 @@ export interface CatchUpInit {
   readonly filter: SubscriptionFilter | undefined
   readonly followed: FollowedAggregate | undefined
   readonly order: OrderSource | undefined
+  readonly paging: Paging | undefined
   readonly isPacked: () => boolean
   readonly hasParts: () => boolean
   /** Aborted when the subscription ends for any reason. */
@@ -139,8 +148,10 @@ export class CatchUpReader {
 
   /** Reads one page of each partition, after its position and up to its goal. */
   async *#readPartitions(goal: Positions | undefined): AsyncGenerator<ReadEvents> {
-    const { feed, followed, ended, isCancelled, closed } = this.#init
-    for (const [partition, head] of restrictTo(followed, feed.heads())) {
+    const { feed, followed, ended, isCancelled, closed, paging } = this.#init
+    const heads = [...restrictTo(followed, feed.heads())]
+    const first = (paging?.rotation ?? 0) % heads.length
+    for (const [partition, head] of [...heads.slice(first), ...heads.slice(0, first)]) {
       const afterIndex = this.positions.get(partition) ?? 0
       if (head < afterIndex) await checkPositionExists(feed, partition, afterIndex)
       /** The last index to deliver. A page may extend beyond the head that was read earlier. */
@@ -164,7 +175,9 @@ export class CatchUpReader {
   }
 
   readonly #onFailure = (error: unknown): void => {
-    if (hasCode(error, 'KEY_UNAVAILABLE') || isArchiveFailure(error)) this.#round.stallError = error
+    if (!hasCode(error, 'KEY_UNAVAILABLE') && !isArchiveFailure(error)) return
+    this.#round.stallError = error
+    this.#init.paging?.onStall(error)
   }
 }
 

@@ -19,7 +19,7 @@ import { hasPassed } from '../../store/ordered-reader.ts'
 import type { Truncation } from '../../store/shared-log.ts'
 import { createWaker } from '../../time/waker.ts'
 import type { OrderSource } from '../ordering/index.ts'
-import { CatchUpReader } from './catch-up-reader.ts'
+import { CatchUpReader, type Paging } from './catch-up-reader.ts'
 import type { ExportGuard, ExportRange } from './export-guard.ts'
 import { type RangeRequest, resolveRange, restrictTo, truncatedError } from './feed-range.ts'
 import { TailConnection } from './tail-connection.ts'
@@ -47,6 +47,7 @@ export interface FollowInit extends RangeRequest {
   readonly tail?: LiveTail
   /** Delivers events in the global order. If omitted, only each partition is ordered. */
   readonly inOrder?: OrderSource | undefined
+  readonly paging?: Paging | undefined
   /** Whether all members can read packed tokens. */
   readonly isPacked?: () => boolean
   /** Whether all members can read positions between the parts of an event. */
@@ -119,6 +120,7 @@ async function* iterate(
     filter: storedFilter,
     followed,
     order,
+    paging: init.paging,
     isPacked,
     hasParts,
     ended,

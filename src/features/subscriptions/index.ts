@@ -1,2 +1,2 @@
 // Subscriptions: streams of committed events from any position, for the library, HTTP and exports.
-export { createSubscriptionsApi } from './subscriptions-api.ts'
+export { createSubscriptionsApi, type SubscriptionsApi } from './subscriptions-api.ts'

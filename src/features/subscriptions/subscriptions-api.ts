@@ -1,7 +1,7 @@
 // Implements `subscribe` of the node API. It sets up what all subscriptions of a node share: the decrypted and the upcast
 // feed, their live tails, and one time budget.
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
-import type { NodeApi } from '../../api/node-api.ts'
+import type { NodeApi, Subscription } from '../../api/node-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -18,6 +18,7 @@ import { decryptingFeed } from '../../readers/decrypt-events.ts'
 import { type EventUpcaster, upcastingFeed } from '../../readers/upcast-events.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import type { OrderSource } from '../ordering/index.ts'
+import type { Paging } from './catch-up-reader.ts'
 import { type ExportGuardNeeds, guardExport } from './export-guard.ts'
 import { subscribeToFeed } from './subscription.ts'
 
@@ -38,7 +39,12 @@ export interface SubscriptionsNeeds extends ExportGuardNeeds {
   readonly closed: AbortSignal
 }
 
-export function createSubscriptionsApi(needs: SubscriptionsNeeds): Pick<NodeApi, 'subscribe'> {
+export interface SubscriptionsApi {
+  /** As in the node API. `paging` is for other features of the node. */
+  subscribe(options: Parameters<NodeApi['subscribe']>[0], paging?: Paging): Subscription
+}
+
+export function createSubscriptionsApi(needs: SubscriptionsNeeds): SubscriptionsApi {
   const { clock, closed } = needs
 
   /** All readers of this node share one time budget. */
@@ -89,11 +95,12 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Pick<NodeApi,
   }
 
   return {
-    subscribe({ upcast = false, order, ...options }) {
+    subscribe({ upcast = false, order, ...options }, paging) {
       const { feed, options: shared, ordered } = upcast ? current : stored
       return subscribeToFeed(feed, {
         ...options,
         ...shared,
+        paging,
         inOrder: orderFor(order, ordered),
         closed,
         followed: needs.followed,
