@@ -210,6 +210,17 @@ t.test('mistakes get clear errors', async t => {
     client.createAnswerTicket('sum', 'echo', { customer: undefined }),
     /customer .* is undefined/,
   )
+  for (const [where, message] of [
+    [{ customer: undefined }, /customer .* is undefined/],
+    [{ customers: ['ann', undefined] }, /1 .* is undefined/],
+    [{ cents: { below: Number.NaN } }, /below .* is NaN/],
+    [{ cents: [{ below: Number.POSITIVE_INFINITY }] }, /below .* is Infinity/],
+  ] as const)
+    await t.rejects(client.createAnswerTicket('sum', 'echo', { where }), {
+      code: 'INVALID_ARGUMENT',
+      message,
+    })
+  t.ok(await client.createAnswerTicket('sum', 'echo', { where: { customer: null, cents: [0] } }))
   await t.rejects(createClient({ url }).query('sum', 'all', {}), { code: 'UNAUTHORIZED' })
   const login = createClient({ url, fetch: async () => new Response('<html>Sign in') })
   await t.rejects(gather(login.watch('sum', 'all', {}, { timeoutMs: 1 })), /something else than JSON/)

@@ -225,9 +225,13 @@ export function createClient(options: FetchClientOptions): FetchClient {
     },
 
     async createAnswerTicket(query: Query, question: string, parameters: Parameters, own?: TicketOptions) {
-      // JSON would drop the parameter, and a question without it might answer for all users.
-      const missing = Object.keys(parameters).find(name => parameters[name] === undefined)
-      if (missing !== undefined) throw invalid(`the parameter ${missing} of the ticket is undefined`)
+      // JSON would drop such a value or turn it into null, and the question might then answer for all users.
+      // The replacer visits the values at every depth.
+      JSON.stringify({ parameters }, (name, value: unknown) => {
+        if (value === undefined || (typeof value === 'number' && !Number.isFinite(value)))
+          throw invalid(`the value ${name} of the ticket is ${value}; allowed: JSON`)
+        return value
+      })
       return await createTicket(`queries/${toPath(nameOf(query), question)}`, parameters, own)
     },
 
