@@ -226,6 +226,20 @@ t.test("a customer's ticket cannot read the tickets of another, whatever the pag
   })
 })
 
+t.test("the shop's routes ignore a customer in the URL or the body", async t => {
+  const headers = { 'content-type': 'application/json', customer: 'bob' }
+  const body = JSON.stringify({ show: 'hamlet', customer: 'eve', seats: ['C1'] })
+  const { token: after } = await (
+    await fetch(`${shopUrl}/api/hold`, { method: 'POST', headers, body })
+  ).json()
+  const search = new URLSearchParams({ customer: 'eve', after })
+  const tickets = await (await fetch(`${shopUrl}/api/tickets?${search}`, { headers })).json()
+  t.same(
+    tickets.map(({ seats }: { seats: string[] }) => seats),
+    [['C1']],
+  )
+})
+
 t.test('with an access token, the client executes, loads and queries in Chromium', async t => {
   const page = await openPage(`${voterUrl}/healthz`)
   const code = await (await fetch(`${shopUrl}/client.js`)).text()

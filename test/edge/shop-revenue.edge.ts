@@ -37,14 +37,14 @@ for (const run of ['first', 'second'])
     t.match(output, /^shop +http:/m)
     const [, url] = /^shop +(\S+)/m.exec(output)
     async function post(path: string, body: object) {
-      const headers = { 'content-type': 'application/json' }
+      const headers = { 'content-type': 'application/json', customer: 'ann' }
       return await (await fetch(url + path, { method: 'POST', headers, body: JSON.stringify(body) })).json()
     }
     const untilRevenueIs = (rows: object[]) =>
       eventually(async () => isDeepStrictEqual(await readRevenue(), rows), JSON.stringify(rows))
 
     t.strictSame(await readRevenue(), [])
-    const { order } = await post('/api/hold', { show: 'hamlet', customer: 'ann', seats: ['A1', 'A2'] })
+    const { order } = await post('/api/hold', { show: 'hamlet', seats: ['A1', 'A2'] })
     await post('/api/pay', { order, card: 'ok' })
     await untilRevenueIs(rowsOf(5000, 0))
     await post('/api/cancel', { show: 'hamlet' })

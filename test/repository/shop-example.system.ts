@@ -32,24 +32,21 @@ t.test('one command starts a shop that sells a ticket and refunds it', async t =
   await eventually(async () => /^status .*\n/m.test(output) || shop.exitCode !== null, 'the shop has started')
   t.match(output, /^shop +http:.*\ndashboard +http:.*\nstatus /)
   const [, url, dataDir] = /^shop +(\S+).*--data-dir (\S+)/s.exec(output)
-  const get = async (path: string) => await (await fetch(url + path)).json()
+  const get = async (path: string) => await (await fetch(url + path, { headers: { customer: 'ann' } })).json()
   const post = async (path: string, body: object) => {
     const init = {
       method: 'POST',
-      headers: { 'content-type': 'application/json' },
+      headers: { 'content-type': 'application/json', customer: 'ann' },
       body: JSON.stringify(body),
     }
     const response = await fetch(url + path, init)
     return { status: response.status, ...(await response.json()) }
   }
   const untilTicketIs = (status: string) =>
-    eventually(
-      async () => (await get('/api/tickets?customer=ann'))[0]?.status === status,
-      `the ticket is ${status}`,
-    )
+    eventually(async () => (await get('/api/tickets'))[0]?.status === status, `the ticket is ${status}`)
 
   t.match(await (await fetch(url)).text(), '<title>Ticket shop</title>')
-  const hold = (seats: unknown) => post('/api/hold', { show: 'hamlet', customer: 'ann', seats })
+  const hold = (seats: unknown) => post('/api/hold', { show: 'hamlet', seats })
   const { order, token } = await hold(['A1', 'A2'])
   t.match((await get(`/api/seats?show=hamlet&after=${token}`)).seats[0], { seat: 'A1', status: 'held' })
   t.match(await hold(['A2']), { status: 409, error: /taken/ })
@@ -67,7 +64,7 @@ t.test('one command starts a shop that sells a ticket and refunds it', async t =
 
   t.match(await post('/api/cancel', { show: 'hamlet' }), { status: 200 })
   await untilTicketIs('refunded')
-  t.match(await get('/api/tickets?customer=ann'), [{ seats: ['A1', 'A2'], cents: 5000 }])
+  t.match(await get('/api/tickets'), [{ seats: ['A1', 'A2'], cents: 5000 }])
   t.match(await askInWords(['status', '--data-dir', dataDir]), /^refund +activity +running /m)
 
   shop.kill('SIGINT')

@@ -18,7 +18,7 @@ interface Answer {
 }
 
 const bodyBytesMax = 16 * 1024
-const holdRequest = z.object({ show: z.string(), customer: z.string(), seats: z.array(z.string()) })
+const holdRequest = z.object({ show: z.string(), seats: z.array(z.string()) })
 const payRequest = z.object({ order: z.string(), card: z.enum(cards) })
 const cancelRequest = z.object({ show: z.string() })
 
@@ -52,18 +52,18 @@ export function createShopListener(
   const issueTicket = createTicketIssuer(live)
 
   /** The show may be cancelled right after this check. The activity `late-payment` then refunds the order. */
-  async function holdSeats(request: z.infer<typeof holdRequest>): Promise<Answer> {
+  async function holdSeats(customer: string, request: z.infer<typeof holdRequest>): Promise<Answer> {
     const { state } = await node.loadAggregate(show, request.show)
     if (state.status !== 'on-sale') return refuse(409, 'This show is not on sale.')
     const seats = state.seats.filter(seat => request.seats.includes(seat))
     if (seats.length === 0 || seats.length !== request.seats.length)
       return refuse(400, 'Choose seats from the seat map.')
     const id = randomUUID()
-    const data = { ...request, seats, cents: state.cents * seats.length }
+    const data = { ...request, customer, seats, cents: state.cents * seats.length }
     return answerOf(await node.execute(order, id, { type: 'HoldSeats', data }), { order: id })
   }
 
-  async function get({ pathname, searchParams }: URL): Promise<Answer> {
+  async function get({ pathname, searchParams }: URL, request: IncomingMessage): Promise<Answer> {
     const parameter = (name: string): string => searchParams.get(name) ?? ''
     // With the token of a command, the answer includes that command.
     const options = searchParams.has('after') ? { after: parameter('after') } : {}
@@ -73,7 +73,7 @@ export function createShopListener(
       case '/api/tickets':
         return {
           status: 200,
-          body: await node.query(tickets, 'ofCustomer', { customer: parameter('customer') }, options),
+          body: await node.query(tickets, 'ofCustomer', { customer: customerOf(request) }, options),
         }
       case '/api/nodes':
         return { status: 200, body: live.urls }
@@ -94,7 +94,7 @@ export function createShopListener(
       case '/api/access':
         return { status: 200, body: await issueTicket(customerOf(request), body) }
       case '/api/hold':
-        return await holdSeats(holdRequest.parse(body))
+        return await holdSeats(customerOf(request), holdRequest.parse(body))
       case '/api/pay': {
         const { order: id, card } = payRequest.parse(body)
         return answerOf(await node.execute(order, id, { type: 'Pay', data: { card } }))
@@ -128,7 +128,7 @@ export function createShopListener(
       }
     if (url.pathname === '/client.js')
       return { status: 200, type: 'text/javascript', text: await readClient() }
-    return asJson(await (request.method === 'POST' ? post(url, request) : get(url)))
+    return asJson(await (request.method === 'POST' ? post(url, request) : get(url, request)))
   }
 
   return async (request, response) => {
