@@ -18,7 +18,8 @@ export const drizzleCheckpoints = (db: NodePgDatabase): CheckpointStore<Transact
   },
   transaction: (work, { timeoutMs }) =>
     db.transaction(async tx => {
-      // A frozen instance must not keep the checkpoint locked.
+      // Neither a slow statement nor a frozen instance may keep the checkpoint locked.
+      await tx.execute(sql`select set_config('statement_timeout', ${`${timeoutMs}`}, true)`)
       await tx.execute(sql`select set_config('idle_in_transaction_session_timeout', ${`${timeoutMs}`}, true)`)
       await work(tx)
       // This fails if `handle` has ignored a failed statement, which the commit would not report.
