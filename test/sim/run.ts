@@ -13,6 +13,8 @@ const seedMsMax = 900_000
 /** The interval at which the watchdog checks a seed. */
 const watchdogIntervalMs = 10_000
 const progressMs = 5000
+/** A thread retains a few megabytes per seed, so it is replaced after this many. */
+const seedsPerThread = 150
 
 const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, told as it happens
   npm run sim -- --seeds 1000 [--from 1] [--jobs 2]   many, so many at a time
@@ -86,11 +88,17 @@ async function runMany(init: {
       const worker = new Worker(new URL('./seed-worker.ts', import.meta.url), { workerData: world })
       let watchdog: NodeJS.Timeout | undefined
       let current = 0
+      let dispatched = 0
       const dispatchNext = (): void => {
         if (next >= from + count) {
           void worker.terminate().then(() => resolve())
           return
         }
+        if (dispatched === seedsPerThread) {
+          void worker.terminate().then(() => job().then(resolve, reject))
+          return
+        }
+        dispatched += 1
         const seed = next
         next += 1
         current = seed
