@@ -58,9 +58,10 @@ t.test('flags select events, from a running node and from a stopped one', async 
 
 t.test('the examples of the manual print what it shows', async t => {
   const { cwd } = await setUp(t)
-  const manual = ['moving', 'history-sql']
-    .map(page => readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url), 'utf8'))
-    .join('')
+  const page = (name: string): string =>
+    readFileSync(new URL(`../../../docs/${name}.md`, import.meta.url), 'utf8')
+  // The examples start from the import in this section.
+  const manual = page('moving').replace(/^.*?^#+ Map columns$/ms, '') + page('history-sql')
   writeFileSync(join(cwd, 'deposits.csv'), /```csv\n([^`]*)/.exec(manual)?.[1] ?? '')
   const examples = [...manual.matchAll(/```console\n\$ npx glyn-node (.*(?:\n {4}.*)*)\n([^`]*)/g)]
   t.equal(examples.length, 4)
