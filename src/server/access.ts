@@ -1,16 +1,14 @@
 // Authenticates and authorises HTTP calls. A caller needs a token or, on a node without one, must be local. Pages of
 // other sites are refused: a browser sends simple requests to any address without a preflight. They are detected by
 // headers that a page cannot forge: `Host`, `Origin` and `Sec-Fetch-Site`.
-import { createHash, timingSafeEqual } from 'node:crypto'
+import { timingSafeEqual } from 'node:crypto'
 import { TLSSocket } from 'node:tls'
 import type { FastifyRequest } from 'fastify'
-import type { Operation } from '../api/operation.ts'
-import { operations } from '../api/operations.ts'
-import { secretPrefix } from '../api/tokens-api.ts'
+import { hashOfToken, secretPrefix } from '../api/tokens-api.ts'
 import { GlynError } from '../core/errors.ts'
 import { type About, everything, type Verb, verbs } from '../core/rights.ts'
 import { outsideGrant, type RestrictedTickets } from './browsers/restricted-tickets.ts'
-import { restrictedTicketOf, ticketRouteOf, unlistedOrigin } from './browsers/ticket-requests.ts'
+import { bearerOf, restrictedTicketOf, ticketRouteOf, unlistedOrigin } from './browsers/ticket-requests.ts'
 import {
   type Caller,
   type Callers,
@@ -21,12 +19,14 @@ import {
   setCaller,
   unnamed,
 } from './callers.ts'
+import { type Pending, whenReady } from './pending.ts'
+import { operationOf, routeOf } from './request-route.ts'
 import type { Tickets } from './tickets.ts'
 
 export interface Access {
   readonly isTcp: boolean
-  /** The node's token. TCP callers send it, or a named token, as `authorization: Bearer <token>`. */
-  readonly token?: string
+  /** The hash of the node's token. TCP callers send that token, or a named one, as `authorization: Bearer <token>`. */
+  readonly tokenHash?: Buffer
   readonly callers: Callers
   /** Tickets replace tokens for event streams in browsers. */
   readonly tickets: Tickets
@@ -36,6 +36,8 @@ export interface Access {
   /** The public origins of this node behind a proxy, such as `https://glyn.example.org`. */
   readonly origins?: readonly string[]
 }
+
+type Fields = Readonly<Record<string, unknown>>
 
 const anonymous = unnamed('somebody')
 const throughSocket = unnamed('the control socket')
@@ -47,35 +49,24 @@ const probes: readonly (string | undefined)[] = ['/healthz', '/readyz']
 const safeMethods: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
 /** Returns whether the request is a liveness or readiness probe. */
-export const isProbe = (request: FastifyRequest): boolean => probes.includes(request.routeOptions.url)
-
-/** Returns the operation of the request's route, or undefined if no route matched. */
-export function operationOf({ method, routeOptions: { url } }: FastifyRequest): Operation | undefined {
-  if (url === undefined) return undefined
-  const route = `${method === 'HEAD' ? 'GET' : method} ${url}`
-  const operation = operations[route]
-  if (operation !== undefined) return operation
-  throw new GlynError('INTERNAL', `src/api does not say who may ask ${route}`)
-}
+export const isProbe = (request: FastifyRequest): boolean => probes.includes(routeOf(request).url)
 
 /**
  * Authenticates the caller before the body is read. Throws UNAUTHORIZED for a missing token or a foreign host, and
  * FORBIDDEN for a cross-site request.
  */
-export async function checkAccess(request: FastifyRequest, access: Access): Promise<void> {
+export function checkAccess(request: FastifyRequest, access: Access): Pending<void> {
   const right = operationOf(request)?.right ?? 'any'
-  const isWithoutToken = access.isTcp && access.token === undefined
+  const isWithoutToken = access.isTcp && access.tokenHash === undefined
   if (isWithoutToken) checkHost(request, access.origins ?? [])
   // A restricted ticket limits its request even where the caller would otherwise have full access.
   const ticket = right === 'open' ? undefined : restrictedTicketOf(request)
-  if (ticket !== undefined) return await checkTicketAccess(request, ticket, access)
-  const caller = !access.isTcp
-    ? throughSocket
-    : right === 'open'
-      ? anonymous
-      : await identify(request, access)
-  setCaller(request, caller)
-  if (!safeMethods.has(request.method)) checkOrigin(request, access.origins ?? [])
+  if (ticket !== undefined) return checkTicketAccess(request, ticket, access)
+  const found = !access.isTcp ? throughSocket : right === 'open' ? anonymous : identify(request, access)
+  return whenReady(found, caller => {
+    setCaller(request, caller)
+    if (!safeMethods.has(request.method)) checkOrigin(request, access.origins ?? [])
+  })
 }
 
 /** `checkTicketScope` checks the rest when the body is read. */
@@ -88,10 +79,10 @@ async function checkTicketAccess(request: FastifyRequest, ticket: string, access
 }
 
 /** Authorises the call after the body is read, because the body may name its target. Throws FORBIDDEN. */
-export async function checkRight(request: FastifyRequest, callers: Callers): Promise<void> {
-  const { right = 'any' } = operationOf(request) ?? {}
-  if (right !== 'open' && right !== 'any')
-    await checkWithRefresh(callers, () => checkRightNow(request, right))
+export function checkRight(request: FastifyRequest, callers: Callers): Pending<void> {
+  const right = operationOf(request)?.right ?? 'any'
+  if (right === 'open' || right === 'any') return
+  return checkWithRefresh(callers, () => checkRightNow(request, right))
 }
 
 function checkRightNow(request: FastifyRequest, right: Verb | typeof everything): void {
@@ -118,45 +109,52 @@ export function checkItem(request: FastifyRequest, about: About): void {
   if (right !== undefined && Object.hasOwn(verbs, right)) callerOf(request).check(right as Verb, { about })
 }
 
+/** Returns the target of a call. The path takes precedence over the body. */
 function aboutOf({ params, body }: FastifyRequest, verb: Verb): About {
-  const supplied = { ...(body as object | null | undefined), ...(params as object) } as Record<
-    string,
-    unknown
-  >
-  return Object.fromEntries(
-    verbs[verb].flatMap(subject =>
-      typeof supplied[subject] === 'string' ? [[subject, supplied[subject]]] : [],
-    ),
+  const about: Record<string, string> = {}
+  for (const subject of verbs[verb]) {
+    const value = (params as Fields)[subject] ?? (body as Fields | null | undefined)?.[subject]
+    if (typeof value === 'string') about[subject] = value
+  }
+  return about
+}
+
+function identify(request: FastifyRequest, access: Access): Pending<Caller> {
+  const { ticket } = request.query as { readonly ticket?: string | readonly string[] }
+  if (ticket === undefined || routeOf(request).url !== '/v1/events') return ofCredentials(request, access)
+  return access.tickets.callerOf(ticket.toString()).then(found => found ?? ofCredentials(request, access))
+}
+
+/** Identifies the caller by its access token or, if it sends none, by its client certificate. */
+function ofCredentials(request: FastifyRequest, { tokenHash, callers }: Access): Pending<Caller> {
+  const sent = bearerOf(request)
+  if (sent === undefined) {
+    const { socket } = request.raw
+    const holder = socket instanceof TLSSocket ? ofCertificate(socket, callers) : null
+    return holder ?? (tokenHash === undefined ? onThisMachine : refuseMissingToken())
+  }
+  const supplied = withoutQuotes(sent)
+  const hash = hashOfToken(supplied)
+  if (tokenHash !== undefined && timingSafeEqual(Buffer.from(hash, 'latin1'), tokenHash))
+    return withTokenOfNode
+  // A node without a token accepts any local caller, even one that sends an unrelated token.
+  if (!supplied.startsWith(secretPrefix))
+    return tokenHash === undefined ? onThisMachine : refuseUnknownToken()
+  const found = findWithRefresh(callers, () => callers.ofHash(hash))
+  return whenReady(found, caller => caller ?? refuseUnknownToken())
+}
+
+function refuseMissingToken(): never {
+  throw new GlynError(
+    'UNAUTHORIZED',
+    'this node wants a token and got none; send it as authorization: Bearer …, with glyn-node by GLYN_HTTP_TOKEN or --http-token-file',
   )
 }
 
-async function identify(request: FastifyRequest, { token, callers, tickets }: Access): Promise<Caller> {
-  const { ticket } = request.query as { readonly ticket?: string | readonly string[] }
-  if (ticket !== undefined && request.routeOptions.url === '/v1/events') {
-    const found = await tickets.callerOf(ticket.toString())
-    if (found !== null) return found
-  }
-  const sent = /^Bearer (.+)$/i.exec(request.headers.authorization ?? '')?.[1]
-  const supplied = sent === undefined ? undefined : withoutQuotes(sent)
-  if (
-    supplied !== undefined &&
-    token !== undefined &&
-    timingSafeEqual(digest(supplied), digest(withoutQuotes(token)))
-  )
-    return withTokenOfNode
-  const holder = supplied === undefined ? await ofCertificate(request, callers) : null
-  if (holder !== null) return holder
-  // A node without a token accepts any local caller, even one that sends an unrelated token.
-  if (token === undefined && supplied?.startsWith(secretPrefix) !== true) return onThisMachine
-  const found = supplied?.startsWith(secretPrefix)
-    ? await findWithRefresh(callers, () => callers.ofSecret(supplied))
-    : null
-  if (found !== null) return found
+function refuseUnknownToken(): never {
   throw new GlynError(
     'UNAUTHORIZED',
-    supplied === undefined
-      ? 'this node wants a token and got none; send it as authorization: Bearer …, with glyn-node by GLYN_HTTP_TOKEN or --http-token-file'
-      : 'this node wants a token and got another one, or one that was revoked; glyn-node token create makes one',
+    'this node wants a token and got another one, or one that was revoked; glyn-node token create makes one',
   )
 }
 
@@ -164,8 +162,7 @@ async function identify(request: FastifyRequest, { token, callers, tickets }: Ac
  * Identifies the caller by client certificate, or returns null without one. Throws UNAUTHORIZED for an invalid or
  * unknown certificate.
  */
-async function ofCertificate({ raw: { socket } }: FastifyRequest, callers: Callers): Promise<Caller | null> {
-  if (!(socket instanceof TLSSocket)) return null
+function ofCertificate(socket: TLSSocket, callers: Callers): Pending<Caller> | null {
   const { subject } = socket.getPeerCertificate()
   if (subject === undefined) return null
   if (!socket.authorized)
@@ -174,22 +171,28 @@ async function ofCertificate({ raw: { socket } }: FastifyRequest, callers: Calle
       `the client certificate is not valid here: ${String(socket.authorizationError)}; allowed: one of the authority in --http-client-ca`,
     )
   const name = [subject.CN ?? ''].flat()[0] ?? ''
-  const found = await findWithRefresh(callers, () => callers.ofName(name))
-  if (found !== null) {
-    found.caller.checkToken()
-    return found.caller
-  }
-  throw new GlynError(
-    'UNAUTHORIZED',
-    `the client certificate is that of ${JSON.stringify(name)}, and no token has this name; glyn-node token create makes one, whose rights count`,
+  return whenReady(
+    findWithRefresh(callers, () => callers.ofName(name)),
+    found => {
+      if (found === null)
+        throw new GlynError(
+          'UNAUTHORIZED',
+          `the client certificate is that of ${JSON.stringify(name)}, and no token has this name; glyn-node token create makes one, whose rights count`,
+        )
+      found.caller.checkToken()
+      return found.caller
+    },
   )
 }
+
+/** Matches a `Host` header whose name is one that {@link isLoopback} accepts. */
+const loopbackHost = /^\[?(?:localhost|::1|127(?:\.\d{1,3}){3})\]?(?::\d+)?$/
 
 /** Prevents DNS rebinding: a page can point its own name at loopback, but its requests carry that name. */
 function checkHost(request: FastifyRequest, origins: readonly string[]): void {
   const { host = '' } = request.headers
+  if (loopbackHost.test(host) || origins.some(origin => isHostOf(origin, host))) return
   const name = host.replace(/:\d+$/, '')
-  if (isLoopback(name.replace(/^\[|\]$/g, '')) || origins.some(origin => isHostOf(origin, host))) return
   throw new GlynError(
     'UNAUTHORIZED',
     `the host header is ${JSON.stringify(name)}; without a token allowed: localhost, 127.0.0.1, [::1], and the addresses given by --http-origin`,
@@ -228,7 +231,8 @@ function isHostOf(origin: string, host: string): boolean {
 /** `docker --env-file` keeps quotes as part of the token, on the client, the server or both. */
 const withoutQuotes = (token: string): string => /^(["'])(.+)\1$/.exec(token)?.[2] ?? token
 
-const digest = (text: string): Buffer => createHash('sha256').update(text).digest()
+/** Returns the value of `Access.tokenHash` for the node's token. */
+export const toTokenHash = (token: string): Buffer => Buffer.from(hashOfToken(withoutQuotes(token)), 'latin1')
 
 export const isLoopback = (host: string): boolean =>
   host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)

@@ -1,10 +1,11 @@
 // The audit log. It records the caller of each irreversible call, and refused callers.
-import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { Operation } from '../api/operation.ts'
 import { hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
-import { operationOf } from './access.ts'
 import { statusOf } from './call-log.ts'
 import { findCaller } from './callers.ts'
+import { operationOf } from './request-route.ts'
 
 /** Repeated refusals of one caller are logged with exponential backoff, starting at this interval. */
 const refusedAgainMsMin = 60_000
@@ -55,26 +56,31 @@ export function createAudit(log: Log, now: () => number = () => performance.now(
     )
   }
 
+  /** Logs an admitted call on close, because it takes effect even if the caller disconnects first. */
+  function logOnClose(reply: FastifyReply, { id, audited = [] }: Operation): void {
+    const { request } = reply
+    const body = (request.body ?? {}) as Readonly<Record<string, unknown>>
+    const about = Object.fromEntries(audited.flatMap(name => (name in body ? [[name, body[name]]] : [])))
+    const who = describe(request)
+    reply.raw.once('close', () => {
+      const status = statusOf(reply)
+      if (status === 401 || status === 403) return
+      const end = status === null ? 'and hung up before the answer' : `with the answer ${status}`
+      log.warn(
+        { audit: id, ...who, ...(request.params as object), ...about, status },
+        `audit: ${who.caller} called ${id}, ${end}`,
+      )
+    })
+  }
+
   return {
     refused,
     observe(app) {
       app.addHook('onError', async (request, _reply, error) => refused(request, error))
-      // Log admitted calls on close, because they take effect even if the caller disconnects first.
-      app.addHook('preHandler', async (request, reply) => {
-        const { id, audited } = request.routeOptions.url === undefined ? {} : (operationOf(request) ?? {})
-        if (audited === undefined) return
-        const body = (request.body ?? {}) as Readonly<Record<string, unknown>>
-        const about = Object.fromEntries(audited.flatMap(name => (name in body ? [[name, body[name]]] : [])))
-        const who = describe(request)
-        reply.raw.once('close', () => {
-          const status = statusOf(reply)
-          if (status === 401 || status === 403) return
-          const end = status === null ? 'and hung up before the answer' : `with the answer ${status}`
-          log.warn(
-            { audit: id, ...who, ...(request.params as object), ...about, status },
-            `audit: ${who.caller} called ${id}, ${end}`,
-          )
-        })
+      app.addHook('preHandler', (request, reply, done) => {
+        const operation = operationOf(request)
+        if (operation?.audited !== undefined) logOnClose(reply, operation)
+        done()
       })
     },
   }

@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import type { FastifyInstance } from 'fastify'
 import { octets, streamHeaders } from '../api/media-types.ts'
+import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'
 import type { ServerContext } from './server-context.ts'
 
@@ -13,9 +14,7 @@ export function addBackupRoute(app: FastifyInstance, context: ServerContext): vo
     const bytes = context.node().backup({ signal })[Symbol.asyncIterator]()
     // The first bytes determine the HTTP status.
     let next = await bytes.next()
-    reply.hijack()
-    const { raw } = reply
-    raw.writeHead(200, streamHeaders(octets))
+    const raw = beginStream(reply, streamHeaders(octets))
     try {
       for (; next.done !== true; next = await bytes.next())
         if (!raw.write(next.value)) await once(raw, 'drain', { signal })

@@ -30,16 +30,19 @@ export const statusOf = ({ raw, statusCode }: FastifyReply): number | null =>
 
 /** Call this before adding other hooks, so that the calls they refuse have an id too. */
 export function logCalls(app: FastifyInstance, options: { readonly log: Log; readonly isOn: boolean }): void {
-  app.addHook('onRequest', async (request, reply) => {
-    // Use the raw response, because streams write their own headers.
-    reply.raw.setHeader(idHeader, request.id)
-    if (!options.isOn || isProbe(request)) return
-    reply.raw.once('close', () => {
-      const status = statusOf(reply)
-      const caller = findCaller(request)?.name ?? null
-      const fields = { ...fieldsOf(request), status, ms: Math.round(reply.elapsedTime * 10) / 10, caller }
-      const end = status ?? 'has no answer: the caller hung up'
-      options.log.info(fields, `http: ${request.method} ${request.url.split('?')[0]} ${end}`)
-    })
+  app.addHook('onRequest', (request, reply, done) => {
+    // A header on the raw response would make Node.js take its slow path for all headers.
+    reply.header(idHeader, request.id)
+    if (options.isOn && !isProbe(request)) reply.raw.once('close', () => logCall(reply, options.log))
+    done()
   })
+}
+
+function logCall(reply: FastifyReply, log: Log): void {
+  const { request } = reply
+  const status = statusOf(reply)
+  const caller = findCaller(request)?.name ?? null
+  const fields = { ...fieldsOf(request), status, ms: Math.round(reply.elapsedTime * 10) / 10, caller }
+  const end = status ?? 'has no answer: the caller hung up'
+  log.info(fields, `http: ${request.method} ${request.url.split('?')[0]} ${end}`)
 }

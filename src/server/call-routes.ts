@@ -15,10 +15,10 @@ import {
 } from '../api/operation.ts'
 import { operations } from '../api/operations.ts'
 import { GlynError } from '../core/errors.ts'
-import { operationOf } from './access.ts'
 import { createCallSignal } from './call-signal.ts'
 import { callerOf } from './callers.ts'
 import { parseParameter } from './parse-parameter.ts'
+import { operationOf, routeOf } from './request-route.ts'
 import type { ServerContext } from './server-context.ts'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -82,30 +82,32 @@ function readRequest(
  * Throws INVALID_ARGUMENT for an unknown parameter, because a misspelt filter would match everything. Questions to a
  * query accept any parameter name.
  */
-export function refuseUnknownParameters({ method, routeOptions: { url = '' }, query }: FastifyRequest): void {
-  const route = `${method === 'HEAD' ? 'GET' : method} ${url}`
-  const { parameters = [] } = operations[route] ?? {}
-  if (!url.startsWith('/v1/') || parameters.some(({ schema }) => schema['type'] === 'object')) return
-  const allowed = new Set(parameters.filter(parameter => parameter.in === undefined).map(({ name }) => name))
-  // Clients of 0.1.0 send `timeoutMs` on every route.
-  const found = Object.keys(query as Fields).find(name => !allowed.has(name) && name !== timeoutMs.name)
-  if (found === undefined) return
-  const names = allowed.size === 0 ? 'none' : [...allowed].join(', ')
-  throw new GlynError(
-    'INVALID_ARGUMENT',
-    `${route} has no parameter ${JSON.stringify(found)}; allowed: ${names}`,
-    { details: { found, allowed: [...allowed] } },
-  )
+export function refuseUnknownParameters(request: FastifyRequest): void {
+  const { key, parameterNames: allowed } = routeOf(request)
+  if (allowed === null) return
+  for (const found in request.query as Fields) {
+    // Clients of 0.1.0 send `timeoutMs` on every route.
+    if (allowed.has(found) || found === timeoutMs.name) continue
+    const names = allowed.size === 0 ? 'none' : [...allowed].join(', ')
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `${key} has no parameter ${JSON.stringify(found)}; allowed: ${names}`,
+      {
+        details: { found, allowed: [...allowed] },
+      },
+    )
+  }
 }
 
 /** Throws INVALID_ARGUMENT for a wrong content type. For example, `curl -d` declares a form. */
 export function refuseOtherType(request: FastifyRequest): void {
-  const { headers } = request
-  const { body } = operationOf(request) ?? {}
+  const body = operationOf(request)?.body
   if (body === undefined) return
+  const { headers } = request
+  const allowed = 'lines' in body ? ndjson : 'application/json'
+  if (headers['content-type'] === allowed) return
   const hasBody = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
   const [type = ''] = (headers['content-type'] ?? '').toLowerCase().split(';')
-  const allowed = 'lines' in body ? ndjson : 'application/json'
   if (hasBody && type.trim() !== allowed) throw otherType(headers['content-type'], allowed)
 }
 
@@ -183,6 +185,7 @@ export function checkBody(body: unknown, schema: z.ZodType): Fields {
 
 /** These are options of the call, not parameters of the question. */
 const ownParameters = [...after, timeoutMs, partial, failover]
+const ownNames = new Set(ownParameters.filter(own => own.in === undefined).map(({ name }) => name))
 
 interface Question {
   Params: { readonly name: string; readonly question: string }
@@ -195,7 +198,8 @@ export function addQueryRoute(app: FastifyInstance, context: ServerContext): voi
     const parameters = parametersOfQuestion(request.query)
     const options = { ...readParameters(request, ownParameters), signal: createCallSignal(reply) }
     const json = await context.node().queryJson(name, question, parameters, options)
-    return reply.type('application/json').send(json)
+    reply.type('application/json')
+    return json
   })
 }
 
@@ -205,12 +209,14 @@ export function addQueryRoute(app: FastifyInstance, context: ServerContext): voi
  * `parameters[parameters]={"id":"a"}`.
  */
 export function parametersOfQuestion(query: Question['Querystring']): Fields {
-  const entries = Object.entries(query).flatMap(([name, value]): readonly (readonly [string, unknown])[] => {
-    if (ownParameters.some(own => own.in === undefined && own.name === name)) return []
+  const entries: (readonly [string, unknown])[] = []
+  for (const name in query) {
+    if (ownNames.has(name)) continue
+    const value = query[name] ?? ''
     const object = name === 'parameters' ? parseObject(value) : null
-    if (object !== null) return Object.entries(object)
-    return [[/^parameters\[([^[\]]+)\]$/.exec(name)?.[1] ?? name, value]]
-  })
+    if (object === null) entries.push([/^parameters\[([^[\]]+)\]$/.exec(name)?.[1] ?? name, value])
+    else for (const entry of Object.entries(object)) entries.push(entry)
+  }
   return Object.fromEntries(entries)
 }
 

@@ -1,7 +1,6 @@
 // Callers and their permissions. A caller holds a named token, or is unnamed and has full access.
 import type { FastifyRequest } from 'fastify'
 import type { NodeApi } from '../api/node-api.ts'
-import { hashOfToken } from '../api/tokens-api.ts'
 import type { Metadata } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import {
@@ -17,6 +16,7 @@ import {
   type Verb,
 } from '../core/rights.ts'
 import { callerName } from '../core/system-types.ts'
+import type { Pending } from './pending.ts'
 
 export interface Caller {
   /** The caller's description in messages. */
@@ -53,8 +53,8 @@ export const unnamed = (label: string): Caller => ({
 
 /** Looks up callers by the tokens that the node knows. */
 export interface Callers {
-  /** The holder of this token. Null when there is none. Throws UNAUTHORIZED for one that has expired. */
-  ofSecret(secret: string): Caller | null
+  /** Returns the holder of the token with this hash, or null. Throws UNAUTHORIZED if the token has expired. */
+  ofHash(hash: string): Caller | null
   /**
    * Returns the holder of the named token, even if it has expired. `checkToken` reports expiry once the caller is
    * authenticated. The hash is a secret that all nodes share.
@@ -68,56 +68,63 @@ export interface Callers {
 }
 
 /** Calls `find`. On a miss, refreshes the tokens and tries again, because another node may just have changed them. */
-export async function findWithRefresh<Found>(
+export function findWithRefresh<Found>(
   { learn }: Pick<Callers, 'learn'>,
   find: () => Found | null,
-): Promise<Found | null> {
-  const found = find()
-  if (found !== null) return found
-  await learn()
-  return find()
+): Pending<Found | null> {
+  return find() ?? learn().then(find)
 }
 
 /** The same for a check that throws FORBIDDEN. */
-export async function checkWithRefresh({ learn }: Pick<Callers, 'learn'>, check: () => void): Promise<void> {
+export function checkWithRefresh({ learn }: Pick<Callers, 'learn'>, check: () => void): Pending<void> {
   try {
-    check()
+    return check()
   } catch (error) {
     if (!hasCode(error, 'FORBIDDEN')) throw error
-    await learn()
-    check()
+    return learn().then(check)
   }
 }
 
 /** Caches parsed permissions per token. A changed token is a new object. */
 const rightsByToken = new WeakMap<AccessToken, Rights>()
-const namesByHash = new WeakMap<ReadonlyMap<string, AccessToken>, ReadonlyMap<string, string>>()
 
 export function createCallers(node: () => Pick<NodeApi, 'accessTokens' | 'learnAccessTokens'>): Callers {
   const tokens = (): ReadonlyMap<string, AccessToken> => node().accessTokens()
-  function ofName(name: string): { readonly caller: Caller; readonly hash: string } | null {
-    const hash = tokens().get(name)?.hash
-    if (hash === undefined) return null
-    const caller = createCaller(name, () => {
+  /** A caller looks up its token on each check, so one that is in use notices a change too. */
+  const holderOf = ({ name, hash }: AccessToken): Caller =>
+    createCaller(name, () => {
       const token = tokens().get(name)
       return token?.hash === hash ? token : undefined
     })
-    return { caller, hash }
-  }
+  /** The callers by hash. Each change of a token creates a new map of tokens. */
+  let index = { of: new Map() as ReadonlyMap<string, AccessToken>, byHash: new Map<string, Caller>() }
   return {
-    ofName,
+    ofName(name) {
+      const token = tokens().get(name)
+      return token === undefined ? null : { caller: holderOf(token), hash: token.hash }
+    },
     learn: async () => await node().learnAccessTokens(),
-    ofSecret(secret) {
+    ofHash(hash) {
       const known = tokens()
-      const names =
-        namesByHash.get(known) ?? new Map([...known.values()].map(({ hash, name }) => [hash, name] as const))
-      namesByHash.set(known, names)
-      const name = names.get(hashOfToken(secret))
-      const caller = name === undefined ? null : (ofName(name)?.caller ?? null)
+      if (index.of !== known)
+        index = {
+          of: known,
+          byHash: new Map([...known.values()].map(token => [token.hash, holderOf(token)])),
+        }
+      const caller = index.byHash.get(hash) ?? null
       caller?.checkToken()
       return caller
     },
   }
+}
+
+let lastTime = { ms: 0, text: new Date(0).toISOString() }
+
+/** Returns the time in ISO 8601. Formatting a date costs more than the rest of a permission check. */
+function currentTime(): string {
+  const ms = Date.now()
+  if (ms !== lastTime.ms) lastTime = { ms, text: new Date(ms).toISOString() }
+  return lastTime.text
 }
 
 function createCaller(name: string, find: () => AccessToken | undefined): Caller {
@@ -125,7 +132,7 @@ function createCaller(name: string, find: () => AccessToken | undefined): Caller
     const token = find()
     if (token === undefined)
       throw new GlynError('UNAUTHORIZED', `the token ${JSON.stringify(name)} was revoked`)
-    if (isExpired(token, new Date().toISOString()))
+    if (isExpired(token, currentTime()))
       throw new GlynError(
         'UNAUTHORIZED',
         `the token ${JSON.stringify(name)} expired at ${token.expires}; glyn-node token create ${quote(name)} makes a new one`,
@@ -134,9 +141,11 @@ function createCaller(name: string, find: () => AccessToken | undefined): Caller
   }
   const rights = (): Rights => {
     const token = checkToken()
-    const known = rightsByToken.get(token) ?? knownRights(token.may)
-    rightsByToken.set(token, known)
-    return known
+    const known = rightsByToken.get(token)
+    if (known !== undefined) return known
+    const parsed = knownRights(token.may)
+    rightsByToken.set(token, parsed)
+    return parsed
   }
   return {
     label: name,
@@ -172,13 +181,16 @@ export const signed = (metadata: Metadata = {}, { name }: Caller): Metadata =>
 const quote = (text: string): string =>
   /^[\w.@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 
-const callers = new WeakMap<FastifyRequest['raw'], Caller>()
+/** The caller is a field of the request, because an entry in a WeakMap is expensive for the garbage collector. */
+const callerField = Symbol('caller')
+type CalledRequest = FastifyRequest & { [callerField]?: Caller }
 
-export const setCaller = (request: FastifyRequest, caller: Caller): void =>
-  void callers.set(request.raw, caller)
+export function setCaller(request: CalledRequest, caller: Caller): void {
+  request[callerField] = caller
+}
 
 /** Returns undefined if the request was refused before it was authenticated. */
-export const findCaller = ({ raw }: FastifyRequest): Caller | undefined => callers.get(raw)
+export const findCaller = (request: CalledRequest): Caller | undefined => request[callerField]
 
 /** Throws for a request that was not authenticated. No route may be reached that way. */
 export function callerOf(request: FastifyRequest): Caller {

@@ -14,7 +14,7 @@ import { limits } from '../core/limits.ts'
 import type { Log } from '../core/log.ts'
 import { startStallDetector } from '../core/stall-detector.ts'
 import { systemClock } from '../platform/system-clock.ts'
-import { type Access, checkAccess, checkRight, isLoopback, isProbe } from './access.ts'
+import { type Access, checkAccess, checkRight, isLoopback, isProbe, toTokenHash } from './access.ts'
 import { addAggregateRoutes } from './aggregate-routes.ts'
 import { addAppendRoute } from './append-route.ts'
 import { createAudit } from './audit.ts'
@@ -39,6 +39,7 @@ import { addEventRoutes } from './event-routes.ts'
 import { watchIdleSockets } from './idle-sockets.ts'
 import { createMetrics } from './metrics.ts'
 import { addOpenApiRoute } from './openapi-route.ts'
+import { endHook, whenReady } from './pending.ts'
 import { addProgressRoutes } from './progress-routes.ts'
 import type { ServerContext } from './server-context.ts'
 import { createTickets } from './tickets.ts'
@@ -190,7 +191,11 @@ export async function createControlServer(options: ControlServerOptions): Promis
       closers.push(await bindSocket(socketPath, async path => void (await app.listen({ path }))))
     }
     if (tcp !== undefined) {
-      const access = { isTcp: true, origins, ...(tcp.token === undefined ? {} : { token: tcp.token }) }
+      const access = {
+        isTcp: true,
+        origins,
+        ...(tcp.token === undefined ? {} : { tokenHash: toTokenHash(tcp.token) }),
+      }
       const tls = tcp.tls === undefined ? undefined : await readTlsFiles(tcp.tls)
       const app = open(access, tls)
       if (tls !== undefined && tcp.tls !== undefined) {
@@ -279,8 +284,8 @@ function createApp(
   const late = new WeakSet<Socket>()
   const remember = (socket: Socket): void => void (context.closing.aborted && late.add(socket))
   app.server.on('connection', remember).on('secureConnection', remember)
-  app.addHook('onRequest', async (request, reply) => {
-    if (applyCors(request, reply, access.ticketOrigins)) return reply
+  app.addHook('onRequest', (request, reply, done) => {
+    if (applyCors(request, reply, access.ticketOrigins)) return
     if (context.closing.aborted) {
       // Close the connection, or the client would send its next call here too. One last call is accepted on an existing
       // connection, because a client behind a load balancer could not know about the shutdown.
@@ -288,14 +293,15 @@ function createApp(
       const isKept = access.isTcp && !late.has(request.raw.socket)
       if (!isProbe(request) && !isKept) throw context.closing.reason
     }
-    await checkAccess(request, access)
-    refuseUnknownParameters(request)
-    refuseOtherType(request)
-    return undefined
+    const check = whenReady(checkAccess(request, access), () => {
+      refuseUnknownParameters(request)
+      refuseOtherType(request)
+    })
+    endHook(check, done)
   })
-  app.addHook('preHandler', async request => {
+  app.addHook('preHandler', (request, _reply, done) => {
     checkTicketScope(request)
-    await checkRight(request, access.callers)
+    endHook(checkRight(request, access.callers), done)
   })
   const parseBody = app.getDefaultJsonParser('error', 'error')
   app.addContentTypeParser('application/json', { parseAs: 'buffer' }, (request, body, done) => {

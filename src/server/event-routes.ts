@@ -12,6 +12,7 @@ import { parseCursor } from '../core/event-cursor.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
 import type { About } from '../core/rights.ts'
 import { parseToken } from '../core/token.ts'
+import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'
 import { type Caller, callerOf } from './callers.ts'
 import { parseBoolean, parseParameter } from './parse-parameter.ts'
@@ -53,9 +54,9 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
       batches.return?.().catch(() => {})
       return reply.headers(streamHeaders(eventStream)).send()
     }
-    reply.hijack()
     const ready = confirm(options)
-    await stream(reply.raw, { batches, first, begin, maySee, ready, isForBrowser, signal, context })
+    const response = beginStream(reply, streamHeaders(eventStream))
+    await stream(response, { batches, first, begin, maySee, ready, isForBrowser, signal, context })
   })
 }
 
@@ -100,7 +101,6 @@ async function stream(
     sentCursor = newest.end
     return `event: place\nid: ${sentCursor}\ndata: {}\n\n`
   }
-  response.writeHead(200, streamHeaders(eventStream))
   const heartbeat = setInterval(() => response.write(cursorMessage() || ':\n\n'), streamHeartbeatMs)
   try {
     const retry = isForBrowser ? `retry: ${reconnectMs}\n` : ''

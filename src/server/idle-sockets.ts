@@ -1,8 +1,15 @@
 // Tracks idle HTTP connections, so that a closing server waits only for calls, and the idle timeout does not cut a call
 // that awaits its response.
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { Server as TlsServer } from 'node:tls'
+
+interface Connection {
+  /** The number of calls in flight. With pipelining, there can be several. */
+  calls: number
+  /** The response of the newest call, until it is closed. */
+  newest: ServerResponse | undefined
+}
 
 /**
  * Returns `close`, which ends idle connections at once and the others after their call. Node's `closeIdleConnections`
@@ -12,12 +19,11 @@ import { Server as TlsServer } from 'node:tls'
  * response. That call has its own deadline, which may be later.
  */
 export function watchIdleSockets(server: Server): { close(): void } {
-  const calls = new Map<Socket, number>()
-  const waiting = new Map<Socket, { readonly request: IncomingMessage; readonly response: ServerResponse }>()
+  const connections = new Map<Socket, Connection>()
   let isClosing = false
   server.on('timeout', (socket: Socket) => {
-    const call = waiting.get(socket)
-    if (call === undefined || !call.request.complete || call.response.headersSent) socket.destroy()
+    const response = connections.get(socket)?.newest
+    if (response === undefined || !response.req.complete || response.headersSent) socket.destroy()
   })
   // With TLS, calls use a second socket that exists only after the handshake. Until then, track the TCP socket so that
   // it can be closed.
@@ -36,27 +42,26 @@ export function watchIdleSockets(server: Server): { close(): void } {
   server.on(isTls ? 'secureConnection' : 'connection', (socket: Socket) => {
     handshaking.delete(peerOf(socket))
     if (isClosing) return socket.destroy()
-    calls.set(socket, 0)
-    socket.once('close', () => calls.delete(socket))
+    connections.set(socket, { calls: 0, newest: undefined })
+    socket.once('close', () => connections.delete(socket))
     return undefined
   })
-  server.on('request', (request, response) => {
-    const { socket } = request
-    calls.set(socket, (calls.get(socket) ?? 0) + 1)
-    waiting.set(socket, { request, response })
-    response.once('close', () => {
-      if (waiting.get(socket)?.response === response) waiting.delete(socket)
-      const rest = (calls.get(socket) ?? 1) - 1
-      if (socket.destroyed) return
-      calls.set(socket, rest)
-      if (isClosing && rest === 0) socket.destroySoon()
+  server.on('request', ({ socket }, response) => {
+    const connection = connections.get(socket)
+    if (connection === undefined) return
+    connection.calls += 1
+    connection.newest = response
+    response.on('close', () => {
+      connection.calls -= 1
+      if (connection.newest === response) connection.newest = undefined
+      if (isClosing && connection.calls === 0 && !socket.destroyed) socket.destroySoon()
     })
   })
   return {
     close() {
       isClosing = true
       for (const socket of handshaking.values()) socket.destroy()
-      for (const [socket, count] of calls) if (count === 0) socket.destroy()
+      for (const [socket, { calls }] of connections) if (calls === 0) socket.destroy()
     },
   }
 }

@@ -10,6 +10,7 @@ import { limits } from '../core/limits.ts'
 import type { About } from '../core/rights.ts'
 import { checkItem } from './access.ts'
 import { traceparentOf } from './aggregate-routes.ts'
+import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'
 import { type Caller, callerOf, checkWithRefresh } from './callers.ts'
 import { createKeyedScheduler } from './keyed-scheduler.ts'
@@ -69,11 +70,9 @@ export function addLineRoute(
   app.post(route.path, async (request, reply) => {
     const node = context.node()
     const signal = createCallSignal(reply)
-    reply.hijack()
     const isStrict = prefers(request.headers['prefer'], inOrder)
     const applied = isStrict ? { 'preference-applied': inOrder } : {}
-    reply.raw.writeHead(200, { ...streamHeaders(ndjson), ...applied })
-    reply.raw.flushHeaders()
+    beginStream(reply, { ...streamHeaders(ndjson), ...applied }).flushHeaders()
     const answers = createAnswerWriter(reply.raw, signal)
     try {
       const body = request.raw.iterator({ destroyOnReturn: false })

@@ -2,6 +2,7 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { ndjson, streamHeaders } from '../api/media-types.ts'
 import { GlynError, toErrorBody } from '../core/errors.ts'
+import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'
 import type { ServerContext } from './server-context.ts'
 
@@ -49,10 +50,7 @@ async function answerWithProgress(
 ): Promise<void> {
   const { raw } = reply
   const write = (line: object): void => {
-    if (!reply.sent) {
-      reply.hijack()
-      raw.writeHead(200, streamHeaders(ndjson))
-    }
+    if (!reply.sent) beginStream(reply, streamHeaders(ndjson))
     raw.write(`${JSON.stringify(line)}\n`)
   }
   try {

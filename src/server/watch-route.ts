@@ -9,6 +9,7 @@ import type { JsonUpdate } from '../api/watch-api.ts'
 import { watchOperations, watchRoute } from '../api/watch-operations.ts'
 import { isGlynError, toErrorBody } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
+import { beginStream } from './begin-stream.ts'
 import { readParameters } from './call-routes.ts'
 import { createCallSignal } from './call-signal.ts'
 import { callerOf } from './callers.ts'
@@ -66,8 +67,7 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
       const first = await updates.next()
       stop.signal.throwIfAborted()
       if (request.method === 'HEAD') return reply.headers(streamHeaders(eventStream)).send()
-      reply.hijack()
-      await stream(reply.raw, {
+      await stream(beginStream(reply, streamHeaders(eventStream)), {
         first,
         updates,
         stop,
@@ -96,7 +96,6 @@ interface Stream {
 async function stream(response: ServerResponse, from: Stream): Promise<void> {
   const { updates, stop } = from
   const { signal } = stop
-  response.writeHead(200, streamHeaders(eventStream))
   const heartbeat = setInterval(() => {
     try {
       from.checkReadiness()

@@ -21,7 +21,7 @@ async function serve(t: Test, options: { readonly accessLog?: boolean } = {}) {
     await answer.body.dump()
     return { status: answer.statusCode, id: answer.headers['x-request-id'] }
   }
-  return { get, lines, node }
+  return { get, lines, node, url: server.url }
 }
 
 t.test('the id of a caller comes back, in refusals, too; without one it gets one', async t => {
@@ -38,6 +38,26 @@ t.test('the id of a caller comes back, in refusals, too; without one it gets one
     lines.some(({ message }) => message.startsWith('http:')),
     'there is no access log unless somebody wants it',
   )
+})
+
+t.test('streams return the request id too', async t => {
+  const { url, node } = await serve(t)
+  await node.execute('counter', 'a', { type: 'Add', data: { by: 1 } })
+  const streams = [
+    { path: '/v1/events' },
+    { path: '/v1/watch/sum/echo' },
+    { path: '/v1/aggregates/counter/a/events' },
+    { path: '/v1/batch', type: 'application/x-ndjson', body: '\n' },
+  ]
+  for (const { path, type = 'text/plain', body } of streams) {
+    const response = await fetch(`${url}${path}`, {
+      headers: { authorization: 'Bearer secret', 'content-type': type, 'x-request-id': path },
+      ...(body === undefined ? {} : { method: 'POST', body }),
+      signal: AbortSignal.timeout(20_000),
+    })
+    t.strictSame([response.status, response.headers.get('x-request-id')], [200, path])
+    await response.body?.cancel()
+  }
 })
 
 t.test('the access log has a line for each call, and its id is in the line of what went wrong', async t => {

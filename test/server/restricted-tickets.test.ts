@@ -1,6 +1,7 @@
 // A restricted ticket opens one answer or the events of one aggregate, and nothing else, also for pages of other origins.
 import t, { type Test } from 'tap'
 import { operations } from '../../src/api/operations.ts'
+import { hashOfToken } from '../../src/api/tokens-api.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createRestrictedTickets } from '../../src/server/browsers/restricted-tickets.ts'
 import { createCallers, unnamed } from '../../src/server/callers.ts'
@@ -166,7 +167,7 @@ t.test('the code that redeems the tickets of 0.4.0 refuses a restricted ticket',
   for (const token of ['master', undefined])
     await t.rejects(createTickets({ token, callers }).callerOf(forA), { code: 'UNAUTHORIZED' })
   t.match(forA, /^glyn_/, 'as a bearer token, it is looked up among the named tokens')
-  t.equal(callers.ofSecret(forA), null)
+  t.equal(callers.ofHash(hashOfToken(forA)), null)
 })
 
 t.test('a ticket is valid on the nodes that share its token or, without a token, its cluster', async t => {

@@ -398,6 +398,29 @@ t.test('who is refused again and again has a line after a minute, two, four, up 
   t.match(said.at(-1), /was refused: no token$/, 'another one has lines of its own')
 })
 
+t.test(
+  'a token that is revoked and created again under the same name accepts only its new secret',
+  async t => {
+    const { node, ask } = await serve(t)
+    const statusWith = async (as: string): Promise<number> => (await ask('GET /metrics', { as })).status
+    const { token: first } = await node.tokens.create('monitor', { may: ['metrics'] })
+    t.equal(await statusWith(first), 200)
+    await node.tokens.revoke('monitor')
+    const { token: second } = await node.tokens.create('monitor', { may: ['forget'] })
+    t.equal(await statusWith(first), 401)
+    t.equal(await statusWith(second), 403)
+    await node.tokens.allow('monitor', ['metrics'])
+    t.equal(await statusWith(second), 200)
+  },
+)
+
+t.test('the path decides which aggregate a call is about, whatever the body says', async t => {
+  const { node, ask } = await serve(t)
+  const as = await tokenFor(node, 'execute counter/mine')
+  const body = JSON.stringify({ command: 'Add', type: 'counter', id: 'mine' })
+  t.equal((await ask('POST /v1/aggregates/counter/other/commands', { as, body })).status, 403)
+})
+
 t.test('a caller can ask what it may do', async t => {
   const { node, ask } = await serve(t)
   const token = await tokenFor(node, 'operate', 'events order/*')

@@ -3,6 +3,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
+import { routeOf } from '../request-route.ts'
 import { ticketPrefix } from './restricted-tickets.ts'
 
 /** An EventSource cannot send headers, so streams also take the ticket from the URL. */
@@ -28,14 +29,18 @@ const preflightHeaders = {
   'access-control-max-age': '600',
 }
 
-export function ticketRouteOf({ method, routeOptions: { url } }: FastifyRequest): TicketRoute | undefined {
-  const route = `${method === 'HEAD' ? 'GET' : method} ${url}`
-  return ticketRoutes.find(known => known === route)
+export function ticketRouteOf(request: FastifyRequest): TicketRoute | undefined {
+  const { key } = routeOf(request)
+  return ticketRoutes.find(known => known === key)
 }
+
+/** Returns the access token or restricted ticket in the `authorization` header. */
+export const bearerOf = ({ headers: { authorization } }: FastifyRequest): string | undefined =>
+  authorization === undefined ? undefined : /^Bearer (.+)$/i.exec(authorization)?.[1]
 
 /** Returns the restricted ticket that the request carries. It may be invalid. */
 export function restrictedTicketOf(request: FastifyRequest): string | undefined {
-  const bearer = /^Bearer (.+)$/i.exec(request.headers.authorization ?? '')?.[1]
+  const bearer = bearerOf(request)
   if (bearer?.startsWith(ticketPrefix) === true) return bearer
   const ticket = (request.query as { readonly ticket?: string | readonly string[] }).ticket?.toString()
   if (ticket?.startsWith(ticketPrefix) !== true) return undefined
@@ -87,10 +92,9 @@ export function applyCors(
     if (isPreflight) throw unlistedOrigin(origin)
     return false
   }
-  // Use the raw response, because streams write their own headers.
-  reply.raw.setHeader('access-control-allow-origin', origin)
-  reply.raw.setHeader('access-control-expose-headers', 'preference-applied, retry-after, x-request-id')
-  reply.raw.setHeader('vary', 'origin')
+  reply.header('access-control-allow-origin', origin)
+  reply.header('access-control-expose-headers', 'preference-applied, retry-after, x-request-id')
+  reply.header('vary', 'origin')
   if (isPreflight) void reply.code(204).headers(preflightHeaders).send()
   return isPreflight
 }

@@ -1,0 +1,50 @@
+// What the hooks need to know about the route of a request. It is computed once per route, because every request reads
+// it several times, and Fastify builds `routeOptions` anew on each access.
+import type { FastifyRequest } from 'fastify'
+import type { Operation } from '../api/operation.ts'
+import { operations } from '../api/operations.ts'
+import { GlynError } from '../core/errors.ts'
+
+export interface RequestRoute {
+  /** The path pattern, such as `/v1/aggregates/:type/:id`. Undefined if no route matched. */
+  readonly url: string | undefined
+  /** The key in the table of operations, such as `GET /healthz`. HEAD counts as GET. Empty if no route matched. */
+  readonly key: string
+  readonly operation: Operation | undefined
+  /** The query parameters that the route accepts, or null if it accepts any. */
+  readonly parameterNames: ReadonlySet<string> | null
+}
+
+const routeField = Symbol('route')
+type RoutedRequest = FastifyRequest & { [routeField]?: RequestRoute }
+
+const noRoute: RequestRoute = { url: undefined, key: '', operation: undefined, parameterNames: null }
+/** The keys are Fastify's `config` objects. Each method of each route has its own. */
+const routes = new WeakMap<object, RequestRoute>()
+
+export function routeOf(request: RoutedRequest): RequestRoute {
+  request[routeField] ??= findRoute(request)
+  return request[routeField]
+}
+
+/** Returns the operation of the request's route, or undefined if no route matched. */
+export function operationOf(request: FastifyRequest): Operation | undefined {
+  const { url, key, operation } = routeOf(request)
+  if (url === undefined || operation !== undefined) return operation
+  throw new GlynError('INTERNAL', `src/api defines no operation, and therefore no permission, for ${key}`)
+}
+
+function findRoute({ method, routeOptions: { url, config } }: FastifyRequest): RequestRoute {
+  if (url === undefined) return noRoute
+  const known = routes.get(config)
+  if (known !== undefined) return known
+  const key = `${method === 'HEAD' ? 'GET' : method} ${url}`
+  const operation = operations[key]
+  const { parameters = [] } = operation ?? {}
+  // Questions to a query accept any parameter name.
+  const acceptsAny = !url.startsWith('/v1/') || parameters.some(({ schema }) => schema['type'] === 'object')
+  const names = parameters.filter(parameter => parameter.in === undefined).map(({ name }) => name)
+  const route = { url, key, operation, parameterNames: acceptsAny ? null : new Set(names) }
+  routes.set(config, route)
+  return route
+}
