@@ -47,7 +47,7 @@ function Charts({ activity }: { readonly activity: ClusterActivity }): JSX.Eleme
       <Chart
         name="p99 latency"
         value={slow === null ? '–' : formatMs(slow)}
-        detail={slow === null ? 'no commands lately' : `p50 ${formatMs(p50Ms[newest] ?? 0)}`}
+        detail={slow === null ? 'no recent commands' : `p50 ${formatMs(p50Ms[newest] ?? 0)}`}
         series={p99Ms}
         start={start}
         step={stepSeconds}
@@ -59,7 +59,7 @@ function Charts({ activity }: { readonly activity: ClusterActivity }): JSX.Eleme
         isBad={broken > 0}
         detail={
           codes.length === 0
-            ? `${formatCount(refused, 'command')} refused by ${refused === 1 ? 'its aggregate' : 'their aggregates'}`
+            ? `${formatCount(refused, 'command')} rejected by ${refused === 1 ? 'its aggregate' : 'their aggregates'}`
             : codes.map(([code, count]) => `${code} ${formatNumber(count)}`).join(', ')
         }
         series={failed}
@@ -67,7 +67,7 @@ function Charts({ activity }: { readonly activity: ClusterActivity }): JSX.Eleme
         step={stepSeconds}
         format={formatNumber}
       />
-      {silent.length > 0 && <p class="dim wide">Without {silent.join(', ')}, which did not answer.</p>}
+      {silent.length > 0 && <p class="dim wide">Data from {silent.join(', ')} is missing (no response).</p>}
     </div>
   )
 }
@@ -106,12 +106,12 @@ function Chart(props: {
         viewBox={`0 0 ${Math.max(1, series.length - 1)} ${height}`}
         preserveAspectRatio="none"
         role="img"
-        aria-label={`${name}: at most ${format(most)}${when}`}
+        aria-label={`${name}: peak ${format(most)}${when}`}
       >
         <path class="area" d={`${line}V${height}H0Z`} />
         <path class="line" d={line} />
       </svg>
-      <p class="dim">{detail ?? `at most ${format(most)}${when}`}</p>
+      <p class="dim">{detail ?? `peak ${format(most)}${when}`}</p>
     </figure>
   )
 }

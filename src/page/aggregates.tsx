@@ -98,7 +98,7 @@ function Types({ numbers }: { readonly numbers: Numbers }): JSX.Element {
   const { events } = useLiveEvents({ aggregateType: '', aggregateId: '', eventType: '' })
   return (
     <>
-      <Section id="numbers" title="Types" about="in what this node holds">
+      <Section id="numbers" title="Types" about="in the partitions on this node">
         {numbers.length === 0 ? (
           <p class="dim">There are no events yet.</p>
         ) : (
@@ -128,7 +128,7 @@ function Types({ numbers }: { readonly numbers: Numbers }): JSX.Element {
           </table>
         )}
       </Section>
-      <Section id="changed" title="Changed last">
+      <Section id="changed" title="Recent events">
         <ol class="events">
           {events.slice(0, eventsLast).map(event => (
             <EventItem key={event.id} event={event} />
@@ -191,7 +191,7 @@ function Aggregate(props: {
   )
   const sequence = answer?.loaded?.sequence ?? 0
   const history = useHistory(aggregate, may('events') ? sequence : 0)
-  if (answer === null) return error === null ? <p class="dim">Looking for it …</p> : <Failure error={error} />
+  if (answer === null) return error === null ? <p class="dim">Loading …</p> : <Failure error={error} />
   const { loaded, explanation } = answer
   return (
     <>
@@ -203,7 +203,7 @@ function Aggregate(props: {
       >
         {loaded !== null && may('events') && (
           <p>
-            <a href={hrefOfStory(`${type}/${id}`)}>Its story</a>: what led to what, and what comes next
+            <a href={hrefOfStory(`${type}/${id}`)}>Story</a>: causes, effects and pending timers
           </p>
         )}
         {explanation !== null && <Refusals explanation={explanation} />}
@@ -211,7 +211,7 @@ function Aggregate(props: {
       <div class="columns">
         {loaded === null ? (
           <Section id="state" title="State">
-            <p class="dim">It begins with its first event.</p>
+            <p class="dim">The aggregate has no state until its first event.</p>
           </Section>
         ) : (
           <StateSection loaded={loaded} at={event} />
@@ -308,14 +308,14 @@ function Refusals({
   if (quarantined !== null)
     return (
       <p class="failure">
-        It is quarantined and takes no commands. Event {quarantined.sequence}, {quarantined.eventType}:{' '}
-        {quarantined.reason}
+        This aggregate is quarantined, and accepts no commands. Event {quarantined.sequence},{' '}
+        {quarantined.eventType}: {quarantined.reason}
       </p>
     )
   if (refusals.length === 0)
     return (
       <p class="dim">
-        No command was refused lately{leader === null ? '' : `, as far as ${leader.name} remembers`}.
+        No command was refused recently{leader === null ? '' : `, according to ${leader.name}`}.
       </p>
     )
   return (
@@ -342,7 +342,7 @@ function Whereabouts({ explanation }: { readonly explanation: Explanation }): JS
   return (
     <Section
       id="whereabouts"
-      title="Where it lives"
+      title="Placement"
       about={`partition ${partition} of ${partitions}, ${leader === null ? 'without a leader' : `led by ${leader.name}`}`}
     >
       {problems.map(problem => (
@@ -360,7 +360,7 @@ function Whereabouts({ explanation }: { readonly explanation: Explanation }): JS
                 <th scope="col">Replica</th>
                 <th scope="col">Role</th>
                 <th scope="col" class="number">
-                  Entries behind
+                  Lag (entries)
                 </th>
               </tr>
             </thead>
@@ -383,9 +383,9 @@ function Whereabouts({ explanation }: { readonly explanation: Explanation }): JS
               <thead>
                 <tr>
                   <th scope="col">Query</th>
-                  <th scope="col">On</th>
+                  <th scope="col">Node</th>
                   <th scope="col" class="number">
-                    Entries behind
+                    Lag (entries)
                   </th>
                 </tr>
               </thead>
@@ -405,8 +405,8 @@ function Whereabouts({ explanation }: { readonly explanation: Explanation }): JS
           )}
           <p>
             {pending.commands === 0
-              ? 'No command of this partition waits for its commit.'
-              : `${formatCount(pending.commands, 'command')} of this partition wait for their commit.`}
+              ? 'This partition has no pending commands.'
+              : `This partition has ${formatCount(pending.commands, 'pending command')}.`}
           </p>
           {why.map(sentence => (
             <p class="dim" key={sentence}>

@@ -47,13 +47,13 @@ export async function send(path: string, options: CallOptions = {}): Promise<Res
     cache: 'no-store',
   }).catch((cause: unknown) => {
     signal?.throwIfAborted()
-    throw new CallError(null, 'the node did not answer', { cause })
+    throw new CallError(null, 'the node did not respond', { cause })
   })
   if (response.ok || alsoFine.includes(response.status)) return response
   const { error } = (await response.json().catch(() => ({}))) as {
     readonly error?: { readonly code: string; readonly message: string }
   }
-  if (error === undefined) throw new CallError(null, `a proxy answered with HTTP ${response.status}`)
+  if (error === undefined) throw new CallError(null, `a proxy responded with HTTP ${response.status}`)
   if (error.code === 'UNAUTHORIZED') dispatchEvent(new Event('locked'))
   throw new CallError(error.code, error.message)
 }

@@ -50,7 +50,7 @@ function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | nu
   return (
     <section class="wide" aria-labelledby="problems">
       <h2 id="problems" class="unseen">
-        What is wrong, and what to do
+        Problems and fixes
       </h2>
       <ol class="problems">
         {problems.map(({ weight, who, what, todo }) => {
@@ -64,9 +64,7 @@ function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | nu
               {todo !== null && failing === null && <span>{adviceOf(todo)}</span>}
               {failing !== null && (
                 <a href={hrefOf(['processing', ...failing])}>
-                  {/parked|refused|failed at|fails at/.test(what)
-                    ? 'See why, and what to do about it'
-                    : 'Show it'}
+                  {/parked|refused|fail/.test(what) ? 'Show the failures' : 'Show details'}
                 </a>
               )}
             </li>
@@ -108,7 +106,7 @@ function Members(props: {
           <th scope="col">State</th>
           <th scope="col">Code</th>
           <th scope="col" class="number">
-            Partitions it leads
+            Partitions led
           </th>
         </tr>
       </thead>
@@ -156,19 +154,23 @@ function FaultTolerance({ status, members }: PartitionProps): JSX.Element {
     void doing.run(async () => {
       const isSure = await confirm({
         title: `Remove ${name}?`,
-        text: `It can never come back under this identity; what only it had is lost. Do this when its machine is gone. A new node takes its place when it joins.`,
+        text: 'The node can never rejoin with this identity, and data that only it had is lost. Remove it only if its machine is permanently lost. The next node that joins replaces it.',
         action: 'Remove',
       })
       if (!isSure) return ''
       await call(`v1/members/${encodeURIComponent(peerId)}`, { method: 'DELETE' })
       return `${name} is removed.`
     })
-  const sleep =
+  const tolerance =
     answer === null ? null : describeFaultTolerance(answer.partitions, new Set(there.map(one => one.peerId)))
   return (
-    <div class="sleep">
-      <h3>May I sleep?</h3>
-      {sleep === null ? <p class="dim">Asking …</p> : <p class={sleep.isBad ? 'bad' : ''}>{sleep.words}</p>}
+    <div class="tolerance">
+      <h3>Fault tolerance</h3>
+      {tolerance === null ? (
+        <p class="dim">Loading …</p>
+      ) : (
+        <p class={tolerance.isBad ? 'bad' : ''}>{tolerance.words}</p>
+      )}
       {members
         .filter(({ reachable }) => !reachable)
         .map(member => (
@@ -190,9 +192,9 @@ function takenOver(
   { name, isMissing, unreachableSince }: MemberStatus,
   { canReplace, replaceAfterMs }: { readonly canReplace: boolean; readonly replaceAfterMs: number },
 ): string {
-  if (isMissing && canReplace) return `Others have taken the replicas of ${name}.`
-  if (!canReplace) return `No other node can take the replicas of ${name}: start it again, or add a node.`
-  return `From ${formatTime(Date.parse(unreachableSince ?? '') + replaceAfterMs)} on, others take the replicas of ${name}.`
+  if (isMissing && canReplace) return `Other nodes have taken over the replicas of ${name}.`
+  if (!canReplace) return `No other node can take over the replicas of ${name}. Restart it, or add a node.`
+  return `At ${formatTime(Date.parse(unreachableSince ?? '') + replaceAfterMs)}, other nodes will take over the replicas of ${name}.`
 }
 
 function stateOf(
@@ -200,13 +202,9 @@ function stateOf(
   { isSelf, isOlder }: { readonly isSelf: boolean; readonly isOlder: boolean },
 ): string {
   const words = [
-    isSelf
-      ? 'this node'
-      : reachable
-        ? 'reachable'
-        : `cannot be reached, for ${formatSince(unreachableSince)}`,
+    isSelf ? 'this node' : reachable ? 'reachable' : `unreachable for ${formatSince(unreachableSince)}`,
   ]
-  if (lastWords !== null) words.push(`it said: ${lastWords}`)
+  if (lastWords !== null) words.push(`shutdown reason: ${lastWords}`)
   if (state === 'draining') words.push('is leaving')
   if (role === 'query') words.push('answers queries only')
   if (isOlder) words.push('runs an older release')
@@ -241,7 +239,7 @@ function Partitions({ status, members }: PartitionProps): JSX.Element {
             ])}
       </p>
       <details onToggle={event => setOpen(event.currentTarget.open)}>
-        <summary>Who leads what</summary>
+        <summary>Leaders and replicas</summary>
         {isOpen && <PartitionList status={status} members={members} />}
       </details>
     </>
@@ -253,7 +251,7 @@ const tilesMax = 130
 
 function PartitionList({ members }: PartitionProps): JSX.Element {
   const { answer, error } = usePolled<PlacementStatus>('v1/placement', 3000)
-  if (answer === null) return error === null ? <p class="dim">Asking …</p> : <Failure error={error} />
+  if (answer === null) return error === null ? <p class="dim">Loading …</p> : <Failure error={error} />
   const reachable = new Set(members.filter(member => member.reachable).map(({ peerId }) => peerId))
   const moves = Map.groupBy(answer.moves, ({ partition }) => partition)
   return (
@@ -306,12 +304,12 @@ function PartitionList({ members }: PartitionProps): JSX.Element {
 }
 
 const legend = [
-  ['leads', 'leads'],
-  ['', 'votes'],
-  ['learns', 'learns'],
-  ['comes', 'on its way in'],
-  ['goes', 'on its way out'],
-  ['gone', 'cannot be reached'],
+  ['leads', 'leader'],
+  ['', 'voter'],
+  ['learns', 'learner'],
+  ['comes', 'being added'],
+  ['goes', 'being removed'],
+  ['gone', 'unreachable'],
 ] as const
 
 function roleOf(
@@ -320,9 +318,9 @@ function roleOf(
   moves: PlacementStatus['moves'],
 ): { readonly name: string; readonly words: string } | null {
   const move = moves.find(each => each.peerId === peerId)
-  if (move?.to === 'none') return { name: 'goes', words: 'is on its way out' }
-  if (peerId === leader) return { name: 'leads', words: 'leads' }
-  if (move !== undefined) return { name: 'comes', words: 'is on its way in' }
-  if (voters.includes(peerId)) return { name: '', words: 'votes' }
-  return learners.includes(peerId) ? { name: 'learns', words: 'learns' } : null
+  if (move?.to === 'none') return { name: 'goes', words: 'is being removed' }
+  if (peerId === leader) return { name: 'leads', words: 'is the leader' }
+  if (move !== undefined) return { name: 'comes', words: 'is being added' }
+  if (voters.includes(peerId)) return { name: '', words: 'is a voter' }
+  return learners.includes(peerId) ? { name: 'learns', words: 'is a learner' } : null
 }

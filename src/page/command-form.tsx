@@ -52,15 +52,15 @@ export function CommandForm(props: {
         if (error instanceof CallError && error.code === null)
           throw new CallError(
             null,
-            `${error.message}, so nobody knows whether it was done. Send it again: it is done once.`,
+            `${error.message}, so the outcome is unknown. It is safe to send the command again: it takes effect only once.`,
           )
         throw error
       })
       setUnanswered(null)
       onDone()
-      if (outcome.type === 'rejected') throw new CallError(outcome.code, `Refused: ${outcome.message}`)
+      if (outcome.type === 'rejected') throw new CallError(outcome.code, `Rejected: ${outcome.message}`)
       const { events } = outcome
-      if (events.length === 0) return 'Accepted. There was nothing to do.'
+      if (events.length === 0) return 'Accepted, with no events.'
       return `Accepted: ${formatCount(events.length, 'event')}, ${events.map(({ type }) => type).join(', ')}.`
     })
   }
@@ -150,7 +150,7 @@ export function checkJson(text: string): string {
     JSON.parse(text)
     return text
   } catch (cause) {
-    throw new CallError(null, `The data are not JSON: ${(cause as Error).message}`, { cause })
+    throw new CallError(null, `The data is not valid JSON: ${(cause as Error).message}`, { cause })
   }
 }
 

@@ -46,8 +46,7 @@ export function EventItem(props: {
               [
                 'links',
                 <span key="links">
-                  <a href={hrefOfStory(event.id)}>Its story</a>,{' '}
-                  <a href={hrefOfEvent(event.id)}>this event</a>
+                  <a href={hrefOfStory(event.id)}>Story</a>, <a href={hrefOfEvent(event.id)}>this event</a>
                   {may('load') && (
                     <>
                       , <a href={hrefOfAggregate(aggregate, sequence)}>what it changed</a>
@@ -56,7 +55,7 @@ export function EventItem(props: {
                 </span>,
               ],
               ['version', String(event.version)],
-              ['place', `partition ${position.partition}, index ${position.index}`],
+              ['position', `partition ${position.partition}, index ${position.index}`],
               ...(event.key === undefined ? [] : [['encrypted with', event.key] as const]),
             ]}
           />
@@ -138,7 +137,7 @@ function LatestEvents({ filter }: { readonly filter: Filter }): JSX.Element {
       <h1 class="unseen">Events</h1>
       <form
         class="row"
-        aria-label="Which events"
+        aria-label="Event filter"
         onSubmit={event => {
           event.preventDefault()
           const fields = new FormData(event.currentTarget)
@@ -198,7 +197,7 @@ function OneEvent(props: { readonly event: EventLocator }): JSX.Element {
     <main class="single">
       <h1 class="unseen">Event</h1>
       <Section id="event" title={`${aggregate.type}/${aggregate.id}, event ${sequence}`}>
-        {found === null && <p class="dim">Looking for it …</p>}
+        {found === null && <p class="dim">Loading …</p>}
         {found instanceof Error && <Failure error={found} />}
         {found !== null && !(found instanceof Error) && (
           <ol class="events">
@@ -248,7 +247,7 @@ export function useLiveEvents({ aggregateType, aggregateId, eventType }: Filter)
         } catch (failure) {
           if (signal.aborted) return
           setError(
-            failure instanceof CallError ? failure : new CallError(null, 'the stream of events was cut'),
+            failure instanceof CallError ? failure : new CallError(null, 'the event stream was interrupted'),
           )
           if (failure instanceof CallError && failure.code === 'INVALID_ARGUMENT') return
         }

@@ -44,7 +44,9 @@ export function Failures(props: {
         <OwnerFailures key={idOfOwner(owner)} owner={owner} isAlone={isExpanded} onDone={onDone} />
       ))}
       {list.silent.length > 0 && (
-        <p class="dim">Without {list.silent.join(', ')}, which did not answer: there may be more.</p>
+        <p class="dim">
+          Data from {list.silent.join(', ')} is missing (no response), so there may be more failures.
+        </p>
       )}
     </>
   )
@@ -66,10 +68,10 @@ function OwnerFailures(props: {
     const chosen: FailureSelection = one === null ? { kind, name, all: true } : { kind, name, of: one.entry }
     void doing.run(async () => {
       if (action === 'drop') {
-        const what = one === null ? `All that ${id} has put aside` : `${one.what} of ${one.aggregate.id}`
+        const what = one === null ? `The dead letters of ${id}` : `${one.what} of ${one.aggregate.id}`
         const isSure = await confirm({
-          title: one === null ? 'Drop all of them?' : 'Drop it?',
-          text: `${what} will never be handled, on no node. This cannot be undone.`,
+          title: one === null ? 'Drop all dead letters?' : 'Drop this dead letter?',
+          text: `${what} will never be handled on any node. This cannot be undone.`,
           action: 'Drop',
         })
         if (!isSure) return ''
@@ -117,15 +119,15 @@ function OwnerFailures(props: {
                 {one.state === 'failing' && `, tried ${formatCount(one.attempts ?? 1, 'time')}`}
               </span>
               <p class={canBeChosen(one) ? 'bad' : 'dim'}>
-                {one.state === 'held' ? 'waits behind an earlier one of its aggregate' : one.message}
+                {one.state === 'held' ? 'waits behind an earlier entry of its aggregate' : one.message}
               </p>
               {describeBlocked(one) !== null && <p>{describeBlocked(one)}</p>}
               <EventOfFailure failure={one} />
             </div>
             {canBeChosen(one) && may('operate') && (
               <span class="buttons">
-                {button('retry', one, 'Try again now')}
-                {one.state === 'failing' ? button('park', one, 'Put aside') : button('drop', one, 'Drop')}
+                {button('retry', one, 'Retry now')}
+                {one.state === 'failing' ? button('park', one, 'Park') : button('drop', one, 'Drop')}
               </span>
             )}
           </li>
@@ -152,11 +154,11 @@ function OwnerFailures(props: {
 function describeOutcome(action: Action, { handled, failed, silent }: FailureOutcome): string {
   const [again] = failed
   if (again !== undefined)
-    throw new CallError(null, `It failed again: ${again.message ?? 'without a reason'}`)
-  const missing = silent.length === 0 ? '' : ` ${silent.join(', ')} did not answer.`
+    throw new CallError(null, `The retry failed: ${again.message ?? 'no reason was given'}`)
+  const missing = silent.length === 0 ? '' : ` ${silent.join(', ')} did not respond.`
   const done = {
-    retry: `${formatCount(handled, 'entry', 'entries')} tried again.`,
-    park: 'It is put aside. What was behind it goes on.',
+    retry: `${formatCount(handled, 'entry', 'entries')} retried.`,
+    park: 'The event is parked. Events of other aggregates continue.',
     drop: 'Dropped.',
   }
   return `${done[action]}${missing}`
@@ -179,7 +181,7 @@ function EventOfFailure({ failure }: { readonly failure: Failure }): JSX.Element
         {found instanceof Error && <Trouble error={found} />}
         {found !== null && !(found instanceof Error) && <pre tabIndex={0}>{formatJson(found.data)}</pre>}
         <p>
-          <a href={hrefOfStory(event ?? `${aggregate.type}/${aggregate.id}`)}>The story that it belongs to</a>
+          <a href={hrefOfStory(event ?? `${aggregate.type}/${aggregate.id}`)}>Story</a>
         </p>
         {stack !== null && <pre tabIndex={0}>{stack}</pre>}
       </div>

@@ -53,20 +53,20 @@ export function FindView(props: {
   return (
     <main class="single">
       <h1 class="unseen">Find</h1>
-      <Section id="found" title={`What is called ${text}`}>
+      <Section id="found" title={`Results for ${text}`}>
         {error !== null && <Failure error={error} />}
-        {answer === null && error === null && may('events') && <p class="dim">Looking for it …</p>}
+        {answer === null && error === null && may('events') && <p class="dim">Loading …</p>}
         {answer !== null && found.length + workers.length === 0 && (
           <p>
-            Nothing{answer.lookedBackTo !== null && ` since ${formatTime(answer.lookedBackTo)}`}. An aggregate
-            is found by its id or how that begins, an event by its id or its type, a command and a correlation
-            by their whole ids.
+            No results{answer.lookedBackTo !== null && ` since ${formatTime(answer.lookedBackTo)}`}. You can
+            search for an aggregate by id or id prefix, for an event by id or type, and for a command or a
+            correlation by its full id.
           </p>
         )}
         {answer !== null && answer.notAsked.length > 0 && (
           <p>
-            Whether there is {answer.notAsked.map(({ type, id }) => `${type}/${id}`).join(' or ')} is not
-            known: no leader can be reached.
+            Could not check for {answer.notAsked.map(({ type, id }) => `${type}/${id}`).join(' or ')}, because
+            no leader can be reached.
           </p>
         )}
         <ul class="list">

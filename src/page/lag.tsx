@@ -52,7 +52,7 @@ export function Lag({ id, lag }: { readonly id: string; readonly lag: number }):
   return (
     <>
       {formatCount(lag, 'entry', 'entries')} behind
-      {leftMs !== null && leftMs > soonMs && `, done in about ${formatDuration(leftMs)}`}{' '}
+      {leftMs !== null && leftMs > soonMs && `, caught up in about ${formatDuration(leftMs)}`}{' '}
       {samples.length > 3 && (
         <svg class="curve" viewBox={`0 0 ${width} 20`} preserveAspectRatio="none" aria-hidden="true">
           <path d={line} />

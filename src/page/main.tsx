@@ -42,11 +42,11 @@ interface Verdict {
 function judge(status: NodeStatus | null, error: CallError | null, answeredAtMs: number): Verdict {
   const name = status?.node.name ?? 'The node'
   if (error?.code === null) {
-    const was = status === null ? '' : ` What you see was so at ${formatTime(answeredAtMs)}.`
+    const was = status === null ? '' : ` The data shown is from ${formatTime(answeredAtMs)}.`
     return {
       state: 'silent',
-      words: `${name} does not answer`,
-      detail: `Its process has ended, or the way to it is cut.${was} This page keeps asking.`,
+      words: `${name} is not responding`,
+      detail: `The node has exited, or the network is down.${was} This page keeps retrying.`,
     }
   }
   if (error !== null)
@@ -55,12 +55,12 @@ function judge(status: NodeStatus | null, error: CallError | null, answeredAtMs:
       words: `${name} is not ready`,
       detail: error.message.replace(/^the node is not ready yet: /, ''),
     }
-  if (status === null) return { state: 'asking', words: 'Asking the node …' }
+  if (status === null) return { state: 'asking', words: 'Connecting …' }
   const loud = status.problemDetails.filter(({ isPassing }) => !isPassing).length
   if (loud > 0) return { state: 'wrong', words: formatCount(loud, 'problem') }
   return {
     state: 'well',
-    words: status.problems.length === 0 ? 'All is well' : 'All is well, and something moves',
+    words: status.problems.length === 0 ? 'Healthy' : 'Healthy, with changes in progress',
   }
 }
 
@@ -94,10 +94,10 @@ function App(): JSX.Element {
   }, [answer])
   const route = useRoute()
   const verdict: Verdict = isLocked
-    ? { state: 'locked', words: wasTried ? 'That is not its token' : 'This node wants a token' }
+    ? { state: 'locked', words: wasTried ? 'Invalid access token' : 'Access token required' }
     : may('status')
       ? judge(answer, error ?? (access === null ? own.error : null), answeredAtMs)
-      : { state: 'partly', words: 'What this token may see', detail: describeAccess(access) }
+      : { state: 'partly', words: 'Limited access', detail: describeAccess(access) }
   useTitle(verdict, answer?.node.name ?? 'glyn-node')
   return (
     <Rights.Provider value={may}>
@@ -117,7 +117,7 @@ function App(): JSX.Element {
                 location.reload()
               }}
             >
-              Forget the token
+              Sign out
             </button>
           )}
         </footer>
@@ -128,7 +128,7 @@ function App(): JSX.Element {
 }
 
 const describeAccess = (access: OwnAccess | null): string =>
-  `The token ${access?.name ?? ''} may ${access?.may.join(', ') ?? 'nothing'}. How the cluster is needs the right status.`
+  `The token ${access?.name ?? ''} has these permissions: ${access?.may.join(', ') ?? 'none'}. The health of the cluster needs the status permission.`
 
 function View(props: {
   readonly route: Route
@@ -225,15 +225,16 @@ function TokenForm({ onOpen }: { readonly onOpen: () => void }): JSX.Element {
         }}
       >
         <label>
-          Token of the HTTP API
+          Access token
           <input ref={input} type="password" autocomplete="off" required />
         </label>
         <button type="submit" class="primary">
-          Show the node
+          Sign in
         </button>
       </form>
       <p class="dim">
-        The node was started with GLYN_HTTP_TOKEN or --http-token-file. The token stays in this tab.
+        Enter a token from glyn-node token create, or the node's own token (GLYN_HTTP_TOKEN or
+        --http-token-file). It is stored only in this tab.
       </p>
     </main>
   )

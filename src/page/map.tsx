@@ -40,14 +40,14 @@ export function MapView(): JSX.Element {
               <i class="commands" /> commands
             </li>
             <li>
-              <i class="stuck" /> something waits
+              <i class="stuck" /> stalled
             </li>
-            <li>the thicker, the more in the last hour</li>
+            <li>line width shows the traffic of the last hour</li>
           </ul>
           <Drawing flow={answer} failures={failures} />
           <Table flow={answer} />
           {answer.silent.length > 0 && (
-            <p class="dim">Without {answer.silent.join(', ')}, which did not answer.</p>
+            <p class="dim">Data from {answer.silent.join(', ')} is missing (no response).</p>
           )}
         </>
       )}
@@ -169,7 +169,7 @@ function Table({ flow: { boxes, lines } }: { readonly flow: Flow }): JSX.Element
   }
   return (
     <details>
-      <summary>The same in numbers</summary>
+      <summary>Show as a table</summary>
       <Section id="flow" title="In the last hour">
         <table aria-labelledby="flow">
           <thead>

@@ -69,14 +69,14 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
       )}
       {error !== null && <Failure error={error} />}
       {answer !== null && owners.length > 0 && (
-        <Section id="failures" title="What fails" about="on all nodes">
+        <Section id="failures" title="Failures" about="on all nodes">
           <Failures list={{ ...answer, owners }} isExpanded={!isWhole} onDone={onDone} />
         </Section>
       )}
       {(isWhole || shownQueries.length > 0) && (
-        <Section id="queries" title="Queries" about={`each node has its own; these are of ${node.name}`}>
+        <Section id="queries" title="Queries" about={`on ${node.name}; each node has its own read models`}>
           {queries.length === 0 && (
-            <p class="dim">There are none. A file in config/queries becomes one while the node runs.</p>
+            <p class="dim">There are none. Add a file to config/queries, and the running node loads it.</p>
           )}
           <ul class="workers">
             {shownQueries.map(query => (
@@ -100,7 +100,7 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
         </Section>
       )}
       {(isWhole || shownConsumers.length > 0) && (
-        <Section id="consumers" title="Consumers" about="programs outside of the cluster">
+        <Section id="consumers" title="Consumers" about="workers outside the cluster">
           {consumers.length === 0 && <p class="dim">There are none.</p>}
           <ul class="workers">
             {shownConsumers.map(consumer => (
@@ -173,7 +173,7 @@ function QueryItem({
           {...{ name, state, isBad, lag }}
           kind="query"
           more={[
-            ...(lag > 0 && lagSeconds >= 1 ? [`${formatDuration(lagSeconds * 1000)} late`] : []),
+            ...(lag > 0 && lagSeconds >= 1 ? [`${formatDuration(lagSeconds * 1000)} of lag`] : []),
             ...(ratePerSecond > 0 ? [`${formatRate(ratePerSecond)} events per second`] : []),
           ]}
         />
@@ -184,7 +184,7 @@ function QueryItem({
               disabled={doing.isBusy || isPaused || building !== null}
               aria-label={`Rebuild ${name}`}
               onClick={() =>
-                change('rebuild', 'It is built again beside the old one, which answers until then.')
+                change('rebuild', 'Rebuilding. The old read model answers until the new one is ready.')
               }
             >
               Rebuild
@@ -195,8 +195,8 @@ function QueryItem({
               aria-label={`${isPaused ? 'Resume' : 'Pause'} ${name}`}
               onClick={() =>
                 isPaused
-                  ? change('resume', 'It sees events again.')
-                  : change('pause', 'It sees no events until it is resumed.')
+                  ? change('resume', 'The query is resumed.')
+                  : change('pause', 'The query is paused, and receives no events until you resume it.')
               }
             >
               {isPaused ? 'Resume' : 'Pause'}
@@ -207,7 +207,7 @@ function QueryItem({
       {doing.said}
       {way !== null && (
         <p>
-          <progress max={Math.max(1, way.total)} value={way.done} aria-label={`${name} is built`} />{' '}
+          <progress max={Math.max(1, way.total)} value={way.done} aria-label={`Build progress of ${name}`} />{' '}
           {formatNumber(way.done)} of {formatNumber(way.total)}
           {building !== null && ' for the new version'}
         </p>
@@ -242,9 +242,7 @@ function ReactionItem(props: {
       }
       await call(`v1/handlers/${encodeURIComponent(name)}/${label.toLowerCase()}`, { method: 'POST' })
       refresh()
-      return label === 'Resume'
-        ? 'It is resumed on all nodes.'
-        : 'It is paused on all nodes. Running calls will finish.'
+      return label === 'Resume' ? 'Resumed on all nodes.' : 'Paused on all nodes. Running calls will finish.'
     })
   return (
     <li>
@@ -293,7 +291,7 @@ function ConsumerItem(props: { readonly consumer: ConsumerStatus }): JSX.Element
         kind="consumer"
         more={
           lag > 0 && silentSeconds > 60
-            ? [`no program has asked for ${formatDuration(silentSeconds * 1000)}`]
+            ? [`no worker has polled for ${formatDuration(silentSeconds * 1000)}`]
             : []
         }
       />

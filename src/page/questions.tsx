@@ -57,7 +57,7 @@ export function QuestionsView(props: {
       <h1 class="unseen">Questions</h1>
       {error !== null && document === null && <Failure error={error} />}
       {document !== null && allowed.length === 0 && (
-        <p class="dim">No query answers questions yet. A file in config/queries with an answer does.</p>
+        <p class="dim">No query has questions yet. Define them under "answer" in a file in config/queries.</p>
       )}
       {allowed.length > 0 && (
         <div class="command">
@@ -106,7 +106,7 @@ export function QuestionsView(props: {
       )}
       {document !== null && query !== '' && chosen === undefined && (
         <p class="failure">
-          There is no question {question} to {query}, or this token may not ask it.
+          The query {query} has no question {question}, or this token may not ask it.
         </p>
       )}
       {parameters !== null && (
@@ -222,7 +222,7 @@ function Answer(props: {
   ]
   return (
     <Section id="answer" title="Answer" about={about.join(', ')}>
-      {found === null && <p class="dim">Asking …</p>}
+      {found === null && <p class="dim">Loading …</p>}
       {found !== null && !(found instanceof Error) && (
         <p class="buttons">
           <button type="button" onClick={() => setLive(!isLive)}>

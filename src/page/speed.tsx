@@ -8,9 +8,9 @@ import { formatMs, formatNumber, formatRate } from './format.ts'
 const pollMs = 5000
 
 const kinds = [
-  ['command', 'Commands', 'from when the leader took them until they were durable, whoever sent them'],
-  ['query', 'Questions to queries', 'as they were answered'],
-  ['handler', 'Handlers', 'one event each'],
+  ['command', 'Commands', 'from arrival at the leader to commit, for all senders'],
+  ['query', 'Questions to queries', 'time to answer'],
+  ['handler', 'Handlers', 'time per event'],
 ] as const
 
 export function SpeedView(): JSX.Element {
@@ -19,7 +19,7 @@ export function SpeedView(): JSX.Element {
     <main class="single">
       <h1 class="unseen">Speed</h1>
       {error !== null && <Failure error={error} />}
-      <p class="dim">The last hour of the whole cluster. What took the most time together comes first.</p>
+      <p class="dim">Latency in the whole cluster over the last hour, sorted by total time.</p>
       {answer !== null &&
         kinds.map(([kind, title, about]) => (
           <Section key={kind} id={`${kind}-speed`} title={title} about={about}>
@@ -27,7 +27,7 @@ export function SpeedView(): JSX.Element {
           </Section>
         ))}
       {answer !== null && answer.silent.length > 0 && (
-        <p class="dim">Without {answer.silent.join(', ')}, which did not answer.</p>
+        <p class="dim">Data from {answer.silent.join(', ')} is missing (no response).</p>
       )}
     </main>
   )
@@ -42,13 +42,13 @@ function Table({ id, items }: { readonly id: string; readonly items: readonly Sp
           <th scope="col">Name</th>
           <th scope="col">Per minute</th>
           <th scope="col" class="number">
-            Half within
+            p50
           </th>
           <th scope="col" class="number">
-            99 % within
+            p99
           </th>
           <th scope="col" class="number">
-            Refused
+            Rejected
           </th>
         </tr>
       </thead>

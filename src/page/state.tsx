@@ -77,7 +77,7 @@ export function StateSection(props: {
       >
         {sequence > 1 && (
           <div class="slider">
-            {step(-1, 'The event before')}
+            {step(-1, 'Previous event')}
             <input
               type="range"
               aria-label="After event"
@@ -87,7 +87,7 @@ export function StateSection(props: {
               value={chosen}
               onInput={event => setMoved(event.currentTarget.valueAsNumber)}
             />
-            {step(1, 'The event after')}
+            {step(1, 'Next event')}
             <span>
               {formatNumber(chosen)} of {formatNumber(sequence)}
             </span>
@@ -120,7 +120,7 @@ function WhatChanged({ past }: { readonly past: Past }): JSX.Element {
         {changes.length === 0
           ? 'changed nothing.'
           : sequence === 1
-            ? 'began it:'
+            ? 'set the initial state:'
             : `changed ${formatCount(changes.length, 'value')}:`}
       </p>
       {changes.length > 0 && (
@@ -146,10 +146,10 @@ function ChangeRow(props: { readonly change: Change; readonly isFirst: boolean }
   const value = (of: unknown): string => shorten(JSON.stringify(of) ?? '', valueMax)
   return (
     <tr>
-      <th scope="row">{path === '' ? 'all of it' : path}</th>
+      <th scope="row">{path === '' ? 'whole state' : path}</th>
       <td>
         {before !== undefined && <del>{value(before)}</del>}{' '}
-        {after === undefined ? <span class="dim">is gone</span> : <ins>{value(after)}</ins>}
+        {after === undefined ? <span class="dim">removed</span> : <ins>{value(after)}</ins>}
       </td>
     </tr>
   )

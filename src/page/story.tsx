@@ -18,7 +18,7 @@ export function StoryView({ of }: { readonly of: string }): JSX.Element {
     return (
       <main class="single">
         <h1>{of}</h1>
-        {error === null ? <p class="dim">Looking for it …</p> : <Failure error={error} />}
+        {error === null ? <p class="dim">Loading …</p> : <Failure error={error} />}
       </main>
     )
   const { about, boxes, notes } = answer
@@ -31,11 +31,12 @@ export function StoryView({ of }: { readonly of: string }): JSX.Element {
       <div>
         <h1>{about.id}</h1>
         <p class="dim">
-          {first !== undefined && `Since ${formatTime(first.time)}, ${formatDuration(tookMs)}. `}
-          <a href={hrefOf(['find', about.id])}>More about it</a>
+          {first !== undefined &&
+            `Started at ${formatTime(first.time)}, and spans ${formatDuration(tookMs)}. `}
+          <a href={hrefOf(['find', about.id])}>Search for this id</a>
         </p>
       </div>
-      <ul class="words" aria-label="Where it stands">
+      <ul class="words" aria-label="Summary">
         {summarizeStory(answer, formatTime).map(words => (
           <li key={words}>{words}</li>
         ))}
@@ -59,7 +60,7 @@ function Drawing({ story }: { readonly story: Story }): JSX.Element {
   const arrows = arrowsOf(boxes, rectangles)
   const startMs = Date.parse(boxes[0]?.time ?? '')
   return (
-    <section class="story" tabIndex={0} aria-label="What led to what">
+    <section class="story" tabIndex={0} aria-label="Causal trace">
       <div class="grid" ref={grid} style={{ '--lanes': lanes.length }}>
         {lanes.map((lane, index) => (
           <LaneTitle key={lane.name + lane.aggregate.id} lane={lane} index={index} />
@@ -122,7 +123,7 @@ function LaneTitle({ lane, index }: { readonly lane: StoryLane; readonly index: 
           <a href={hrefOf(['processing', 'process', name])}>{name}</a>
         )}
       </h2>
-      <p class="dim">{kind === 'aggregate' ? 'what happened' : `what it decided for ${aggregate.id}`}</p>
+      <p class="dim">{kind === 'aggregate' ? 'events' : `decisions for ${aggregate.id}`}</p>
     </div>
   )
 }
@@ -162,7 +163,7 @@ function Box(props: {
       )}
       {kind === 'step' && (
         <>
-          {isTimer && <strong class="wait">{title} has run out</strong>}
+          {isTimer && <strong class="wait">{title} fired</strong>}
           {commands.map(({ aggregate, command, state, reason: why }) => (
             <p
               key={`${command} ${aggregate.id}`}
@@ -172,19 +173,19 @@ function Box(props: {
                 {command} → {aggregate.type}/{aggregate.id}
               </strong>
               {state === 'refused' && ` was refused: ${why ?? ''}`}
-              {state === 'waits' && ' has no answer yet'}
+              {state === 'waits' && ' is pending'}
             </p>
           ))}
           {timers.map(({ name, due, state, commands: later }) => (
             <p key={name} class={state === 'waits' ? 'wait' : 'dim'}>
               {name.startsWith('#') ? 'timer' : `timer ${name}`}{' '}
-              {{ waits: `at ${formatTime(due)}`, fired: 'ran out', cancelled: 'was cancelled' }[state]}
+              {{ waits: `at ${formatTime(due)}`, fired: 'fired', cancelled: 'was cancelled' }[state]}
               {state === 'waits' && `: ${later.map(({ command }) => command).join(', ') || askedAgain}`}
             </p>
           ))}
           {reason !== null && <p class="bad">{reason}</p>}
           {isEnd && <strong class="good">finished</strong>}
-          {quiet && <p class="dim">{isTimer ? '' : 'waits'}</p>}
+          {quiet && <p class="dim">{isTimer ? '' : 'no action'}</p>}
         </>
       )}
     </article>

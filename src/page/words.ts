@@ -17,7 +17,7 @@ export function describeBlocked({
   const waiting = behind.map(({ type, aggregates }) => inWords(type, aggregates))
   const isOne = behind.length === 1 && behind[0]?.aggregates === 1
   if (waiting.length > 0) return `${waiting.join(' and ')} ${isOne ? 'waits' : 'wait'} behind ${name}.`
-  return state === 'failing' || state === 'failed' ? `What comes later for ${name} waits behind it.` : null
+  return state === 'failing' || state === 'failed' ? `Later events of ${name} wait behind it.` : null
 }
 
 /** Extracts the kind and name of the reader that a problem is about, such as `query`, `mails`. */
@@ -50,12 +50,12 @@ export function describeFaultTolerance(
   if (stopped > 0)
     return {
       isBad: true,
-      words: `${capitalized(some(stopped))} wait until a node is back. Do not sleep yet.`,
+      words: `Quorum is lost: ${some(stopped)} are blocked until a node returns. Act now.`,
     }
   if (thin > 0)
     return {
       isBad: false,
-      words: `Commands go on. If another node fails, ${thin === all ? 'they' : some(thin)} stop.`,
+      words: `The cluster accepts commands. If another node fails, ${some(thin)} will be blocked.`,
     }
-  return { isBad: false, words: 'Commands go on, and would also go on if another node failed.' }
+  return { isBad: false, words: 'The cluster accepts commands, and tolerates the failure of another node.' }
 }

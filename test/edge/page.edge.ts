@@ -150,7 +150,7 @@ t.test(
     await stock('gadget', 1000)
     await send('o-300', 'PlaceOrder', { sku: 'gadget', quantity: 1 })
     const page = await openPage(t)
-    await page.getByRole('status').getByText('All is well').waitFor()
+    await page.getByRole('status').getByText('Healthy').waitFor()
     await find(page, 'o-300')
     await look(t, page, 'find')
     await page.getByRole('link', { name: 'The story of order/o-300' }).click()
@@ -180,7 +180,7 @@ t.test('from a red line to the event that causes it, put aside, and the orders b
   for (let number = 1; number <= 7; number += 1)
     await send(`o-${number}`, 'PlaceOrder', { sku: 'gadget', quantity: 1 })
   const page = await openPage(t)
-  await page.getByRole('link', { name: 'See why, and what to do about it' }).first().click()
+  await page.getByRole('link', { name: 'Show the failures' }).first().click()
   const invoice = page.getByRole('region', { name: 'handler invoice' })
   await invoice.getByText('there is no article gadgte', { exact: true }).waitFor()
   await invoice.getByText('7 orders wait behind order/typo.').waitFor()
@@ -190,12 +190,12 @@ t.test('from a red line to the event that causes it, put aside, and the orders b
   await view(page, 'Map')
   await page.getByRole('link', { name: 'fulfilment' }).waitFor()
   await look(t, page, 'map')
-  await page.getByText('The same in numbers').click()
+  await page.getByText('Show as a table').click()
   await page.getByRole('row', { name: /^order handler invoice \d+$/ }).waitFor()
   await page.getByRole('row', { name: /^process fulfilment stock \d+$/ }).waitFor()
   await page.getByRole('link', { name: 'invoice 1 failure' }).click()
-  await invoice.getByRole('button', { name: 'Put aside' }).click()
-  await invoice.getByText('What comes later for order/typo waits behind it.').waitFor()
+  await invoice.getByRole('button', { name: 'Park' }).click()
+  await invoice.getByText('Later events of order/typo wait behind it.').waitFor()
   await eventually(
     async () => readFileSync(invoices, 'utf8').includes('o-7\n'),
     'the orders behind it are done',
@@ -210,14 +210,14 @@ t.test('an operator pauses and resumes a handler', async t => {
   const page = await openPage(t)
   await view(page, 'Processing')
   await page.getByRole('button', { name: 'Pause receipt' }).click()
-  await page.getByText('It is paused on all nodes.').waitFor()
+  await page.getByText('Paused on all nodes.').waitFor()
   const statuses = () =>
     Promise.all([first, second, third].map(({ dataDir }) => ask(['status', '--data-dir', dataDir])))
   const isPaused = async (): Promise<boolean> =>
     (await statuses()).some(({ reactions }) => reactions.some(({ pausedBy }) => pausedBy === 'operator'))
   t.ok(await isPaused())
   await page.getByRole('button', { name: 'Resume receipt' }).click()
-  await page.getByText('It is resumed on all nodes.').waitFor()
+  await page.getByText('Resumed on all nodes.').waitFor()
   t.notOk(await isPaused())
 })
 
@@ -234,7 +234,7 @@ t.test('somebody retries what the query of each node could not do', async t => {
   rmSync(outage)
   await mails.getByRole('button', { name: 'Retry all' }).click()
   await mails.waitFor({ state: 'detached' })
-  await page.getByRole('status').getByText('All is well').waitFor()
+  await page.getByRole('status').getByText('Healthy').waitFor()
   for (const { ready } of [first, second, third]) {
     const node = createControlClient({ socketPath: ready.control })
     const rows = (await node.query('mails', 'all', {})) as readonly { readonly id: string }[]
@@ -321,7 +321,7 @@ t.test('somebody asks a query, and a colleague opens the address of the answer',
   await page.getByLabel('Question').selectOption('orders count')
   await page.getByLabel('Parameters, as JSON').fill('{')
   await form.getByRole('button', { name: 'Ask' }).click()
-  await form.getByText('The data are not JSON').waitFor()
+  await form.getByText('The data is not valid JSON').waitFor()
   await page.getByLabel('Parameters, as JSON').fill('{}')
   await form.getByRole('button', { name: 'Ask' }).click()
   await answer.getByRole('row', { name: /^confirmed \d+$/ }).waitFor()
@@ -377,10 +377,10 @@ t.test('five thousand events change nothing about that', async t => {
   await page.getByText('5,000 events').waitFor()
   await page.getByRole('button', { name: 'Show older events' }).click()
   await page.getByText('#4890').waitFor()
-  await page.getByRole('button', { name: 'The event before' }).click()
+  await page.getByRole('button', { name: 'Previous event' }).click()
   await page.getByRole('row', { name: 'available 4998 4999' }).waitFor()
   await look(t, page, 'many-events')
-  await page.getByRole('link', { name: 'Its story' }).click()
+  await page.getByRole('link', { name: 'Story', exact: true }).click()
   await page.getByText('The first 4900 events of stock/bulk are left out.').waitFor()
   await look(t, page, 'many-steps')
   await view(page, 'Events')
@@ -395,7 +395,9 @@ t.test('a token that may only look is offered nothing else', async t => {
   await context.addInitScript(`sessionStorage.setItem('glyn-token', ${JSON.stringify(token)})`)
   const page = await context.newPage()
   await page.goto(`${url}/#/story/${encodeURIComponent('order/o-300')}`)
-  await page.getByText('The token looking may events order/*, load order/*.', { exact: false }).waitFor()
+  await page
+    .getByText('The token looking has these permissions: events order/*, load order/*.', { exact: false })
+    .waitFor()
   await page.getByRole('article', { name: 'order/o-300: OrderConfirmed' }).waitFor()
   t.equal(await page.getByText('stock/gadget').count(), 0, 'nothing of the stock')
   t.equal(await page.getByRole('link', { name: /Processing|Questions/ }).count(), 0)
@@ -404,7 +406,7 @@ t.test('a token that may only look is offered nothing else', async t => {
 t.test('somebody sees that the cluster is healthy, and which node is dead after one was killed', async t => {
   const page = await openPage(t)
   const status = page.getByRole('status')
-  await status.getByText('All is well').waitFor()
+  await status.getByText('Healthy').waitFor()
   await page.getByText('The partition and the controller have a leader and their replicas.').waitFor()
   await look(t, page, 'cluster')
   await third.kill('SIGKILL')
@@ -412,10 +414,12 @@ t.test('somebody sees that the cluster is healthy, and which node is dead after 
   await page.getByText(/Node node-3 cannot be reached, for/i).waitFor()
   await page
     .getByRole('row', { name: /node-3/ })
-    .getByText('cannot be reached')
+    .getByText('unreachable for')
     .waitFor()
   await page.getByText('2 with a replica missing').waitFor()
-  await page.getByText('Commands go on. If another node fails, they stop.').waitFor()
+  await page
+    .getByText('The cluster accepts commands. If another node fails, commands will be blocked.')
+    .waitFor()
   await look(t, page, 'dead-node')
 })
 

@@ -3,29 +3,32 @@ import t from 'tap'
 import { hrefOf, hrefOfEvent, parseRoute } from '../../src/page/routes.ts'
 import { adviceOf, describeBlocked, describeFaultTolerance, failingIn } from '../../src/page/words.ts'
 
-t.test(
-  'whoever reads of a dead node learns whether commands go on, and whether they still would after the next failure',
-  t => {
-    const partition = (...voters: readonly string[]) => ({ voters })
-    const three = [partition('a', 'b', 'c'), partition('a', 'b', 'c')]
-    const five = partition('a', 'b', 'c', 'd', 'e')
-    const words = (partitions: typeof three, ...there: readonly string[]): string =>
-      describeFaultTolerance(partitions, new Set(there)).words
-    t.equal(words(three, 'a', 'b'), 'Commands go on. If another node fails, they stop.')
-    t.equal(words(three, 'a'), 'Commands wait until a node is back. Do not sleep yet.')
-    t.equal(words([five], 'a', 'b', 'c', 'd'), 'Commands go on, and would also go on if another node failed.')
-    const mixed = [partition('a', 'b', 'c'), partition('b', 'c', 'd')]
-    t.equal(
-      words(mixed, 'b', 'c', 'd'),
-      'Commands go on. If another node fails, commands of 1 of 2 partitions stop.',
-    )
-    t.equal(
-      words(mixed, 'c', 'd'),
-      'Commands of 1 of 2 partitions wait until a node is back. Do not sleep yet.',
-    )
-    t.end()
-  },
-)
+t.test('the fault tolerance says whether commands are accepted now, and after the next failure', t => {
+  const partition = (...voters: readonly string[]) => ({ voters })
+  const three = [partition('a', 'b', 'c'), partition('a', 'b', 'c')]
+  const five = partition('a', 'b', 'c', 'd', 'e')
+  const words = (partitions: typeof three, ...there: readonly string[]): string =>
+    describeFaultTolerance(partitions, new Set(there)).words
+  t.equal(
+    words(three, 'a', 'b'),
+    'The cluster accepts commands. If another node fails, commands will be blocked.',
+  )
+  t.equal(words(three, 'a'), 'Quorum is lost: commands are blocked until a node returns. Act now.')
+  t.equal(
+    words([five], 'a', 'b', 'c', 'd'),
+    'The cluster accepts commands, and tolerates the failure of another node.',
+  )
+  const mixed = [partition('a', 'b', 'c'), partition('b', 'c', 'd')]
+  t.equal(
+    words(mixed, 'b', 'c', 'd'),
+    'The cluster accepts commands. If another node fails, commands of 1 of 2 partitions will be blocked.',
+  )
+  t.equal(
+    words(mixed, 'c', 'd'),
+    'Quorum is lost: commands of 1 of 2 partitions are blocked until a node returns. Act now.',
+  )
+  t.end()
+})
 
 t.test('what waits behind a failure is told in words of the business', t => {
   const typo = { aggregate: { type: 'order', id: 'typo' }, state: 'failing' } as const
@@ -34,13 +37,13 @@ t.test('what waits behind a failure is told in words of the business', t => {
   t.equal(behind(['order', 7]), '7 orders wait behind order/typo.')
   t.equal(behind(['order', 1]), '1 order waits behind order/typo.')
   t.equal(behind(['order', 1], ['bank_account', 2]), '1 order and 2 bank accounts wait behind order/typo.')
-  t.equal(behind(), 'What comes later for order/typo waits behind it.')
+  t.equal(behind(), 'Later events of order/typo wait behind it.')
   t.equal(describeBlocked({ ...typo, state: 'refused', behind: [] }), null)
   t.end()
 })
 
 t.test('a problem leads to whom it is about, and its advice is a sentence', t => {
-  t.same(failingIn('query mails has put aside 2 entries'), ['query', 'mails'])
+  t.same(failingIn('query mails has parked 2 failed entries'), ['query', 'mails'])
   t.same(failingIn('a command or an event of process charge was refused'), ['process', 'charge'])
   t.same(failingIn('3 commands or events of process charge were refused'), ['process', 'charge'])
   t.equal(failingIn('node node-3 cannot be reached'), null)
@@ -48,7 +51,7 @@ t.test('a problem leads to whom it is about, and its advice is a sentence', t =>
     adviceOf('glyn-node queries parked mails; then retry'),
     'Run glyn-node queries parked mails; then retry',
   )
-  const why = 'glyn-node processes refused charge says why; then retry or drop'
+  const why = 'glyn-node processes refused charge shows the reasons; then retry or drop them'
   t.equal(adviceOf(why), why)
   t.equal(adviceOf('start it again'), 'Start it again')
   t.end()
