@@ -217,22 +217,22 @@ function explainPlacement({ state, partition }: ExplanationInput, ranking: Expla
   if (first === undefined) return ['The controller has not placed this partition yet.']
   const replicas = state.settings?.replicas ?? chosen.length
   const why = [
-    `Partition ${partition} ranks the nodes by a hash of its number and theirs (rendezvous hashing): ` +
+    `Partition ${partition} ranks the nodes by a hash of its number and their ids (rendezvous hashing): ` +
       `${ranking.map(({ rank, name }) => `${rank} ${name}`).join(', ')}.`,
     chosen.length < replicas
-      ? `Wanted replicas: ${replicas}. Nodes that can hold one: ${ranking.length}. So there are fewer: ${chosen.length}.`
+      ? `The partition has ${chosen.length} of ${replicas} replicas, because only ${ranking.length === 1 ? '1 node' : `${ranking.length} nodes`} can hold one.`
       : `The first ${chosen.length} hold a replica: ${chosen.map(({ name }) => name).join(', ')}.`,
     ...(state.level >= levelForReplacing && [...state.nodes.values()].some(({ zone }) => zone !== undefined)
-      ? ['Of each zone one node comes first, and only then a second one.']
+      ? ['Each zone gets one replica before any zone gets a second.']
       : []),
     ...(placesFullCopies(state) && members(state).some(({ oldEvents }) => oldEvents === 'offloaded')
-      ? ['If no voter would keep all events, the first node without --keep-local changes places with one.']
+      ? ['If no voter would keep all events, the first node without --keep-local replaces one of the voters.']
       : []),
-    `${first.name} comes first, and is the preferred leader.`,
+    `${first.name} ranks first, and is the preferred leader.`,
   ]
   if (chosen.length % 2 === 0)
     why.push(
-      'An even number of voters survives no more failures than one less, so the last of them only listens.',
+      'An even number of voters tolerates no more failures than one voter fewer, so the last replica is a learner.',
     )
   return why
 }
@@ -252,17 +252,17 @@ function explainLeadership(
   const contact = contacts.of(preferred)
   if (!contact.isConnected)
     return [
-      `${name} does not lead, because it cannot be reached, for ${formatDuration(nowMs - contact.sinceMs)}.`,
+      `${name} does not lead, because it has been unreachable for ${formatDuration(nowMs - contact.sinceMs)}.`,
     ]
-  if (leader === null) return ['Nobody leads now.']
+  if (leader === null) return ['The partition currently has no leader.']
   const replica = replicas.find(({ peerId }) => peerId === preferred)
   if (replica === undefined || replica.seat !== 'voter')
-    return [`${name} does not lead yet: it is no voter yet, and catches up.`]
+    return [`${name} does not lead yet: it is still catching up, and is not a voter.`]
   if ((replica.behind ?? 0) > 0)
     return [
-      `${name} does not lead yet: it is ${replica.behind} entries behind. ${nameOf(leader)} hands over to it when it has caught up.`,
+      `${name} does not lead yet: it is ${replica.behind} entries behind. ${nameOf(leader)} will transfer the leadership when it has caught up.`,
     ]
-  return [`${nameOf(leader)} hands over to ${name} soon.`]
+  return [`${nameOf(leader)} will transfer the leadership to ${name} shortly.`]
 }
 
 /** Lists elections won, step-downs with their reasons, and failed candidacies, newest first. */

@@ -106,7 +106,10 @@ export function startHealthMonitor(needs: HealthNeeds): HealthMonitor {
     // comparison of members reveals.
     if (!needs.controller.isLeader()) return
     await check({ own: false }).catch((error: unknown) =>
-      log.debug({ error: String(error) }, 'status: the cluster could not be looked at; tried again'),
+      log.debug(
+        { error: String(error) },
+        'status: the cluster-wide health checks failed, and will be retried',
+      ),
     )
   })
   closed.addEventListener('abort', stop, { once: true })

@@ -49,14 +49,14 @@ export function coverageProblems(kinds: readonly UncoveredKind[], aggregates: De
   return [
     ...[...ofTypes].map(
       ([type, events]) =>
-        `the history has ${formatEventCount(events)} of ${type}, and no aggregate of that type is loaded: bring its file, or cure it, and start the node again`,
+        `the history has ${formatEventCount(events)} of ${type}, but no aggregate of that type is loaded: deploy or fix its file, and restart the node`,
     ),
     ...kinds.flatMap(kind => {
       const definition = aggregates.get(kind.aggregateType)?.definition
       if (kind.misfit === 'unknown-aggregate' || definition === undefined) return []
       return [
         `${kind.aggregateType}: the history has ${formatEventCount(kind.events)} ${describeMisfit(definition, { type: kind.eventType, version: kind.version })}${describeFirstOccurrence(kind)}. ` +
-          `Their aggregates are quarantined when they are met; ${remedy(kind)}, and start the node again`,
+          `Their aggregates are quarantined when they are loaded; ${remedy(kind)}, and restart the node`,
       ]
     }),
   ]
@@ -64,8 +64,8 @@ export function coverageProblems(kinds: readonly UncoveredKind[], aggregates: De
 
 const remedy = ({ misfit, aggregateType, eventType }: UncoveredKind): string =>
   misfit === 'unknown-version'
-    ? `the file of ${aggregateType} is older than its history: bring the newer one`
-    : `add the event to the file of ${aggregateType}, or say there what it is called now, upcast: { ${eventType}: { to: '…' } }`
+    ? `the file of ${aggregateType} is older than its history: deploy the newer file`
+    : `add the event to the file of ${aggregateType}, or declare its new name with upcast: { ${eventType}: { to: '…' } }`
 
 export const describeFirstOccurrence = ({ first }: UncoveredKind): string =>
   first === null

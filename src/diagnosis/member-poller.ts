@@ -85,7 +85,10 @@ export function createMemberPoller(init: MemberPollerInit): MemberPoller {
     try {
       return { peerId, name, ...(await report.on(peerId, undefined, { timeoutMs: answerMsMax })) }
     } catch (error) {
-      log.debug({ peer: peerId, error: String(error) }, 'status: a member does not say what is wrong with it')
+      log.debug(
+        { peer: peerId, error: String(error) },
+        'status: a member did not respond to the health check',
+      )
       const isOlder = hasCode(error, 'INVALID_ARGUMENT') && init.levelOf(peerId) < levelForProblems
       // A starting member may not serve the method yet, or may not know this node yet.
       const isStarting = hasCode(error, 'INVALID_ARGUMENT', 'UNAVAILABLE')

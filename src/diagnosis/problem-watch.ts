@@ -65,7 +65,7 @@ export function createProblemWatch(init: {
       check(init.sources())
     } catch (error) {
       // A failed check, such as a transient disk error, must not crash the node.
-      const text = `status: this node could not look at itself: ${String(error)}`
+      const text = `status: the health checks of this node could not run: ${String(error)}`
       throttledLog(log, clock, text).warn({}, text)
     }
   })

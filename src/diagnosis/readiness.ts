@@ -66,17 +66,16 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
     if (reason() !== null || wasReady) return
     wasReady = true
     rememberReady(store).catch((error: unknown) =>
-      log.warn({ error: String(error) }, 'node: that it was ready could not be written down'),
+      log.warn({ error: String(error) }, 'node: could not record that it has become ready'),
     )
   }
 
   function reason(): string | null {
     if (needs.failure() !== undefined || !needs.isServing()) return 'it is stopping'
-    if (needs.membership.refusal() !== null) return 'its cluster was begun beside an older one, by mistake'
+    if (needs.membership.refusal() !== null) return 'it created a second cluster by mistake'
     // Other nodes may still reach the store. If none does, monitoring must not see them as healthy.
-    if (needs.isStoreDown()) return 'it cannot write to the store that holds the events'
-    if (clock.now() - lastServedAt >= leaderlessMsMax)
-      return 'it reaches no majority of the replicas of most partitions'
+    if (needs.isStoreDown()) return 'it cannot write to the shared store'
+    if (clock.now() - lastServedAt >= leaderlessMsMax) return 'it cannot reach a quorum for most partitions'
     return (wasReady ? null : (missingReplicasReason() ?? laggingQueriesReason())) ?? rollout.reason()
   }
 
@@ -88,10 +87,10 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
       partition => needs.engine.status(partition)?.configuration,
     )
     if (awaited === null) return 'it is new, and no replicas have been placed on it yet'
-    if (hasLostNamesake()) return 'it is new, and the lost node whose name it has still holds replicas'
+    if (hasLostNamesake()) return 'it is new, and a lost node with the same name still holds replicas'
     return awaited.length === 0
       ? null
-      : `it is new, and ${awaited.length} of its replicas are still on their way`
+      : `it is new, and ${awaited.length} of its replicas are still being copied`
   }
 
   /** The lost node's partitions are short of a replica, and would not survive the replacement of the next machine. */
@@ -112,7 +111,8 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
    */
   function laggingQueriesReason(): string | null {
     const unknown = needs.unknownHeads()
-    if (unknown > 0) return `it is new, and has not heard how far ${unknown} of the partitions are`
+    if (unknown > 0)
+      return `it is new, and does not know the commit index of ${unknown} of the partitions yet`
     const behind = needs.queries().filter(({ state }) => state === 'loading' || state === 'catching-up')
     return behind.length === 0
       ? null

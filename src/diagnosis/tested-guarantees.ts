@@ -18,13 +18,13 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   },
   {
     name: 'one-outcome',
-    holds: 'A command that is sent again has the outcome of the first time',
+    holds: 'A retried command gets the outcome of its first attempt',
     promisedIn: ['G3', 'commands.md'],
     tests: ['test/sim/seeds.test.ts', 'test/aggregates/kept-outcome.test.ts'],
   },
   {
     name: 'exactly-once',
-    holds: 'A query counts each event once, and a process takes each step once, whenever they are killed',
+    holds: 'A query counts each event once, and a process takes each step once, even across crashes',
     promisedIn: ['G4', 'queries.md', 'reactions.md'],
     tests: [
       'test/readers/query/crash-at-every-step.system.ts',
@@ -77,7 +77,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   },
   {
     name: 'isolation',
-    holds: 'A query that fails, loops or needs too much memory affects nobody else',
+    holds: 'A query that fails, loops or needs too much memory affects no other query and no command',
     promisedIn: ['G6'],
     tests: [
       'test/readers/query/query-isolation.long.ts',
@@ -89,7 +89,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   },
   {
     name: 'closed',
-    holds: 'Without the secret of the cluster, or the right of a token, nobody joins, reads or writes',
+    holds: 'Joining, reading and writing need the cluster secret or an access token with the permission',
     promisedIn: ['G7', 'security.md', 'rotate-secrets.md', 'access.md', 'http.md'],
     tests: [
       'test/e2e/strangers.edge.ts',
@@ -99,19 +99,19 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   },
   {
     name: 'unique-values',
-    holds: 'A value that an aggregate claims belongs to no other one',
+    holds: 'A value that an aggregate claims belongs to no other aggregate',
     promisedIn: ['unique.md'],
     tests: ['test/sim/claims.test.ts', 'test/features/claims/claims.test.ts'],
   },
   {
     name: 'erasure',
-    holds: 'What was forgotten can be read nowhere any more',
+    holds: 'The data of a forgotten subject cannot be read anywhere',
     promisedIn: ['erasure.md'],
     tests: ['test/features/erasure/forget.test.ts', 'test/features/erasure/document.test.ts'],
   },
   {
     name: 'backups-are-whole',
-    holds: 'What a backup or an export contains comes back as it was, or is refused',
+    holds: 'A backup or an export is restored exactly, or is refused',
     promisedIn: ['restore.md', 'moving.md'],
     tests: [
       'test/features/backup/backup-cluster.long.ts',
@@ -145,7 +145,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   },
   {
     name: 'documents-are-true',
-    holds: 'What the manual says works, its examples among it',
+    holds: 'The statements and examples of the manual are correct',
     promisedIn: [
       ...['README.md', 'tutorial.md', 'library.md', 'testing.md', 'errors.md', 'decisions.md', 'pubsub.md'],
       ...[

@@ -92,10 +92,10 @@ t.test('an installation in order: each check says what it saw, and the exit code
     /✓ ok +node\.js +version \d+/,
     /✓ ok +identity\.key .*mode 0600/,
     /✓ ok +aggregates +loaded: tally/,
-    /✓ ok +history +6 events of 1 kind; not checked: the types of events of tally, whose file has no list `events`/,
+    /✓ ok +history +6 events of 1 kind; not checked: the event types of tally, whose file has no `events` list/,
     /✓ ok +replay +2 aggregates, 6 events: all of them can be read/,
-    /✓ ok +code +apply returns a state for every event, and changes none/,
-    /✓ ok +snapshots +2 are what the events say/,
+    /✓ ok +code +apply returns a state for every event, and does not mutate its input/,
+    /✓ ok +snapshots +2 match their events/,
     /✓ ok +hash chains +\d+ entries of 3 partitions/,
     /✓ ok +node +it is not running/,
     /All is in order\./,
@@ -119,12 +119,9 @@ t.test('a chain with a gap: the file, the type and the step are named', async t 
   t.equal(code, 1)
   t.match(failures(checks), [
     /aggregates: .*gap\.ts: .*tally: upcast\.Added\[2\] \(version 2 to 3\) is missing; allowed: a function .*a gap/,
-    /history: the history has 6 events of tally, and no aggregate of that type is loaded/,
+    /history: the history has 6 events of tally, but no aggregate of that type is loaded/,
   ])
-  t.match(
-    out,
-    /✗ failed +aggregates[\s\S]*→ correct the file, and start the node again[\s\S]*2 of \d+ checks failed/,
-  )
+  t.match(out, /✗ failed +aggregates[\s\S]*→ fix the file, and restart the node[\s\S]*2 of \d+ checks failed/)
 })
 
 t.test(
@@ -166,7 +163,7 @@ t.test('code that throws is found by a replay only', async t => {
   t.match(failures(checks), [
     /replay: 2 aggregates cannot be read: tally\/a, event 1 \(Added v1\): .*unlucky \(five\.ts:\d+\); tally\/b, event 1/,
   ])
-  t.match(out, /snapshots +0 are what the events say; 2 of other code, ignored/)
+  t.match(out, /snapshots +0 match their events; 2 from other code, which are ignored/)
 })
 
 t.test('apply that returns nothing, or changes what it is given, is found by a replay', async t => {
@@ -179,9 +176,9 @@ t.test('apply that returns nothing, or changes what it is given, is found by a r
     [
       {
         state: 'failed',
-        text: /tally: apply\(Added v1\) returned undefined for 2 events, the first: tally\/a, event 1/,
+        text: /tally: apply\(Added v1\) returned undefined for 2 events, first at tally\/a, event 1/,
       },
-      { state: 'warning', text: /tally: apply\(Added v1\) changes the state that it is given/ },
+      { state: 'warning', text: /tally: apply\(Added v1\) mutates its input state/ },
     ],
   )
 })
@@ -195,7 +192,7 @@ t.test('a database that was tampered with: the partition and the index are named
   const { code, checks } = await doctor('--deep')
   t.equal(code, 1)
   t.match(failures(checks), [
-    /snapshots: 1 are not what the events say: tally\/a, sequence 2: \{"total":2\}, the events say \{"total":10\}/,
+    /snapshots: 1 do not match their events: tally\/a, sequence 2: \{"total":2\}, but the replay gives \{"total":10\}/,
     /hash chains: partition \d, index \d+: its content, or the entry before it, does not fit its hash/,
   ])
 })
@@ -204,7 +201,7 @@ t.test('permissions that let others in, and a database that is no database', asy
   const { doctor, folder } = await install(t)
   await chmod(join(folder, 'data', 'identity.key'), 0o644)
   const open = await doctor()
-  t.match(failures(open.checks), [/identity\.key: .* has mode 0644: others than its owner have access/])
+  t.match(failures(open.checks), [/identity\.key: .* has mode 0644: users other than its owner have access/])
   t.match(open.out, /→ chmod 600 .*identity\.key/)
   await chmod(join(folder, 'data', 'identity.key'), 0o600)
   await writeFile(join(folder, 'data', 'glyn.db'), 'x'.repeat(8192))
@@ -239,7 +236,7 @@ t.test('nothing there yet, and a folder that does not exist', async t => {
   })
   t.match(await runCli(folder, ['doctor', '--data-dir', 'nowhere']), {
     code: 1,
-    out: /✗ failed +data directory +\S+nowhere is not there/,
+    out: /✗ failed +data directory +\S+nowhere does not exist/,
   })
 })
 

@@ -197,7 +197,7 @@ t.test('both nodes report a failure on one of them', t =>
     await world.until(() => isTold(second, /^query sum .*no such table/), 'the one that has it')
     await world.until(() => isTold(first, /^on two: query sum .*no such table/), 'the other one')
     await world.until(
-      () => isTold(first, /^node one does not have handler mails, which others run: /),
+      () => isTold(first, /^node one does not have handler mails, which other nodes run: /),
       'a file is missing',
     )
     const status = await first.status()
@@ -222,7 +222,10 @@ t.test('an archive that fails is told at once, as a loss after a minute', async 
   const watch = createProblemWatch({ clock, log: silentLog, sources: () => sources({ running }) })
   const told = () => watch.check(sources({ running }))
   t.match(told(), [
-    { tone: 'passing', text: /is not confirmed to be complete: the disk is full; it is tried again/ },
+    {
+      tone: 'passing',
+      text: /is not confirmed to be complete: the disk is full; this is retried automatically/,
+    },
   ])
   await clock.advance(61_000)
   t.match(told(), [{ tone: undefined, because: 'the disk is full' }])

@@ -64,7 +64,7 @@ const mistakes: readonly (readonly [what: string, make: (config: Config) => void
         "type: 'order', upcast: { OrderConfirmed: { to: 'OrderCompleted' } },",
       )
     },
-    /handler receipt names OrderConfirmed, which is OrderCompleted now: .*write the new name/,
+    /handler receipt names OrderConfirmed, which is now OrderCompleted: .*use the new name/,
   ],
   [
     'an event is misspelt in a filter',
@@ -94,7 +94,7 @@ const mistakes: readonly (readonly [what: string, make: (config: Config) => void
   [
     'the file of an aggregate is deleted',
     ({ remove }) => remove('aggregates/coupon.ts'),
-    /the history has 1 event of coupon, and no aggregate of that type is loaded: bring its file/,
+    /the history has 1 event of coupon, but no aggregate of that type is loaded: deploy or fix its file/,
   ],
   [
     'a file imports one that was deleted',
@@ -104,12 +104,12 @@ const mistakes: readonly (readonly [what: string, make: (config: Config) => void
   [
     'a file is copied, and the copy stays',
     ({ copy }) => copy('aggregates/shop.ts', 'aggregates/shop copy.ts'),
-    /shop copy\.ts: aggregate shop is also defined by .*shop\.ts; none of them is loaded: correct that/,
+    /shop copy\.ts: aggregate shop is also defined by .*shop\.ts; none of them is loaded: fix the file/,
   ],
   [
     'apply is async',
     ({ edit }) => edit('aggregates/supplier.ts', 'apply: count', 'apply: async count'),
-    /supplier\.ts: .*apply is an async function; allowed: a synchronous one.*: correct that/,
+    /supplier\.ts: .*apply is an async function; allowed: a synchronous one.*: fix the file/,
   ],
   [
     'init of a query works only once',
@@ -123,7 +123,7 @@ const mistakes: readonly (readonly [what: string, make: (config: Config) => void
   [
     'a handler fails',
     ({ write }) => write('handlers/labels.ts', handler('labels', "throw new Error('no printer')")),
-    /handler labels fails at an event.*: no printer\. .*cure what it needs/,
+    /handler labels is failing on an event.*: no printer\. Fix the cause/,
   ],
   [
     'a process fails at an event',

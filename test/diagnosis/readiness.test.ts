@@ -89,16 +89,16 @@ t.test('a new node is ready once it has its replicas and its queries have caught
   facts.seats = new Map()
   t.match(readiness(), { isReady: false, reason: /no replicas have been placed on it yet/ })
   facts.state = placed
-  t.match(readiness(), { isReady: false, reason: /\d of its replicas are still on their way/ })
+  t.match(readiness(), { isReady: false, reason: /\d of its replicas are still being copied/ })
   // A learner that shall vote is not there yet.
   const asLearner = [...placed.wanted].map(
     ([id, { voters }]) => [id, { voters: [], learners: voters }] as const,
   )
   facts.seats = new Map(asLearner)
-  t.match(readiness(), { isReady: false, reason: /still on their way/ })
+  t.match(readiness(), { isReady: false, reason: /still being copied/ })
   facts.seats = placed.wanted
   facts.unknownHeads = 2
-  t.match(readiness(), { isReady: false, reason: /has not heard how far 2 of the partitions are/ })
+  t.match(readiness(), { isReady: false, reason: /does not know the commit index of 2 of the partitions/ })
   facts.unknownHeads = 0
   t.match(readiness(), { isReady: false, reason: /1 of its queries have not caught up/ })
   for (const state of ['running', 'failed', 'retrying', 'stopped', 'paused'] as const) {
@@ -119,7 +119,7 @@ t.test('a new node is not ready while the lost one of its name still holds repli
   const named = new Map([...placed.nodes, ['c', { ...node('c'), name: 'new' }]])
   facts.state = { ...placed, nodes: named }
   facts.connected = ['a', 'b', 'new']
-  t.match(readiness(), { isReady: false, reason: /the lost node whose name it has still holds replicas/ })
+  t.match(readiness(), { isReady: false, reason: /a lost node with the same name still holds replicas/ })
   const seats = [...placed.wanted].map(([id, { voters, learners }]) => {
     return [id, { learners, voters: voters.filter(voter => !voter.startsWith('c/')) }] as const
   })
@@ -148,7 +148,7 @@ t.test('while the shared store is away it is not ready, also if it was', async t
   await clock.advance(1000)
   t.ok(readiness().isReady)
   facts.isStoreAway = true
-  t.match(readiness(), { isReady: false, reason: 'it cannot write to the store that holds the events' })
+  t.match(readiness(), { isReady: false, reason: 'it cannot write to the shared store' })
   facts.isStoreAway = false
   t.ok(readiness().isReady)
 })
@@ -161,7 +161,7 @@ t.test('without a majority of most partitions it is not ready; an election does 
   await clock.advance(2000)
   t.ok(readiness().isReady, 'an election')
   await clock.advance(2000)
-  t.match(readiness(), { isReady: false, reason: /reaches no majority/ })
+  t.match(readiness(), { isReady: false, reason: /cannot reach a quorum/ })
   facts.served = partitions / 2
   await clock.advance(1000)
   t.ok(readiness().isReady, 'half of them: another node is no better off')

@@ -40,18 +40,18 @@ const cases: readonly (readonly [
   [
     'a node is gone',
     { gone: 'b' },
-    /^node b \(peer-b\) cannot be reached, for 35 s: start it again, or, .* glyn-node members remove peer-b\. Until then a replica of every partition is missing$/,
+    /^node b \(peer-b\) cannot be reached, for 35 s: restart the node\. .* glyn-node members remove peer-b\. Until then, a replica of every partition is missing$/,
   ],
   [
     'members that are in contact cannot be dialled',
     { undialable: { here: ['peer-b'], there: ['peer-c'] } },
-    /^node b \(peer-b\) is in contact, but does not answer at .*no leadership.*--announce/,
+    /^node b \(peer-b\) is connected, but cannot be dialled at .*preferred as leaders.*--announce/,
     /^c \(peer-c\) cannot reach this node at .*--announce/,
   ],
   [
     'a node that others reach is not to be removed',
     { gone: 'b', lostLinks: [['peer-a', 'peer-b']], isThere: () => true },
-    /^this node and node b \(peer-b\) have no contact with each other, though all of them work: look at the network .* Remove none of them; .* through other members$/,
+    /^this node and node b \(peer-b\) cannot reach each other, although they are running: check the firewalls.* Do not remove these nodes\. .* other members relay their calls$/,
   ],
   [
     'two others do not reach each other, and neither does a fourth',
@@ -61,18 +61,18 @@ const cases: readonly (readonly [
         ['peer-c', 'peer-d'],
       ],
     },
-    /^node c \(peer-c\) and node b \(peer-b\), node .*\(peer-d\) have no contact/,
+    /^node c \(peer-c\) and node b \(peer-b\), node .*\(peer-d\) cannot reach each other/,
   ],
   ['nobody is in contact for long', { noContact: 'this node has no contact' }, /^this node has no contact$/],
   [
     'a node that said why it stopped',
     { gone: 'b', shutdownReasonOf: () => 'the disk is full' },
-    /^node b .* for 35 s \(it said: the disk is full\): start it again/,
+    /^node b .* for 35 s \(shutdown reason: the disk is full\): restart the node/,
   ],
   [
     'the majority is gone, also where the last leader is still remembered',
     { gone: 'bc', leaders: { 0: null, 1: 'b', 2: null } },
-    /^nodes b \(for 35 s\), c \(for 35 s\) cannot be reached, and without them there is no majority for any partition: commands wait\. Start them again; .* glyn-node recover --help$/,
+    /^nodes b \(for 35 s\), c \(for 35 s\) cannot be reached, and without them there is no quorum for any partition: commands are blocked\. Restart them\. .* docs\/quorum-loss\.md and glyn-node recover --help$/,
   ],
   [
     'nobody is in contact for long, and nothing works',
@@ -82,13 +82,13 @@ const cases: readonly (readonly [
   [
     'an election',
     { leaders: { 2: null } },
-    /^no leader is known for partition 2: an election lasts a second or two/,
+    /^no leader is known for partition 2: an election takes a second or two/,
   ],
   [
     'a node leaves',
     { state: stateOf([node('a'), node('b', { state: 'draining' }), node('c')], ['abc', 'abc']) },
-    /^node b \(peer-b\) is leaving: .* nothing to do$/,
-    /^each event is to be on 3 machines, and there are 2: events survive the loss of none: start another node; or, if this is meant, glyn-node settings replicas=1$/,
+    /^node b \(peer-b\) is leaving: .* no action is needed$/,
+    /^each partition should have 3 replicas, but only 2 nodes can hold one: the cluster tolerates the loss of no node: start another node\. If the smaller cluster is intended, run glyn-node settings replicas=1$/,
   ],
   [
     'five copies are set, and there are four machines',
@@ -101,7 +101,7 @@ const cases: readonly (readonly [
         settings: { clusterId: 'c', topic: 't', scope: 's', partitions: 2, replicas: 5 },
       },
     },
-    /^each event is to be on 5 machines, and there are 4: events survive the loss of 1: start another node; .* replicas=3$/,
+    /^each partition should have 5 replicas, but only 4 nodes can hold one: the cluster tolerates the loss of 1 node: start another node\. .* replicas=3$/,
   ],
   [
     'a move stands still, and another one waits for a node that is gone',
@@ -114,7 +114,7 @@ const cases: readonly (readonly [
         standsMs: 720_000,
       })),
     },
-    /^the move of partition 3, 7 has stood still for 12 min: node b is to get a vote, and does not catch up: look at its log/,
+    /^the move of partition 3, 7 has been stalled for 12 min: node b should become a voter, but it is not catching up: check its log/,
   ],
   [
     'a replica is behind',
@@ -123,12 +123,12 @@ const cases: readonly (readonly [
         1: leads('a', 'abc', { lastIndex: 90_000, progress: [follower('b', 20), follower('c', 89_999)] }),
       },
     },
-    /^the replica on b of partition 1 is up to 89980 entries behind: it catches up by itself/,
+    /^the replica on b of partition 1 is up to 89980 entries behind: it catches up automatically/,
   ],
   [
     'a move',
     { state: stateOf([node('a'), node('b'), node('c'), node('d')], ['abd', 'abc']) },
-    /^replicas of partition 1 are on their way to their wanted places; nothing to do$/,
+    /^replicas of partition 1 are moving to their assigned nodes; no action is needed$/,
   ],
   [
     'queries',
@@ -146,9 +146,9 @@ const cases: readonly (readonly [
     /^query one does not load: no such table\. Correct its file/,
     /^query two is retrying: no such table\. Correct its code/,
     /^query three is stopped: no such table\. Correct its file; it starts again when that changes$/,
-    /^query four is 20000 entries behind: it catches up/,
+    /^query four is 20000 entries behind: it is catching up/,
     /^query seven is 45 min.* behind in one partition or more, 3 entries in all/,
-    /^query six has parked 2 entries that it failed at, and 3 are held back behind them: glyn-node queries parked six/,
+    /^query six has parked 2 failed entries, and is holding back 3 more: glyn-node queries parked six/,
   ],
   [
     'consumers: behind and silent, at work, failing, and with something parked',
@@ -162,15 +162,15 @@ const cases: readonly (readonly [
         consumer({ name: 'held', lag: 1, lagSeconds: 2700 }),
       ],
     },
-    /^consumer invoices is 7 entries behind, and no program has asked for its events for 2 h: start its program, or, .* glyn-node consumers remove invoices$/,
-    /^consumer failing failed at an event, which is tried again: no such table\. Later events of its partition wait$/,
-    /^consumer parking has parked an event that it failed at: glyn-node consumers parked parking; then retry or drop$/,
+    /^consumer invoices is 7 entries behind, and no worker has polled it for 2 h: start a worker\. .* glyn-node consumers remove invoices$/,
+    /^consumer failing is retrying a failed event: no such table\. Fix the worker; later events of that partition wait$/,
+    /^consumer parking has parked a failed event: glyn-node consumers parked parking; then retry or drop them$/,
     /^consumer held is 45 min.* behind in one partition or more, an entry in all/,
   ],
   [
     'the disk is nearly full',
     { disk: { path: '/data', freeBytes: 3 * 1024 ** 2, totalBytes: 100 * 1024 ** 2, daysLeft: 0 } },
-    /^the disk of \/data is nearly full, 3 MiB of 100 MiB are free: make room/,
+    /^the disk of \/data is nearly full \(3 MiB of 100 MiB free\): free up space/,
   ],
   [
     'a large disk with room',
@@ -179,7 +179,7 @@ const cases: readonly (readonly [
   [
     'a disk that the history fills soon',
     { disk: { path: '/data', freeBytes: 1024 ** 4, totalBytes: 2 * 1024 ** 4, daysLeft: 29 } },
-    /^the disk of \/data is full in 29 days, if the history grows as in the last week: make room/,
+    /^the disk of \/data will be full in 29 days at last week's growth rate: free up space/,
   ],
   [
     'a disk that lasts longer if old events are compressed',
@@ -193,7 +193,7 @@ const cases: readonly (readonly [
         savesBytes: savedBytes({ bytes: 1000 * 1024 ** 2, events: 5_000_000 }),
       },
     },
-    /make room or enlarge it\. Or start it with --compress-after 1000000: old events then leave about 600 MiB/,
+    /free up space or enlarge the disk\. Alternatively, start the node with --compress-after 1000000, which frees about 600 MiB/,
   ],
   ['no disk', { disk: null }],
   [
@@ -213,12 +213,12 @@ const cases: readonly (readonly [
         timeMs: nowMs - days * 86_400_000,
       })),
     },
-    /^the store lost entries 4 to 5 of partition 1, noticed .* send them again$/,
+    /^the store lost entries 4 to 5 of partition 1, detected at .* send them again$/,
   ],
   [
     'the store failed',
     { failure: new Error('the disk is full') },
-    /^this node is stopping, because its store failed: the disk is full\. Cure the disk and start it again/,
+    /^this node is stopping, because its store failed: the disk is full\. Fix the disk and restart the node/,
   ],
   [
     'an upgrade is under way',
@@ -227,12 +227,12 @@ const cases: readonly (readonly [
   [
     'the clock of another member is off, and as far as it knows its own',
     { clockOffsetOf: peerId => (peerId === 'peer-b' ? 35_000 : 40) },
-    /^the clock of node b \(peer-b\) is 35 s ahead of those of most members: synchronise it/,
+    /^the clock of node b \(peer-b\) is 35 s ahead of the majority of the members: synchronise the clock/,
   ],
   [
     'the clock of this node is off',
     { clockOffsetOf: peerId => (peerId === 'peer-a' ? 0 : 3_600_000) },
-    /^the clock of this node is 60 min behind those of most members: synchronise it/,
+    /^the clock of this node is 60 min behind the majority of the members: synchronise the clock/,
   ],
   [
     'two clocks differ, and nobody knows which is right; one does not say',
@@ -252,12 +252,12 @@ const cases: readonly (readonly [
       },
       announcedLevel: peerId => (peerId === 'peer-b' ? 1 : undefined),
     },
-    /^node b \(peer-b\) went back to a release that cannot read .* start it with the release of the others$/,
+    /^node b \(peer-b\) was downgraded to a release that cannot read .* restart it with the release that the other members run$/,
   ],
   [
     'a file that does not load',
     { pluginProblems: ['queries/x.ts: oops'] },
-    /^queries\/x\.ts: oops: correct that, and start/,
+    /^queries\/x\.ts: oops: fix the file and restart/,
   ],
 ]
 for (const [what, given, ...expected] of cases) {
@@ -270,8 +270,11 @@ for (const [what, given, ...expected] of cases) {
 
 t.test('one or two nodes that never had more are told how to have copies, and have no problem', async t => {
   for (const [names, pattern] of [
-    ['a', /^events are on this machine alone; with 2 more nodes, they survive the loss of any one$/],
-    ['ab', /^events are on two machines, and survive the loss of neither; with another node, they/],
+    [
+      'a',
+      /^events are stored on this machine only; with 2 more nodes, the cluster tolerates the loss of any one node$/,
+    ],
+    ['ab', /^events are stored on two machines, and the cluster needs both; with another node, the cluster/],
   ] as const) {
     const state = stateOf(
       [...names].map(name => node(name)),
@@ -300,7 +303,7 @@ t.test('explain names the problems of one partition', async t => {
     { text: /^node b .* a replica of partition 2 is missing$/ },
   ])
   t.match(problemsOf(sources({ gone: 'bc', noContact: 'none' }), 2), [
-    { text: /no majority for partition 2: / },
+    { text: /no quorum for partition 2: / },
   ])
 })
 
@@ -471,10 +474,10 @@ t.test('explain: one picture of what the nodes say', async t => {
     ],
     'newest first, by name; a candidacy that was won is the election',
   )
-  t.match(seen.why.join(' '), /The first 3 hold a replica: .* comes first, and is the preferred leader/)
+  t.match(seen.why.join(' '), /The first 3 hold a replica: .* ranks first, and is the preferred leader/)
   t.match(
     seen.why.at(-1),
-    /b does not lead yet: it is 11 entries behind\. a hands over to it when it has caught up\./,
+    /b does not lead yet: it is 11 entries behind\. a will transfer the leadership when it has caught up\./,
   )
 })
 
@@ -496,6 +499,6 @@ t.test(
     })
     t.match(seen, { leader: null, term: 7, commitIndex: 85, lastIndex: 95, changes: [] })
     t.match(seen.replicas, [{ behind: null }, { matchIndex: null }, { matchIndex: 100 }])
-    t.equal(seen.why.at(-1), 'b does not lead, because it cannot be reached, for 35 s.')
+    t.equal(seen.why.at(-1), 'b does not lead, because it has been unreachable for 35 s.')
   },
 )

@@ -215,11 +215,11 @@ t.test('of an event that led to thousands, only what is told is read', async t =
   t.match(story?.notes, [/more than 300 steps/])
   await t.rejects(buildStory(sources, 'cart-7', { nowMs: 0 }), {
     code: 'TIMEOUT',
-    message: /ask again to go on/,
+    message: /repeat the request to continue the search/,
   })
 })
 
-t.test('where nobody leads, the rest is told, and who could not be asked', async t => {
+t.test('where nobody leads, the rest is told, and who could not be read', async t => {
   const asked: string[] = []
   const answer = <Result>({ type, id }: { readonly type: string; readonly id: string }, result: Result) => {
     asked.push(type)
@@ -259,10 +259,10 @@ t.test('where nobody leads, the rest is told, and who could not be asked', async
     story?.boxes.map(({ title }) => title),
     ['OrderPlaced'],
   )
-  t.match(story?.notes, [/stock\/gadget, stock\/other could not be asked, because no leader/])
+  t.match(story?.notes, [/stock\/gadget, stock\/other could not be read, because no leader/])
   await t.rejects(buildStory(sources(), 'stock/gadget', { nowMs: 0 }), {
     code: 'UNAVAILABLE',
-    message: /^stock\/gadget could not be asked, because no leader can be reached$/,
+    message: /^stock\/gadget could not be read, because no leader can be reached$/,
   })
   asked.length = 0
   await buildStory(sources(), 'stock/gadget', { nowMs: 0 }).catch(() => {})

@@ -23,7 +23,7 @@ t.test('status reports the timers of a renamed or deleted process until they hav
     for (const processes of [[reminders('letters')], []]) {
       const node = await deploy(world, { processes })
       const pattern =
-        /^a timer of process reminders cannot fire: .*no file here defines that process: bring its file/
+        /^a timer of process reminders cannot fire: .*has no definition of that process: deploy its file/
       await world.until(
         async () => (await node.status()).problems.some(text => pattern.test(text)),
         'it is told',

@@ -119,7 +119,7 @@ t.test('one node dies: the others say so, in the log and in status, with what to
   await eventually(async () => {
     const { problems } = await status(a)
     return problems.some(text =>
-      /^node b .* cannot be reached, for \d+ s: start it again.* is missing$/.test(text),
+      /^node b .* cannot be reached, for \d+ s: restart the node.* is missing$/.test(text),
     )
   }, 'status tells of b')
 })
@@ -127,13 +127,14 @@ t.test('one node dies: the others say so, in the log and in status, with what to
 t.test('the majority is gone: nothing is acknowledged, and everybody is told who is missing', async t => {
   await c.kill('SIGKILL')
   await eventually(
-    async () => (await status(a)).problems.some(text => /commands wait\. .*see glyn-node recover/.test(text)),
+    async () =>
+      (await status(a)).problems.some(text => /commands are blocked\. .*glyn-node recover/.test(text)),
     'status tells of the majority',
   )
   await eventually(async () => (await probe(a, '/readyz')) === 503, 'calls are sent elsewhere')
   t.equal(await probe(a, '/healthz'), 200, 'a restart would not help')
   const missing = (await status(a)).problems.filter(text => /reached|leader|contact/.test(text))
-  t.match(missing, [/^nodes .* cannot be reached, and without them there is no majority for any partition: /])
+  t.match(missing, [/^nodes .* cannot be reached, and without them there is no quorum for any partition: /])
   t.equal(missing.length, 1, 'one line says it all')
   const refused = await answerTo([
     'send-command',
@@ -187,7 +188,7 @@ t.test('recover: what is left goes on, with all that it had, and the lost are ou
   t.match(await send(a, 'acc-1', 'DepositMoney', { amount: 3 }), { type: 'accepted', sequence: 154 })
   t.match(await send(a, 'acc-2', 'DepositMoney', { amount: 3 }), { type: 'accepted', sequence: 153 })
   await eventually(async () => (await total(a)) === 2 * (7 + 150 + 3) + 1, 'the read model was built again')
-  const isAlone = /^each event is to be on 3 machines, and there is 1:/
+  const isAlone = /^each partition should have 3 replicas, but only 1 node can hold one:/
   await eventually(
     async () => (await status(a)).problems.every(text => isAlone.test(text)),
     'all is well, but that it is alone',

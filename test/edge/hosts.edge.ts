@@ -100,7 +100,7 @@ t.test('a member that the others cannot dial is told of on both sides', async t 
   const hidden = await start('n3', [...equal, ...nowhere], { port: 4002 })
   const says = (node: RealNode, pattern: RegExp) => async (): Promise<boolean> =>
     (await ask(node, client => client.status())).problems.some(problem => pattern.test(problem))
-  await eventually(says(first, /^node n3 .* is in contact, but does not answer at/), 'n1 says so')
+  await eventually(says(first, /^node n3 .* is connected, but cannot be dialled at/), 'n1 says so')
   await eventually(says(hidden, /cannot reach this node at .*--announce/), 'n3 says so')
   t.equal(await says(first, /^node n2 .* does not answer/)(), false)
   t.match(await deposit(second), { type: 'accepted' })

@@ -66,7 +66,7 @@ t.test('one direction between two of three nodes is blocked', async t => {
     const statuses = await Promise.all(clients.map(client => client.status()))
     return statuses.every(({ problems }) => problems.some(problem => pattern.test(problem)))
   }
-  await eventually(says(/have no contact with each other, though all of them work/), 'all nodes say so')
+  await eventually(says(/cannot reach each other, although they are running/), 'all nodes say so')
   const toldMs = performance.now() - cutAt
   for (const client of clients) {
     const { problems } = await client.status()

@@ -90,7 +90,7 @@ t.test('a node whose database is away, or takes nothing, is not ready, and says 
 
   server.signal('SIGSTOP')
   await eventually(() => !isReady(), 'a database that stands still')
-  t.match(node.readiness(), { reason: 'it cannot write to the store that holds the events' })
+  t.match(node.readiness(), { reason: 'it cannot write to the shared store' })
   server.signal('SIGCONT')
   await eventually(isReady, 'it is back')
 
@@ -100,7 +100,7 @@ t.test('a node whose database is away, or takes nothing, is not ready, and says 
   const saysWhy = async (): Promise<boolean> =>
     /has not confirmed a commit/.test((await node.status()).problems.join())
   await eventually(saysWhy, 'a database that answers, and takes nothing')
-  t.match(node.readiness(), { isReady: false, reason: 'it cannot write to the store that holds the events' })
+  t.match(node.readiness(), { isReady: false, reason: 'it cannot write to the shared store' })
   await setStandbys(server, '')
   t.match(await waiting, { type: 'accepted', sequence: 2 })
   await eventually(isReady, 'it takes commands again')

@@ -51,7 +51,7 @@ t.test('events that were compressed count as before', async t => {
   const checks = await examine(deep, undefined)
   t.match(
     checks.find(({ name }) => name === 'compressed events'),
-    { state: 'ok', text: /the indexes lead to all that \d+ blocks hold/ },
+    { state: 'ok', text: /the indexes of \d+ blocks are complete/ },
   )
 
   const node = await start()

@@ -115,5 +115,5 @@ for (const release of releases)
         '--data-dir',
         dataDirectory,
       ])
-      t.match(out, /the indexes lead to all that \d+ blocks hold/)
+      t.match(out, /the indexes of \d+ blocks are complete/)
     })

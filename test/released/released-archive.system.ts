@@ -72,7 +72,7 @@ for (const release of releases) {
     async t => {
       const { archive, keys, cli, start, check } = copyRecording(t, release)
       const report = await cli('doctor', '--deep', '--data-dir', 'node', '--config', configDirectory)
-      t.match(report, /the indexes lead to all that \d+ blocks hold/)
+      t.match(report, /the indexes of \d+ blocks are complete/)
       const node = await start('node', { archive, keysTo: keys })
       t.ok(((await node.status()).archive?.left?.entries ?? 0) > 0, 'some events are offloaded')
       await check(node)

@@ -54,7 +54,7 @@ t.test('the status of a node tells the end of its certificate beforehand', async
   })
   for (const [name, pattern] of [
     ['server', undefined],
-    ['expired', /^the certificate of the HTTP API ended .* ago, and callers refuse it then: renew its files/],
+    ['expired', /^the TLS certificate of the HTTP API expired .* ago: renew the certificate/],
   ] as const) {
     const node = await createNode({
       topic: 'test',

@@ -55,7 +55,7 @@ export function createCodeWatch(): CodeWatch {
       return [
         ...(inPlace.length + lost.length > 0
           ? []
-          : [ok('code', 'apply returns a state for every event, and changes none')]),
+          : [ok('code', 'apply returns a state for every event, and does not mutate its input')]),
         ...lost.map(
           ([
             kind,
@@ -65,20 +65,20 @@ export function createCodeWatch(): CodeWatch {
           ]) =>
             notOk(
               'code',
-              `${kind} returned undefined for ${count} events, the first: ${first?.aggregateType}/${first?.aggregateId}, event ${first?.sequence}`,
+              `${kind} returned undefined for ${count} events, first at ${first?.aggregateType}/${first?.aggregateId}, event ${first?.sequence}`,
               {
                 remedy:
-                  'return the next state for every event, `state` itself where nothing changes: commands that lead to such an event are refused',
+                  'return the next state for every event, or `state` if nothing changes. Until then, commands that produce such an event fail',
               },
             ),
         ),
         ...(inPlace.length === 0
           ? []
           : [
-              notOk('code', `${inPlace.join(', ')} changes the state that it is given`, {
+              notOk('code', `${inPlace.join(', ')} mutates its input state`, {
                 state: 'warning',
                 remedy:
-                  'return another one, `{ ...state, items: [...state.items, item] }`: the node works on copies, at a cost',
+                  'return a new state, such as `{ ...state, items: [...state.items, item] }`. Until then, the node has to copy the state, which is slower',
               }),
             ]),
       ]

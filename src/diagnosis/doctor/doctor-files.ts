@@ -60,7 +60,7 @@ export function checkPermissions({ dataDirectory }: DoctorOptions): DoctorCheck[
         )
       else
         checks.push(
-          notOk(label, `${path} has mode ${shown}: others than its owner have access`, {
+          notOk(label, `${path} has mode ${shown}: users other than its owner have access`, {
             remedy: `chmod ${name === '' ? '700' : '600'} ${path}`,
           }),
         )
@@ -68,15 +68,15 @@ export function checkPermissions({ dataDirectory }: DoctorOptions): DoctorCheck[
       const code = (error as NodeJS.ErrnoException).code
       if (code === 'ENOENT' && !isNeeded) continue
       if (code === 'ENOENT' && name !== '') {
-        checks.push(skipped(label, `${path} is not there yet`, 'glyn-node start makes it'))
+        checks.push(skipped(label, `${path} does not exist yet`, 'glyn-node start creates it'))
         continue
       }
       checks.push(
         notOk(
           label,
-          code === 'ENOENT' ? `${path} is not there` : `${path} cannot be looked at: ${textOf(error)}`,
+          code === 'ENOENT' ? `${path} does not exist` : `${path} cannot be read: ${textOf(error)}`,
           {
-            remedy: 'name the right folder with --data-dir, or start a node, which makes it',
+            remedy: 'name the right directory with --data-dir, or start a node to create it',
           },
         ),
       )
@@ -92,10 +92,13 @@ export async function checkConfig(
 ): Promise<DoctorCheck[]> {
   if (configDirectory === null)
     return [
-      notOk('config', 'there is no config folder', { state: 'warning', remedy: 'glyn-node init makes one' }),
+      notOk('config', 'there is no config folder', {
+        state: 'warning',
+        remedy: 'glyn-node init creates one',
+      }),
     ]
   const checks: DoctorCheck[] = loaded.problems.map(problem =>
-    notOk('aggregates', problem, { remedy: 'correct the file, and start the node again' }),
+    notOk('aggregates', problem, { remedy: 'fix the file, and restart the node' }),
   )
   const types = [...loaded.bindings].map(([type, { definition }]) => {
     const chains = Object.keys((definition.upcast ?? {}) as object).length
@@ -112,7 +115,7 @@ export async function checkConfig(
   for (const { file, message } of queries.failed)
     checks.push(
       notOk('queries', message.includes(file) ? message : `${file}: ${message}`, {
-        remedy: 'correct the file; a running node takes it up by itself',
+        remedy: 'fix the file; a running node reloads it automatically',
       }),
     )
   if (queries.failed.length === 0) checks.push(ok('queries', namesOf(queries.loaded)))
@@ -121,7 +124,7 @@ export async function checkConfig(
     processes: join(configDirectory, 'processes'),
   })
   for (const problem of reactions.problems)
-    checks.push(notOk('reactions', problem, { remedy: 'correct the file, and start the node again' }))
+    checks.push(notOk('reactions', problem, { remedy: 'fix the file, and restart the node' }))
   const { handlers, processes } = reactions
   if (reactions.problems.length === 0 && handlers.length + processes.length > 0)
     checks.push(
@@ -149,11 +152,12 @@ const namesOf = (files: readonly { readonly file: string }[]): string =>
 
 export function checkDisk({ dataDirectory }: DoctorOptions): DoctorCheck {
   const disk = diskOf(dataDirectory)
-  if (disk === null) return skipped('disk', 'the system does not tell how much room there is')
+  if (disk === null) return skipped('disk', 'the operating system does not report the free disk space')
   const mebibytes = (bytes: number): string => `${Math.round(bytes / 1024 ** 2)} MiB`
   const text = `${mebibytes(disk.freeBytes)} of ${mebibytes(disk.totalBytes)} are free`
   if (!isNearlyFull(disk)) return ok('disk', text)
   return notOk('disk', `nearly full: ${text}`, {
-    remedy: 'make room or enlarge it; when it is full the node hands over what it leads, and stops',
+    remedy:
+      'free up space or enlarge the disk. When the disk is full, the node transfers its leaderships and exits',
   })
 }

@@ -18,7 +18,15 @@ import type { StoreReader } from '../../store/sqlite/open-store-reader.ts'
 import { verifyLog } from '../../store/verify-log.ts'
 import { coverageProblems, uncoveredKinds } from '../history-coverage.ts'
 import { differenceOf } from '../inspection/rebuild-snapshot.ts'
-import { counted, type DoctorCheck, type DoctorOptions, notOk, ok, textOf } from './doctor-check.ts'
+import {
+  counted,
+  type DoctorCheck,
+  type DoctorOptions,
+  notOk,
+  ok,
+  replaceDamagedNode,
+  textOf,
+} from './doctor-check.ts'
 import { type CodeWatch, createCodeWatch } from './doctor-code.ts'
 
 /** The last index to check in each partition. */
@@ -49,8 +57,8 @@ export function checkCoverage(
       ok(
         'history',
         unchecked.length === 0
-          ? `${text}, all known to the files`
-          : `${text}; not checked: the types of events of ${unchecked.join(', ')}, whose file has no list \`events\``,
+          ? `${text}, all known to the code`
+          : `${text}; not checked: the event types of ${unchecked.join(', ')}, whose file has no \`events\` list`,
       ),
     ]
   }
@@ -60,7 +68,7 @@ export function checkCoverage(
     notOk('history', problem, {
       state: isEmbedded ? 'warning' : 'failed',
       remedy:
-        'bring the file, or the newer file, and start the node again; `glyn-node events <type> <id>` shows them',
+        'deploy the missing or newer aggregate file, and restart the node; `glyn-node events <type> <id>` shows the events',
       details: { kinds },
     }),
   )
@@ -75,8 +83,8 @@ export function checkClock(store: StoreReader, nowMs: number): DoctorCheck {
   const now = new Date(nowMs).toISOString()
   if (newest <= nowMs + skewMsMax) return ok('clock', now)
   const ahead = Math.round((newest - nowMs) / 1000)
-  return notOk('clock', `it says ${now}, and the newest event is from ${ahead} s later`, {
-    remedy: 'set the clocks of all machines by NTP: times of events come from the leader that decided',
+  return notOk('clock', `the time is ${now}, but the newest event is dated ${ahead} s later`, {
+    remedy: 'synchronise the clocks of all machines with NTP; an event gets its timestamp from the leader',
   })
 }
 
@@ -98,8 +106,8 @@ export async function checkChains(
     )
   else if (faults.length > 0)
     checks.push(
-      notOk('database', `SQLite finds it damaged: ${faults.slice(0, 3).join('; ')}`, {
-        remedy: 'keep the file, and let the node come back as a new one: the others have its history',
+      notOk('database', `SQLite reports damage: ${faults.slice(0, 3).join('; ')}`, {
+        remedy: replaceDamagedNode,
         details: { faults },
       }),
     )
@@ -124,14 +132,13 @@ export async function checkChains(
     checks.push(
       ok(
         'hash chains',
-        `${counted(total, 'entry').replace(/entrys$/, 'entries')} of ${counted(ends.size, 'partition')} are what was written`,
+        `${counted(total, 'entry').replace(/entrys$/, 'entries')} of ${counted(ends.size, 'partition')} are intact`,
       ),
     )
   for (const { partition, index, reason } of broken)
     checks.push(
       notOk('hash chains', `partition ${partition}, index ${index}: ${reason}`, {
-        remedy:
-          'this copy is damaged: keep it, and let the node come back as a new one; the others have its history',
+        remedy: replaceDamagedNode,
         details: { partition, index },
       }),
     )
@@ -140,7 +147,7 @@ export async function checkChains(
     checks.push(
       ok(
         'archived events',
-        `those of ${counted(archived, 'entry').replace(/entrys$/, 'entries')} rest in the archive only: \`glyn-node backup verify <archive>\` reads them`,
+        `the events of ${counted(archived, 'entry').replace(/entrys$/, 'entries')} are offloaded to the archive; check them with \`glyn-node backup verify <archive>\``,
       ),
     )
   const indexes = await checkBlocks(store, options)
@@ -155,13 +162,13 @@ async function checkBlocks(store: StoreReader, options: DoctorOptions): Promise<
     if (step.done === true) {
       const faults = step.value
       if (faults.length > 0)
-        return notOk('compressed events', `they cannot be found: ${faults.slice(0, 3).join('; ')}`, {
-          remedy: 'keep the file, and let the node come back as a new one: the others have its history',
+        return notOk('compressed events', `their indexes are damaged: ${faults.slice(0, 3).join('; ')}`, {
+          remedy: replaceDamagedNode,
           details: { faults },
         })
       return blocks === 0
         ? null
-        : ok('compressed events', `the indexes lead to all that ${counted(blocks, 'block')} hold`)
+        : ok('compressed events', `the indexes of ${counted(blocks, 'block')} are complete`)
     }
     blocks = step.value.done
     options.onProgress?.({ what: 'verifying', ...step.value })
@@ -309,13 +316,11 @@ function replayChecks(
 ): DoctorCheck[] {
   const text = `${counted(found.aggregates, 'aggregate')}, ${counted(found.events, 'event')}`
   const sealed =
-    found.sealed === 0
-      ? ''
-      : `; ${counted(found.sealed, 'aggregate')} only up to the first event that rests encrypted`
+    found.sealed === 0 ? '' : `; ${counted(found.sealed, 'aggregate')} only up to the first encrypted event`
   const elsewhere =
     found.elsewhere === 0
       ? ''
-      : `; ${counted(found.elsewhere, 'aggregate')} were not looked at, because old events of them rest in the archive only`
+      : `; ${counted(found.elsewhere, 'aggregate')} skipped, because old events are offloaded to the archive`
   if (misfits.length === 0) return [ok('replay', `${text}: all of them can be read${sealed}${elsewhere}`)]
   const named = misfits.slice(0, listedMax)
   const lines = named.map(
@@ -326,7 +331,7 @@ function replayChecks(
   return [
     notOk('replay', `${counted(misfits.length, 'aggregate')} cannot be read: ${lines.join('; ')}${more}`, {
       remedy:
-        'correct the file of the type, or bring the newer one, and start the node again; they are quarantined until then',
+        'fix the aggregate file or deploy the newer one, and restart the node; these aggregates are quarantined until then',
       details: { count: misfits.length, first: named },
     }),
   ]
@@ -337,18 +342,18 @@ function snapshotChecks(
   differences: readonly SnapshotDifference[],
 ): DoctorCheck[] {
   const stale =
-    found.stale === 0 ? '' : `; ${found.stale} of other code, ignored and made again by themselves`
+    found.stale === 0 ? '' : `; ${found.stale} from other code, which are ignored and rebuilt automatically`
   if (differences.length === 0)
-    return [ok('snapshots', `${found.snapshots - found.stale} are what the events say${stale}`)]
+    return [ok('snapshots', `${found.snapshots - found.stale} match their events${stale}`)]
   const named = differences.slice(0, listedMax)
   const lines = named.map(
     ({ aggregate, sequence, found: was, replayed }) =>
-      `${aggregateName(aggregate)}, sequence ${sequence}: ${was}, the events say ${replayed}`,
+      `${aggregateName(aggregate)}, sequence ${sequence}: ${was}, but the replay gives ${replayed}`,
   )
   return [
-    notOk('snapshots', `${differences.length} are not what the events say: ${lines.join('; ')}`, {
+    notOk('snapshots', `${differences.length} do not match their events: ${lines.join('; ')}`, {
       remedy:
-        'glyn-node snapshot rebuild <type>; see why apply, or a package that it uses, gives another state now',
+        'glyn-node snapshot rebuild <type>; also find out why apply, or a package that it uses, now gives a different state',
       details: { count: differences.length, first: named },
     }),
   ]

@@ -15,7 +15,16 @@ import { controllerPartition } from '../../core/partition-of.ts'
 import { packageVersion } from '../../platform/version.ts'
 import { openStoreReader, type StoreReader } from '../../store/sqlite/open-store-reader.ts'
 import { checkApplication } from './doctor-application.ts'
-import { counted, type DoctorCheck, type DoctorOptions, notOk, ok, skipped, textOf } from './doctor-check.ts'
+import {
+  counted,
+  type DoctorCheck,
+  type DoctorOptions,
+  notOk,
+  ok,
+  replaceDamagedNode,
+  skipped,
+  textOf,
+} from './doctor-check.ts'
 import { checkConfig, checkDisk, checkNodeVersion, checkPermissions } from './doctor-files.ts'
 import { checkChains, checkClock, checkCoverage, checkReplay, type EndIndexes } from './doctor-history.ts'
 
@@ -45,15 +54,16 @@ async function checkStore(
   input: { readonly loaded: LoadedAggregates; readonly running: NodeStatus | Error | undefined },
 ): Promise<DoctorCheck[]> {
   const path = join(options.dataDirectory, 'glyn.db')
-  if (!existsSync(path)) return [skipped('history', `${path} is not there yet`, 'glyn-node start makes it')]
+  if (!existsSync(path))
+    return [skipped('history', `${path} does not exist yet`, 'glyn-node start creates it')]
   let store: StoreReader
   try {
     store = openStoreReader(path)
   } catch (error) {
     if (!isGlynError(error)) throw error
     const remedy = hasCode(error, 'STORE_FORMAT')
-      ? 'a node of this version brings older formats up to date when it starts; for a newer one use a newer glyn-node'
-      : 'keep the file, and let the node come back as a new one: the others have its history'
+      ? 'start the node to migrate an older format; for a newer format, install a newer glyn-node'
+      : replaceDamagedNode
     return [notOk('history', error.message, { remedy })]
   }
   try {
@@ -77,7 +87,7 @@ async function checkStore(
     if (!hasCode(error, 'STORE_CORRUPT', 'EVENT_STORE_ERROR')) throw error
     return [
       notOk('history', error.message, {
-        remedy: 'keep the file, and let the node come back as a new one: the others have its history',
+        remedy: replaceDamagedNode,
       }),
     ]
   } finally {
@@ -103,12 +113,12 @@ async function checkCluster(
   const removedFrom = readRemoval(store)
   if (removedFrom !== undefined)
     return [
-      notOk('cluster', `this node was removed from cluster ${removedFrom}, for ever`, {
+      notOk('cluster', `this node was permanently removed from cluster ${removedFrom}`, {
         remedy: 'start it with an empty data directory, and it joins as a new node',
       }),
     ]
   const settings = readClusterSettings(store)
-  if (settings === undefined) return [skipped('cluster', 'this node belongs to none yet')]
+  if (settings === undefined) return [skipped('cluster', 'this node has not joined a cluster yet')]
   const { clusterId, topic, scope, partitions, replicas } = settings
   const text = `${clusterId}, topic ${topic}, scope ${scope}, ${partitions} partitions, up to ${replicas} replicas`
   const members =
@@ -124,44 +134,44 @@ function checkRunningNode(options: DoctorOptions, running: NodeStatus | Error | 
       ok('node', 'it is not running'),
       ...(options.deep
         ? []
-        : [skipped('quarantine', 'only a running node, or a replay, knows', 'glyn-node doctor --deep')]),
+        : [skipped('quarantine', 'this check needs a running node or a replay', 'glyn-node doctor --deep')]),
     ]
   if (running instanceof Error)
     return [
-      notOk('node', `it does not answer as it should: ${textOf(running)}`, {
-        remedy: 'see its log; a node that is starting says how far it is',
+      notOk('node', `its status cannot be read: ${textOf(running)}`, {
+        remedy: 'check its log, where a starting node reports its progress',
       }),
     ]
   const { node, problems, quarantined } = running
   const checks = [
     node.state === 'ready'
       ? ok('node', `${node.name}, ready, version ${node.version}`)
-      : notOk('node', `${node.name} is ${node.state}`, { remedy: 'see its log' }),
+      : notOk('node', `${node.name} is ${node.state}`, { remedy: 'check its log' }),
   ]
   if (node.version !== packageVersion)
     checks.push(
-      notOk('version', `the node runs version ${node.version}, this is ${packageVersion}`, {
+      notOk('version', `the node runs version ${node.version}, but version ${packageVersion} is installed`, {
         state: 'warning',
-        remedy: 'start the node again, to run the version that is installed',
+        remedy: 'restart the node to run the installed version',
       }),
     )
   const { count, first } = quarantined
-  if (count === 0) checks.push(ok('quarantine', 'no aggregate was met that could not be loaded'))
+  if (count === 0) checks.push(ok('quarantine', 'no aggregate is quarantined'))
   else
     checks.push(
       notOk(
         'quarantine',
         `${counted(count, 'aggregate')}: ${first.map(({ aggregate, sequence, reason }) => `${aggregateName(aggregate)}, event ${sequence}: ${reason}`).join('; ')}`,
         {
-          remedy: 'correct the file of the type, or bring the newer one, and start the node again',
+          remedy: 'fix the aggregate file or deploy the newer one, and restart the node',
           details: quarantined,
         },
       ),
     )
   checks.push(
     problems.length === 0
-      ? ok('problems', 'the node knows of none')
-      : notOk('problems', `the node knows of ${problems.length}; the first: ${problems[0]}`, {
+      ? ok('problems', 'the node reports none')
+      : notOk('problems', `the node reports ${problems.length}; the first: ${problems[0]}`, {
           remedy: 'glyn-node status shows all of them',
           details: { problems },
         }),
@@ -184,7 +194,7 @@ function membersOfStatus({ members, node }: NodeStatus): DoctorCheck {
     `not reachable: ${unreachable.map(({ name, peerId }) => `${name} (${peerId})`).join(', ')}`,
     {
       remedy:
-        'start them, or see what is between; one that never comes back: glyn-node members remove <peer id>',
+        'start them, or check the network. If a node is permanently lost, run glyn-node members remove <peer id>',
       details: { unreachable: unreachable.map(({ peerId }) => peerId) },
     },
   )
@@ -201,13 +211,13 @@ async function dialMembers(store: StoreReader, self: string | undefined): Promis
   if (others.length === 0) return skipped('members', 'this node knows of no others')
   const answers = await Promise.all(others.map(reach))
   const unreachable = answers.filter(({ error }) => error !== null)
-  if (unreachable.length === 0) return ok('members', `all ${others.length} others take connections`)
+  if (unreachable.length === 0) return ok('members', `all ${others.length} others accept connections`)
   return notOk(
     'members',
     `no connection to ${unreachable.map(({ node, error }) => `${node.name} (${error})`).join(', ')}`,
     {
       state: 'warning',
-      remedy: 'start them, or see what is between; this node needs a majority to work',
+      remedy: 'start them, or check the network; this node needs a quorum to work',
       details: { unreachable: unreachable.map(({ node }) => node.peerId) },
     },
   )
@@ -237,7 +247,7 @@ function dial(address: string): Promise<string | null> {
     .map(name => parts.get(name))
     .find(value => value !== undefined)
   const port = Number(parts.get('tcp'))
-  if (host === undefined || !Number.isInteger(port)) return Promise.resolve(`${address} is no TCP address`)
+  if (host === undefined || !Number.isInteger(port)) return Promise.resolve(`${address} is not a TCP address`)
   return new Promise(resolve => {
     const socket = connect({ host, port })
     const end = (error: string | null): void => {

@@ -22,7 +22,7 @@ function checkQuarantinedAggregates({ quarantined: { count, first } }: StatusSou
   return [
     {
       id: aggregateName(one.aggregate),
-      what: `${count === 1 ? '1 aggregate is' : `${count} aggregates are`} quarantined, and takes no commands`,
+      what: `${count === 1 ? '1 aggregate is' : `${count} aggregates are`} quarantined, and ${count === 1 ? 'accepts' : 'accept'} no commands`,
       because: `${names.join(', ')}${more}. ${one.reason}`,
       todo: `${remedyOf(one)}. ${one.misfit === 'events-lost' ? 'glyn-node lost-events lists all of them' : 'glyn-node doctor --deep finds others on this node, up to their first encrypted event'}`,
     },
@@ -42,18 +42,18 @@ export const checkFilterNames = ({ filterNameIssues }: StatusSources): Finding[]
       )
       findings.push({
         id: kind === 'subscription' ? `${kind} ${unknown.map(one => one.name).join(' ')}` : reader,
-        what: `the filter of ${reader} names ${names.join(', ')}, which no aggregate file and no event has, so such events never come`,
-        todo: 'correct the name, or bring the file of the aggregate',
+        what: `the filter of ${reader} names ${names.join(', ')}, which matches no aggregate definition and no stored event`,
+        todo: "correct the name, or deploy the aggregate's file",
       })
     }
     // A consumer's filter cannot be changed.
     if (former.length > 0 && kind !== 'consumer')
       findings.push({
         id: `${reader} ${former.map(([before]) => before).join(' ')}`,
-        what: `the filter of ${reader} names ${former.map(([before, now]) => `${before}, which is ${inEnglish(now)} now`).join(', and ')}`,
+        what: `the filter of ${reader} names ${former.map(([before, now]) => `${before}, which is now ${inEnglish(now)}`).join(', and ')}`,
         todo: former.some(([, now]) => now.length === 0)
-          ? 'change the names when you change the file: upcast leaves such events out'
-          : 'such events come; write the new name when you change the file',
+          ? 'upcast drops these events, so update the filter when you next change the file'
+          : 'these events are still delivered; use the new name when you next change the file',
         tone: 'note',
       })
     return findings
@@ -63,12 +63,12 @@ const checkConfigFiles = ({ pluginProblems }: StatusSources): Finding[] =>
   pluginProblems.map(text => ({
     id: text,
     what: text,
-    todo: 'correct that, and start the node again; queries are loaded without it',
+    todo: 'fix the file and restart the node; a query file is reloaded without a restart',
   }))
 
 export const filtersCheck: HealthCheck<StatusSources> = {
   name: 'filters',
-  holds: 'Each name in a filter is that of an aggregate or of an event',
+  holds: 'Each name in a filter is a known aggregate type or event type',
   promisedIn: ['queries.md', 'reactions.md', 'consumers.md'],
   kind: 'plugin',
   severity: 'warning',
@@ -78,7 +78,7 @@ export const filtersCheck: HealthCheck<StatusSources> = {
 
 export const aggregatesCheck: HealthCheck<StatusSources> = {
   name: 'aggregates',
-  holds: 'Each aggregate can be loaded, and takes commands',
+  holds: 'Each aggregate can be loaded, and accepts commands',
   promisedIn: ['G2', 'history.md'],
   kind: 'aggregate',
   severity: 'warning',
@@ -88,7 +88,7 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
 
 export const historyCheck: HealthCheck<StatusSources> = {
   name: 'history',
-  holds: 'Each event that is stored can be read by the code of its aggregate',
+  holds: 'The aggregate code can read each stored event',
   promisedIn: ['history.md'],
   kind: 'history',
   severity: 'warning',

@@ -11,7 +11,7 @@ const checkLocalStoreHealth = ({ self, diskProblems }: StatusSources): Finding[]
 const compressionAdvice = ({ savesBytes = 0 }: StatusSources['store']): string =>
   savesBytes < savesBytesMin
     ? ''
-    : `. Or start it with --compress-after 1000000: old events then leave about ${Math.round(savesBytes / 1024 ** 2)} MiB of glyn.db to new ones`
+    : `. Alternatively, start the node with --compress-after 1000000, which frees about ${Math.round(savesBytes / 1024 ** 2)} MiB inside glyn.db`
 const savesBytesMin = 100 * 1024 ** 2
 
 function checkDiskSpace({ self, disk, store }: StatusSources): Finding[] {
@@ -21,8 +21,8 @@ function checkDiskSpace({ self, disk, store }: StatusSources): Finding[] {
     return [
       {
         id: self,
-        what: `the disk of ${disk.path} is nearly full, ${free} are free`,
-        todo: `make room or enlarge it. When it is full this node hands over what it leads, and stops${compressionAdvice(store)}`,
+        what: `the disk of ${disk.path} is nearly full (${free} free)`,
+        todo: `free up space or enlarge the disk. When the disk is full, the node transfers its leaderships and exits${compressionAdvice(store)}`,
       },
     ]
   }
@@ -30,8 +30,8 @@ function checkDiskSpace({ self, disk, store }: StatusSources): Finding[] {
   return [
     {
       id: self,
-      what: `the disk of ${disk.path} is full in ${disk.daysLeft === 1 ? '1 day' : `${disk.daysLeft} days`}, if the history grows as in the last week`,
-      todo: `make room or enlarge it${compressionAdvice(store)}`,
+      what: `the disk of ${disk.path} will be full in ${disk.daysLeft === 1 ? '1 day' : `${disk.daysLeft} days`} at last week's growth rate`,
+      todo: `free up space or enlarge the disk${compressionAdvice(store)}`,
     },
   ]
 }
@@ -42,15 +42,15 @@ const checkDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[] =>
     : [
         {
           id: self,
-          what: `the disk of this node is slow: it takes ${(slowDisk.syncMs / 1000).toFixed(1)} s to store a commit${store.type === 'local' ? `, in ${store.location}` : ''}`,
-          todo: 'look for its errors (dmesg, smartctl) and for other programs that use it, and replace it if it dies. Until then this node leads nothing that another can lead',
+          what: `the disk of this node is slow: it takes ${(slowDisk.syncMs / 1000).toFixed(1)} s to sync a commit${store.type === 'local' ? `, in ${store.location}` : ''}`,
+          todo: 'check the disk for errors (dmesg, smartctl) and for load from other programs, and replace it if it is failing. Meanwhile, other nodes lead the partitions where possible',
           sinceMs: slowDisk.sinceMs,
         },
       ]
 
 export const ownStoreCheck: HealthCheck<StatusSources> = {
   name: 'own-store',
-  holds: 'What a node has confirmed rests in its folder, which nobody else holds up or takes away',
+  holds: 'The data directory of each node is intact, and no other program locks, moves or deletes it',
   promisedIn: ['G1', 'stores.md', 'data-directory.md'],
   kind: 'disk',
   severity: 'critical',
@@ -60,7 +60,7 @@ export const ownStoreCheck: HealthCheck<StatusSources> = {
 
 export const diskSpaceCheck: HealthCheck<StatusSources> = {
   name: 'disk-space',
-  holds: 'Each disk has room for what comes',
+  holds: 'Each disk has enough free space',
   promisedIn: ['G1', 'production.md', 'disk-full.md'],
   kind: 'disk',
   severity: 'warning',
@@ -70,7 +70,7 @@ export const diskSpaceCheck: HealthCheck<StatusSources> = {
 
 export const diskSpeedCheck: HealthCheck<StatusSources> = {
   name: 'disk-speed',
-  holds: 'Each disk makes a commit durable in some milliseconds',
+  holds: 'Each disk syncs a commit quickly',
   promisedIn: ['G1', 'performance.md'],
   kind: 'disk',
   severity: 'warning',

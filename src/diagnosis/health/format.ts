@@ -4,14 +4,14 @@ import { controllerPartition } from '../../core/partition-of.ts'
 import type { PartitionCondition } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
 
-/** Formats how long a member has been down, such as `for 35 s (it said: the disk is full)`. */
+/** Formats how long a member has been down, such as `for 35 s (shutdown reason: the disk is full)`. */
 export function formatAbsence(
   { nowMs, shutdownReasonOf }: StatusSources,
   peerId: string,
   since: string,
 ): string {
   const shutdownReason = shutdownReasonOf(peerId)
-  return `for ${formatDuration(nowMs - Date.parse(since))}${shutdownReason === null ? '' : ` (it said: ${shutdownReason})`}`
+  return `for ${formatDuration(nowMs - Date.parse(since))}${shutdownReason === null ? '' : ` (shutdown reason: ${shutdownReason})`}`
 }
 
 /**

@@ -16,7 +16,7 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
     return {
       id,
       what: `${who} is paused, because the cluster was restored`,
-      todo: `if this cluster may call the outside world and the old one is stopped: ${resume}`,
+      todo: `if this cluster may call outside services and the old one is stopped: ${resume}`,
     }
   if (waitsFor === 'level')
     return {

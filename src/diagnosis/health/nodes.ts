@@ -21,7 +21,7 @@ function checkThisNode(sources: StatusSources): Finding[] {
             id: `${self} stops`,
             what: 'this node is stopping, because its store failed',
             because: failure.message,
-            todo: 'cure the disk and start it again; what was acknowledged is on the others',
+            todo: 'fix the disk and restart the node; the other replicas have the acknowledged events',
           },
     )
   }
@@ -43,15 +43,15 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
         return []
       if (sources.only !== undefined && without.length === 0) return []
       const replicas = isMissing
-        ? '. Others have taken its replicas'
+        ? '. Other nodes have taken over its replicas'
         : without.length > 0
-          ? `. Until then a replica of ${formatPartitions(without, { all: partitions, inWords: 'every partition' })} is missing`
+          ? `. Until then, a replica of ${formatPartitions(without, { all: partitions, inWords: 'every partition' })} is missing`
           : ''
       return [
         {
           id: peerId,
           what: `node ${name} (${peerId}) cannot be reached, ${formatAbsence(sources, peerId, unreachableSince ?? '')}`,
-          todo: `start it again, or, if it never comes back, glyn-node members remove ${peerId}${replicas}`,
+          todo: `restart the node. If it is permanently lost, run glyn-node members remove ${peerId}${replicas}`,
           sinceMs: sources.contacts.of(peerId).sinceMs,
         },
       ]
@@ -73,8 +73,8 @@ function checkMemberLinks({ self, state, lostLinks, only }: StatusSources): Find
     left = left.filter(link => !link.includes(worst))
     found.push({
       id: `${worst} without ${others.join()}`,
-      what: `${nameOf(worst)} and ${others.map(nameOf).join(', ')} have no contact with each other, though all of them work`,
-      todo: 'look at the network between them, in both directions: firewalls, routes, addresses. Remove none of them; until then, calls go through other members',
+      what: `${nameOf(worst)} and ${others.map(nameOf).join(', ')} cannot reach each other, although they are running`,
+      todo: 'check the firewalls, routes and addresses between them, in both directions. Do not remove these nodes. Meanwhile, other members relay their calls',
     })
   }
   return found
@@ -86,8 +86,8 @@ const checkLeavingMembers = (sources: StatusSources): Finding[] =>
       ? [
           {
             id: `${peerId} leaves`,
-            what: `node ${name} (${peerId}) is leaving: its replicas move to others first`,
-            todo: 'nothing to do',
+            what: `node ${name} (${peerId}) is leaving: its replicas are moving to other nodes`,
+            todo: 'no action is needed',
             tone: 'passing',
           },
         ]
@@ -98,10 +98,10 @@ function checkMemberAddresses({ state, self, undialable }: StatusSources): Findi
   const nameOf = (peerId: string): string => `${state.nodes.get(peerId)?.name ?? 'node'} (${peerId})`
   const addressesOf = (peerId: string): string =>
     state.nodes.get(peerId)?.addresses.join(', ') || 'no address'
-  const todo = 'start it with --announce and an address that others reach'
+  const todo = 'restart the node with --announce and an address that the other nodes can reach'
   const found: Finding[] = undialable.here.map(peerId => ({
     id: `${peerId} cannot be dialled`,
-    what: `node ${nameOf(peerId)} is in contact, but does not answer at ${addressesOf(peerId)}, so it is given no leadership while another can lead`,
+    what: `node ${nameOf(peerId)} is connected, but cannot be dialled at ${addressesOf(peerId)}, so other nodes are preferred as leaders`,
     todo,
   }))
   if (undialable.there.length === 0) return found
@@ -116,12 +116,12 @@ const renewMs = 14 * 24 * 60 * 60 * 1000
 function checkCertificateExpiry({ self, certificateExpiresMs, nowMs }: StatusSources): Finding[] {
   if (certificateExpiresMs === null || certificateExpiresMs - nowMs > renewMs) return []
   const leftMs = certificateExpiresMs - nowMs
-  const when = leftMs > 0 ? `ends in ${formatDuration(leftMs)}` : `ended ${formatDuration(-leftMs)} ago`
+  const when = leftMs > 0 ? `expires in ${formatDuration(leftMs)}` : `expired ${formatDuration(-leftMs)} ago`
   return [
     {
       id: self,
-      what: `the certificate of the HTTP API ${when}, and callers refuse it then`,
-      todo: 'renew its files: the node reads them again by itself',
+      what: `the TLS certificate of the HTTP API ${when}`,
+      todo: 'renew the certificate, because clients refuse an expired one. The node reloads the files automatically',
     },
   ]
 }
@@ -143,7 +143,7 @@ function checkClockSkew(sources: StatusSources): Finding[] {
       {
         id: 'all',
         what: `the clocks of ${known.map(({ name }) => name).join(', ')} differ by up to ${formatDuration(differenceMs)}, and no majority of them agrees`,
-        todo: 'synchronise them, for example with chrony or systemd-timesyncd',
+        todo: 'synchronise the clocks, for example with chrony or systemd-timesyncd',
       },
     ]
   return off.map(({ name, peerId, ms }) => {
@@ -151,8 +151,8 @@ function checkClockSkew(sources: StatusSources): Finding[] {
     const way = ms > medianMs ? 'ahead of' : 'behind'
     return {
       id: peerId,
-      what: `the clock of ${who} is ${formatDuration(Math.abs(ms - medianMs))} ${way} those of most members`,
-      todo: 'synchronise it, for example with chrony or systemd-timesyncd. It gives events wrong times',
+      what: `the clock of ${who} is ${formatDuration(Math.abs(ms - medianMs))} ${way} the majority of the members`,
+      todo: 'synchronise the clock, for example with chrony or systemd-timesyncd. Until then, events get wrong timestamps',
     }
   })
 }
@@ -165,14 +165,14 @@ const checkUnresponsiveMembers = ({ silent }: StatusSources): Finding[] =>
     if (why === 'older')
       return {
         id,
-        what: `node ${name} runs an older release, which does not say here what is wrong with it`,
-        todo: 'ask it itself, with glyn-node status',
+        what: `node ${name} runs an older release, which does not report its problems to other members`,
+        todo: 'run glyn-node status on that node',
         tone: 'note',
       }
     return {
       id,
-      what: `node ${name} (${peerId}) is in contact, but does not say whether anything is wrong with it`,
-      todo: 'look at its log, its processor and the network between them',
+      what: `node ${name} (${peerId}) is connected, but did not respond to the health check`,
+      todo: 'check its log, its CPU load and the network',
     }
   })
 
@@ -184,15 +184,15 @@ const checkMemberReleases = (sources: StatusSources): Finding[] =>
       : [
           {
             id: node.peerId,
-            what: `node ${node.name} (${node.peerId}) went back to a release that cannot read what the others write, and is kept out`,
-            todo: 'start it with the release of the others',
+            what: `node ${node.name} (${node.peerId}) was downgraded to a release that cannot read the cluster's data, and cannot rejoin`,
+            todo: 'restart it with the release that the other members run',
           },
         ],
   )
 
 export const nodeCheck: HealthCheck<StatusSources> = {
   name: 'node',
-  holds: 'A node that runs serves the cluster that it belongs to',
+  holds: 'Each running node serves its cluster',
   promisedIn: ['production.md', 'library.md'],
   kind: 'node',
   severity: 'critical',
@@ -202,7 +202,7 @@ export const nodeCheck: HealthCheck<StatusSources> = {
 
 export const membersCheck: HealthCheck<StatusSources> = {
   name: 'members',
-  holds: 'Each member is there',
+  holds: 'Each member is reachable',
   promisedIn: ['production.md', 'operations.md'],
   kind: 'member',
   severity: 'warning',
@@ -216,7 +216,7 @@ export const membersCheck: HealthCheck<StatusSources> = {
 
 export const addressesCheck: HealthCheck<StatusSources> = {
   name: 'addresses',
-  holds: 'Each member can be reached by the others at the addresses that it gives',
+  holds: 'Each member can be dialled at the addresses that it announces',
   promisedIn: ['production.md'],
   kind: 'member',
   severity: 'warning',
@@ -226,7 +226,7 @@ export const addressesCheck: HealthCheck<StatusSources> = {
 
 export const answersCheck: HealthCheck<StatusSources> = {
   name: 'answers',
-  holds: 'Each member says what is wrong with it, whichever node is asked',
+  holds: 'Each member reports its problems to the other members',
   promisedIn: ['monitoring.md'],
   kind: 'member',
   severity: 'warning',
@@ -237,7 +237,7 @@ export const answersCheck: HealthCheck<StatusSources> = {
 
 export const linksCheck: HealthCheck<StatusSources> = {
   name: 'links',
-  holds: 'Each member is in contact with each other one',
+  holds: 'Each member can reach every other member',
   promisedIn: ['production.md', 'operations.md'],
   kind: 'member',
   severity: 'warning',
@@ -248,8 +248,7 @@ export const linksCheck: HealthCheck<StatusSources> = {
 
 export const clocksCheck: HealthCheck<StatusSources> = {
   name: 'clocks',
-  holds:
-    'The clocks of the members agree to a second, so that events have right times and timers end when they are due',
+  holds: 'The clocks of the members agree to within a second, so that timestamps and timers are accurate',
   promisedIn: ['operations.md'],
   kind: 'clock',
   severity: 'warning',
@@ -259,7 +258,7 @@ export const clocksCheck: HealthCheck<StatusSources> = {
 
 export const certificateCheck: HealthCheck<StatusSources> = {
   name: 'certificate',
-  holds: 'The certificate of the HTTP API is valid for two more weeks',
+  holds: 'The TLS certificate of the HTTP API is valid for at least two more weeks',
   promisedIn: ['http.md'],
   kind: 'node',
   severity: 'warning',
@@ -269,7 +268,7 @@ export const certificateCheck: HealthCheck<StatusSources> = {
 
 export const releasesCheck: HealthCheck<StatusSources> = {
   name: 'releases',
-  holds: 'Each member can read what the others write',
+  holds: 'Each member runs a release that supports the cluster level',
   promisedIn: ['ARCHITECTURE.md', 'upgrading.md'],
   kind: 'upgrade',
   severity: 'critical',

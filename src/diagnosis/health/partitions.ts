@@ -23,21 +23,20 @@ function checkPartitionQuorums(sources: StatusSources): Finding[] {
   const names = [...missing.values()].map(
     ({ name, peerId, since }) => `${name} (${formatAbsence(sources, peerId, since)})`,
   )
-  const [node, them, theyCome] =
-    names.length === 1 ? ['node', 'it', 'it never comes'] : ['nodes', 'them', 'they never come']
+  const [node, them, theyAre] = names.length === 1 ? ['node', 'it', 'it is'] : ['nodes', 'them', 'they are']
   const waiting = stopped.every(({ id }) => id === controllerPartition)
-    ? 'data partitions work on, but no node can join, leave or be removed'
-    : 'commands wait'
+    ? 'the data partitions still accept commands, but no node can join, leave or be removed'
+    : 'commands are blocked'
   const replaced =
     sources.noContact === null
       ? ''
-      : '. If the others were replaced while this node was away, start it again with --bootstrap <address of a member>'
+      : '. If the other members were replaced while this node was down, restart it with --bootstrap <address of a member>'
   return [
     {
       id: 'majority',
-      what: `${node} ${names.join(', ')} cannot be reached, and without ${them} there is no majority for ${formatPartitions(stopped, { all: partitions, inWords: 'any partition' })}`,
+      what: `${node} ${names.join(', ')} cannot be reached, and without ${them} there is no quorum for ${formatPartitions(stopped, { all: partitions, inWords: 'any partition' })}`,
       because: waiting,
-      todo: `start ${them} again; if ${theyCome} back, see glyn-node recover --help${replaced}`,
+      todo: `restart ${them}. If ${theyAre} permanently lost, see docs/quorum-loss.md and glyn-node recover --help${replaced}`,
     },
   ]
 }
@@ -50,7 +49,7 @@ function checkPartitionLeaders(sources: StatusSources): Finding[] {
     {
       id: 'leader',
       what: `no leader is known for ${formatPartitions(electing, { all: partitions, inWords: 'any partition' })}`,
-      todo: 'an election lasts a second or two; if this stays, look at the logs of its replicas',
+      todo: 'an election takes a second or two; if this persists, check the logs of the replicas',
     },
   ]
 }
@@ -61,8 +60,8 @@ function checkPendingMoves(sources: StatusSources): Finding[] {
   return [
     {
       id: 'moves',
-      what: `replicas of partition ${formatIds([...moving])} are on their way to their wanted places`,
-      todo: 'nothing to do',
+      what: `replicas of partition ${formatIds([...moving])} are moving to their assigned nodes`,
+      todo: 'no action is needed',
       tone: 'passing',
     },
   ]
@@ -87,7 +86,7 @@ function checkReplicaLag(sources: StatusSources): Finding[] {
   return [...groups].map(([peerId, { partitions, most }]) => ({
     id: peerId,
     what: `the replica on ${sources.state.nodes.get(peerId)?.name ?? peerId} of partition ${formatIds(partitions)} is up to ${most} entries behind`,
-    todo: 'it catches up by itself; glyn-node explain shows how far it is',
+    todo: 'it catches up automatically; glyn-node explain shows its progress',
   }))
 }
 
@@ -108,11 +107,11 @@ function checkReplicaCount({ state, store }: StatusSources): Finding[] {
   const hadMore = [...state.nodes.values()].some(({ role, state }) => role === 'full' && state !== 'active')
   const nodes = wanted - count === 1 ? 'another node' : `${wanted - count} more nodes`
   if (!hadMore && wanted === replicasDefault) {
-    const where = count === 1 ? 'on this machine alone' : 'on two machines, and survive the loss of neither'
+    const where = count === 1 ? 'on this machine only' : 'on two machines, and the cluster needs both'
     return [
       {
         id,
-        what: `events are ${where}; with ${nodes}, they survive the loss of any one`,
+        what: `events are stored ${where}; with ${nodes}, the cluster tolerates the loss of any one node`,
         todo: null,
         tone: 'note',
       },
@@ -123,27 +122,30 @@ function checkReplicaCount({ state, store }: StatusSources): Finding[] {
   return [
     {
       id,
-      what: `each event is to be on ${wanted} machines, and there ${count === 1 ? 'is 1' : `are ${count}`}: events survive the loss of ${survives === 0 ? 'none' : survives}`,
-      todo: `start ${nodes}; or, if this is meant, glyn-node settings replicas=${oddAtMost(count)}`,
+      what: `each partition should have ${wanted} replicas, but only ${count === 1 ? '1 node' : `${count} nodes`} can hold one: the cluster tolerates the loss of ${survives === 0 ? 'no node' : survives === 1 ? '1 node' : `${survives} nodes`}`,
+      todo: `start ${nodes}. If the smaller cluster is intended, run glyn-node settings replicas=${oddAtMost(count)}`,
     },
   ]
 }
 
 const stepDescriptions: Readonly<Record<StalledMove['step'], string>> = {
-  'add-learner': 'is to get a copy',
-  promote: 'is to get a vote',
-  demote: 'is to give up its vote',
-  remove: 'is to give up its copy',
-  transfer: 'is to lead',
+  'add-learner': 'should get a replica',
+  promote: 'should become a voter',
+  demote: 'should become a learner',
+  remove: 'should give up its replica',
+  transfer: 'should become the leader',
 }
 const waitDescriptions: Readonly<Record<StalledMove['waitsFor'], readonly [why: string, todo: string]>> = {
-  contact: ['it cannot be reached', 'start it, or look at the network'],
-  copy: ['does not catch up', 'look at its log, its disk and its processor'],
-  majority: ['too few of the others can be reached', 'start them, or look at the network'],
-  room: ['others have to catch up first', 'look at the logs, disks and processors of the new nodes'],
-  keys: ['does not have the keys of all subjects', 'start the members that are missing: they may have them'],
-  commit: ['the step before is not committed', 'look at the logs of its replicas'],
-  takeover: ['does not take over', 'look at its log, its disk and its processor'],
+  contact: ['it cannot be reached', 'start it, or check the network'],
+  copy: ['it is not catching up', 'check its log, its disk and its CPU load'],
+  majority: ['too few of the other voters can be reached', 'start them, or check the network'],
+  room: ['other replicas have to catch up first', 'check the logs, disks and CPU load of the new nodes'],
+  keys: [
+    'it lacks the encryption keys of some subjects',
+    'start the members that are down, which may have the keys',
+  ],
+  commit: ['the previous step is not committed', 'check the logs of the replicas'],
+  takeover: ['it does not take over', 'check its log, its disk and its CPU load'],
 }
 
 /**
@@ -164,7 +166,7 @@ function checkStalledMoves({ stalledMoves, state, contacts, only }: StatusSource
     return [
       {
         id,
-        what: `the move of partition ${formatIds(moves.map(({ partition }) => partition))} has stood still for ${formatDuration(standsMs)}: node ${name} ${stepDescriptions[step]}, and ${why}`,
+        what: `the move of partition ${formatIds(moves.map(({ partition }) => partition))} has been stalled for ${formatDuration(standsMs)}: node ${name} ${stepDescriptions[step]}, but ${why}`,
         todo,
       },
     ]
@@ -173,7 +175,7 @@ function checkStalledMoves({ stalledMoves, state, contacts, only }: StatusSource
 
 export const commandsCheck: HealthCheck<StatusSources> = {
   name: 'commands',
-  holds: 'Each partition has a majority and a leader, and takes commands',
+  holds: 'Each partition has a quorum and a leader, and accepts commands',
   promisedIn: ['README.md', 'cli.md', 'http.md', 'quorum-loss.md'],
   kind: 'partition',
   severity: 'critical',
@@ -184,7 +186,7 @@ export const commandsCheck: HealthCheck<StatusSources> = {
 
 export const copiesCheck: HealthCheck<StatusSources> = {
   name: 'copies',
-  holds: 'Each event is on as many machines as `replicas` says',
+  holds: 'The cluster has enough nodes for the `replicas` setting',
   promisedIn: ['G1', 'production.md', 'replace-node.md'],
   kind: 'replica',
   severity: 'warning',
@@ -194,7 +196,7 @@ export const copiesCheck: HealthCheck<StatusSources> = {
 
 export const placementCheck: HealthCheck<StatusSources> = {
   name: 'placement',
-  holds: 'Replicas and leaderships get to their wanted places',
+  holds: 'Replicas and leaderships move to their assigned nodes',
   promisedIn: ['production.md', 'operations.md'],
   kind: 'replica',
   severity: 'warning',

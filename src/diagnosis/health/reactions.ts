@@ -21,7 +21,8 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     const ofCalls = findCallProblem(reaction)
     if (ofCalls !== undefined) return [ofCalls]
     if (state === 'running' && lost.length === 0 && lagSeconds > secondsBehindMax) {
-      const todo = 'it is slower than the commands, or waits for what it calls'
+      const todo =
+        'it processes events more slowly than they arrive; check its code and the services that it calls'
       return [
         { id: `${kind} ${name}`, what: `${kind} ${name} is ${describeReaderLag(lagSeconds, lag)}`, todo },
       ]
@@ -29,14 +30,14 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     if (state === 'running' || state === 'loading' || lost.length > 0) return []
     const [what, todo] =
       state === 'stopped'
-        ? ['is stopped on a partition that this node leads', 'cure it and start the node again']
+        ? ['is stopped on a partition that this node leads', 'fix the error and restart the node']
         : state === 'failed'
-          ? ['does not load', 'cure its file']
+          ? ['does not load', 'fix its file and restart the node']
           : [
               kind === 'handler'
-                ? `fails at an event, and ${lag === 2 ? 'an entry waits' : `${Math.max(0, lag - 1)} entries wait`} behind it`
-                : `is not getting on, ${lag} entries behind`,
-              'it is tried again by itself; cure what it needs',
+                ? `is failing on an event, and ${lag === 2 ? 'an entry waits' : `${Math.max(0, lag - 1)} entries wait`} behind it`
+                : `is stalled, ${lag} entries behind`,
+              'fix the cause; it is retried automatically',
             ]
     return [{ id: `${kind} ${name}`, what: `${kind} ${name} ${what}`, because: lastError?.message, todo }]
   })
@@ -45,8 +46,8 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     return [
       {
         id: `handler ${name} parked`,
-        what: `handler ${name} has parked ${parked === 1 ? 'an event that it' : `${parked} events that it`} failed at`,
-        todo: `glyn-node handlers parked ${name}; then retry or drop`,
+        what: `handler ${name} has parked ${parked === 1 ? 'a failed event' : `${parked} failed events`}`,
+        todo: `glyn-node handlers parked ${name}; then retry or drop them`,
       },
     ]
   })
@@ -54,7 +55,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     leftBehind.map(other => ({
       id: `${kind} ${name} ${other}`,
       what: `${kind} ${name} is new, and no file defines ${kind} ${other} any more`,
-      todo: `if it is the same under another name, add formerly: '${other}' to its definition, or what ${other} had not done is left undone. If it is another one, glyn-node left-behind hands that over or drops it`,
+      todo: `if you renamed it, add formerly: '${other}' to its definition; otherwise the pending work of ${other} is never done. If the two are unrelated, hand that work over or drop it with glyn-node left-behind`,
       tone: 'note',
     })),
   )
@@ -65,9 +66,9 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
   return [
     {
       id: 'lost',
-      what: `stopped on partition ${partitions}, because the store has lost events that they may have acted on`,
+      what: `handlers or process managers are stopped on partition ${partitions}, because the store has lost events that they may have acted on`,
       because: stopped,
-      todo: 'glyn-node resume-reactions lets them go on with what has come since',
+      todo: 'glyn-node resume-reactions lets them continue with the events that were stored after the loss',
     },
     ...others,
   ]
@@ -85,8 +86,8 @@ function checkSameDefinitions({ running, state }: StatusSources): Finding[] {
     return [
       {
         id: peerId,
-        what: `node ${name} does not have ${missing.join(', ')}, which others run: events of the partitions that it leads wait`,
-        todo: 'bring the files there, and start it again',
+        what: `node ${name} does not have ${missing.join(', ')}, which other nodes run: events in the partitions that it leads are not processed`,
+        todo: 'deploy the files to that node, and restart it',
       },
     ]
   })
@@ -98,14 +99,14 @@ const checkStuckTimers = ({ stuckTimers }: StatusSources): Finding[] =>
     return error === null
       ? {
           id: process,
-          what: `${waiting} of process ${process} cannot fire: this node leads ${timers === 1 ? 'its' : 'their'} partition, and no file here defines that process`,
-          todo: `bring its file, or, where it has another name now, add formerly: '${process}' to its definition, and start the node again; or glyn-node left-behind hands them over or drops them`,
+          what: `${waiting} of process ${process} cannot fire: this node leads ${timers === 1 ? 'its' : 'their'} partition, but has no definition of that process`,
+          todo: `deploy its file and restart the node. If you renamed the process, add formerly: '${process}' to its definition. If you deleted it, hand the timers over or drop them with glyn-node left-behind`,
         }
       : {
           id: `${process} fails`,
           what: `${waiting} of process ${process} ${timers === 1 ? 'is' : 'are'} due and cannot fire`,
           because: error,
-          todo: 'cure that; it is tried again by itself',
+          todo: 'fix the cause; timers are retried automatically',
         }
   })
 
@@ -138,7 +139,7 @@ const checkTimeZones = ({ reactions }: StatusSources): Finding[] =>
 
 export const reactionsCheck: HealthCheck<StatusSources> = {
   name: 'reactions',
-  holds: 'Each event reaches each handler and each process that wants it',
+  holds: 'Each handler and process manager keeps up with its events',
   promisedIn: ['reactions.md', 'handlers.md', 'processes.md'],
   kind: 'reaction',
   severity: 'warning',
@@ -148,7 +149,7 @@ export const reactionsCheck: HealthCheck<StatusSources> = {
 
 export const timersCheck: HealthCheck<StatusSources> = {
   name: 'timers',
-  holds: 'Each timer of a process fires when it is due',
+  holds: 'Each timer of a process manager fires when it is due',
   promisedIn: ['reactions.md', 'timers.md'],
   kind: 'reaction',
   severity: 'warning',
@@ -158,7 +159,7 @@ export const timersCheck: HealthCheck<StatusSources> = {
 
 export const definitionsCheck: HealthCheck<StatusSources> = {
   name: 'definitions',
-  holds: 'Each node has the file of each handler and process, and runs it for the partitions that it leads',
+  holds: 'Each node that can lead has all handlers and process managers',
   promisedIn: ['reactions.md'],
   kind: 'reaction',
   severity: 'warning',

@@ -72,7 +72,7 @@ export function createInspectionApi(init: InspectionInit): InspectionApi {
       return await list.on(peerId, request, { timeoutMs: listTimeoutMs })
     } catch (cause) {
       if (peerId === init.members.self) throw cause
-      const message = `node ${name} (${peerId}) did not say which aggregates it leads: ${messageOf(cause)}`
+      const message = `node ${name} (${peerId}) did not list the aggregates that it leads: ${messageOf(cause)}`
       throw new GlynError('UNAVAILABLE', message, { cause })
     }
   }

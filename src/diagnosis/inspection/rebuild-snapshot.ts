@@ -87,7 +87,13 @@ export async function rebuildSnapshot(needs: RebuildNeeds, work: RebuildWork): P
       const isEvicted = await evictActor(needs, aggregate)
       if (isEvicted && needs.store.latestSnapshot(aggregate)?.state === written.state) return done
     }
-    return { aggregate, result: 'busy', sequence: 0, differences, error: 'it was at work all the time' }
+    return {
+      aggregate,
+      result: 'busy',
+      sequence: 0,
+      differences,
+      error: 'the aggregate was busy during every attempt',
+    }
   } catch (error) {
     // Loss of leadership and store failures propagate to the caller. An unreadable history is a result of the
     // rebuild.

@@ -75,7 +75,7 @@ export function createSharedInspection(needs: SharedInspectionNeeds, store: Shar
       const partition = needs.partitionOf(aggregate)
       const { leader } = needs.table.leaderOf(partition)
       if (leader === null)
-        throw new GlynError('UNAVAILABLE', `no leader of partition ${partition} is known just now`)
+        throw new GlynError('UNAVAILABLE', `no leader of partition ${partition} is currently known`)
       const [sequence = 0] = await store.sequences([aggregate])
       const first = await eventAt(aggregate, Math.min(1, sequence))
       const last = await eventAt(aggregate, sequence)
@@ -99,7 +99,7 @@ export function createSharedInspection(needs: SharedInspectionNeeds, store: Shar
       Promise.reject(
         new GlynError(
           'INVALID_ARGUMENT',
-          `snapshots rest in ${store.location}; allowed: to delete them there, and each is made again when it is due`,
+          `snapshots in a shared store cannot be rebuilt on request; delete them in ${store.location}, and each is recreated when it is next due`,
         ),
       ),
   }

@@ -50,7 +50,7 @@ export function createSnapshotRebuilder(needs: RebuildNeeds): SnapshotRebuilder 
     if (jobs.size >= jobsMax)
       throw new GlynError(
         'OVERLOADED',
-        `${jobs.size} snapshots are being made again here; allowed: ${jobsMax}`,
+        `${jobs.size} snapshots are already being rebuilt on this node; allowed: ${jobsMax}`,
       )
     const progress = { sequence: 0 }
     const promise = rebuildSnapshot(needs, {

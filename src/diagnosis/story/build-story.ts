@@ -99,12 +99,12 @@ async function findStart(sources: StorySources, of: string): Promise<StoryStart 
   if (events.length === 0 && lookedBackTo !== null)
     throw new GlynError(
       'TIMEOUT',
-      `${of} is not found since ${lookedBackTo}, and nobody has looked for it before that yet; ask again to go on`,
+      `${of} was not found after ${lookedBackTo}, and older events have not been searched yet; repeat the request to continue the search`,
     )
   if (events.length === 0) return null
   const notes = [
-    ...(lookedBackTo === null ? [] : [`Nobody has looked for ${of} before ${lookedBackTo}.`]),
-    ...(ids.length > eventsMax ? [`Of ${of}, the first ${eventsMax} events are told.`] : []),
+    ...(lookedBackTo === null ? [] : [`Events before ${lookedBackTo} have not been searched for ${of} yet.`]),
+    ...(ids.length > eventsMax ? [`Only the first ${eventsMax} events of ${of} are shown.`] : []),
   ]
   const kind = events.some(({ commandId }) => commandId === of) ? 'command' : 'correlation'
   return { about: { kind, id: of }, events, notes }
@@ -129,7 +129,7 @@ const namedMax = 5
 function describeUnreachable(unreachable: ReadonlyMap<string, AggregateKey>): string {
   const named = [...unreachable.keys()].slice(0, namedMax).join(', ')
   const more = unreachable.size > namedMax ? ` and ${unreachable.size - namedMax} more` : ''
-  return `${named}${more} could not be asked, because no leader can be reached`
+  return `${named}${more} could not be read, because no leader can be reached`
 }
 
 /**
@@ -186,11 +186,13 @@ export async function buildStory(
   const firstMs = Math.min(...beginning.events.map(({ time }) => Date.parse(time)))
   const effects = await sources.finder.effects(firstMs)
   if (effects.lookedBackTo !== null)
-    notes.add(`What handlers have sent before ${effects.lookedBackTo} is not told yet; ask again.`)
+    notes.add(
+      `Commands that handlers sent before ${effects.lookedBackTo} are not shown yet. Repeat the request to continue the search.`,
+    )
 
   const isFull = (more = 1): boolean => {
     if (boxes.size + more <= boxesMax) return false
-    notes.add(`It has more than ${boxesMax} steps, and the others are left out.`)
+    notes.add(`The story has more than ${boxesMax} steps, and the rest are left out.`)
     return true
   }
 
@@ -296,7 +298,7 @@ export async function buildStory(
       boxes.set(box.id, box)
     }
   if (sources.unreachable.size > 0)
-    notes.add(`Without what others know: ${describeUnreachable(sources.unreachable)}.`)
+    notes.add(`The story is incomplete: ${describeUnreachable(sources.unreachable)}.`)
   return { about: beginning.about, ...arrange([...boxes.values()], aggregate), notes: [...notes] }
 }
 

@@ -116,7 +116,7 @@ const titleOf = ({ input }: Reacted): string => {
     case 'rejection':
       return `refused: ${input.code}`
     case 'none':
-      return 'what had waited'
+      return 'internal step'
   }
 }
 

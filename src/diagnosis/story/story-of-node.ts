@@ -98,7 +98,7 @@ export function createStoryApi(needs: StoryNeeds): Pick<NodeApi, 'story' | 'find
       if (story !== null) return story
       throw new GlynError(
         'ENTITY_NOT_FOUND',
-        `no aggregate, event, command or correlation is ${JSON.stringify(of)}; an aggregate is named with its type, such as order/o-300`,
+        `no aggregate, event, command or correlation has the id ${JSON.stringify(of)}; name an aggregate with its type, such as order/o-300`,
       )
     },
   }

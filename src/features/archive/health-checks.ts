@@ -8,12 +8,12 @@ import { checkOffloadedEvents } from './health/offloaded-events.ts'
 
 export const archiveCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'archive',
-  holds: 'The archive has everything but the last seconds',
+  holds: 'The archive and the key copy are up to date',
   promisedIn: ['key-copies.md', 'object-storage.md', 'archive.md'],
   kind: 'backup',
   severity: 'warning',
   gracePeriodMs: 60_000,
-  gracePeriodAdvice: 'it is tried again all the time',
+  gracePeriodAdvice: 'this is retried automatically',
   reportedWithinMs: 130_000,
   find: sources => [...checkArchiveLag(sources), ...checkKeyCopyHealth(sources)],
 }
@@ -31,7 +31,7 @@ export const archiveRestorableCheck: HealthCheck<ArchiveHealthSources> = {
 
 export const sameArchiveCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'same-archive',
-  holds: 'Each member can go on with the archive',
+  holds: 'Each member can take over writing the archive',
   promisedIn: ['archive.md'],
   kind: 'backup',
   severity: 'warning',
@@ -43,7 +43,7 @@ export const sameArchiveCheck: HealthCheck<ArchiveHealthSources> = {
 
 export const oldEventsCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'old-events',
-  holds: 'Events that rest in the archive only are whole there, and can be read',
+  holds: 'Offloaded events are intact and readable in the archive',
   promisedIn: ['archive-repair.md', 'tiered-storage.md'],
   kind: 'backup',
   severity: 'warning',

@@ -33,7 +33,7 @@ export function checkBackupAge({ state, store, nowMs, running }: BackupHealthSou
     const createdMs = createdAt(state.settings?.clusterId ?? '')
     if (!isOnMachines || createdMs === undefined || nowMs - createdMs < withoutMsMax) return []
     const what =
-      'this cluster was never told of a backup. Replicas do not replace one: a mistake reaches all of them'
+      'no backup of this cluster has been recorded. Replication is not a backup, because a mistake reaches every replica'
     return [{ id: 'none', what, todo: 'see glyn-node backup --help', tone: 'note' }]
   }
   if (!isOnMachines && !last.isRepeated) return []
@@ -45,7 +45,7 @@ export function checkBackupAge({ state, store, nowMs, running }: BackupHealthSou
     {
       id: 'late',
       what: `the newest backup is ${formatDuration(nowMs - lastMs)} old`,
-      todo: 'look at what the timer of glyn-node backup says, or make one',
+      todo: 'check the scheduled job that runs glyn-node backup, and make a backup now',
       sinceMs: dueMs,
     },
   ]
@@ -69,7 +69,7 @@ function createdAt(clusterId: string): number | undefined {
 
 export const backupsCheck: HealthCheck<BackupHealthSources> = {
   name: 'backups',
-  holds: 'There is a backup that is not much older than usual',
+  holds: 'The newest backup is not overdue',
   promisedIn: ['moving.md'],
   kind: 'backup',
   severity: 'warning',

@@ -18,13 +18,13 @@ const checkDuplicateClaims = ({ duplicateClaims }: ClaimsHealthSources): Finding
     return {
       id: type,
       what: `${count === 1 ? 'a unique value has' : `${count} unique values have`} two holders: ${named.join(', ')}${more}`,
-      todo: `change one of the two with a command; glyn-node claims ${type} lists all of them, with the values`,
+      todo: `send a command that changes one of the two aggregates; glyn-node claims ${type} lists all duplicates with their values`,
     }
   })
 
 export const claimedOnceCheck: HealthCheck<ClaimsHealthSources> = {
   name: 'claimed-once',
-  holds: 'After a change of `claims`, no two aggregates hold the same',
+  holds: 'After a change of `claims`, no two aggregates hold the same unique value',
   promisedIn: ['unique.md'],
   kind: 'plugin',
   severity: 'critical',

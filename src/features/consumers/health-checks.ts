@@ -25,36 +25,36 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
     else if (lag > 0 && silentSeconds >= silentSecondsMax)
       problems.push({
         id: name,
-        what: `consumer ${name} is ${lag} entries behind, and no program has asked for its events for ${formatDuration(silentSeconds * 1000)}`,
-        todo: `start its program, or, if nobody needs it any more, glyn-node consumers remove ${name}`,
+        what: `consumer ${name} is ${lag} entries behind, and no worker has polled it for ${formatDuration(silentSeconds * 1000)}`,
+        todo: `start a worker. If the consumer is no longer needed, run glyn-node consumers remove ${name}`,
         sinceMs: nowMs - silentSeconds * 1000,
       })
     else if (state === 'retrying')
       problems.push({
         id: name,
-        what: `consumer ${name} failed at an event, which is tried again`,
+        what: `consumer ${name} is retrying a failed event`,
         because: lastError?.message,
-        todo: 'later events of its partition wait',
+        todo: 'fix the worker; later events of that partition wait',
       })
     else if (lagSeconds > secondsBehindMax)
       problems.push({
         id: name,
         what: `consumer ${name} is ${describeReaderLag(lagSeconds, lag)}`,
-        todo: 'its programs are slower than the commands, or one of them holds on to events',
+        todo: 'add workers, or check for a worker that does not acknowledge its events',
         sinceMs: nowMs - lagSeconds * 1000,
       })
     if (parked > 0)
       problems.push({
         id: `${name} parked`,
-        what: `consumer ${name} has parked ${parked === 1 ? 'an event that it' : `${parked} events that it`} failed at`,
-        todo: `glyn-node consumers parked ${name}; then retry or drop`,
+        what: `consumer ${name} has parked ${parked === 1 ? 'a failed event' : `${parked} failed events`}`,
+        todo: `glyn-node consumers parked ${name}; then retry or drop them`,
       })
     return problems
   })
 
 export const consumersCheck: HealthCheck<ConsumerHealthSources> = {
   name: 'consumers',
-  holds: 'Each event reaches each named consumer',
+  holds: 'Each named consumer keeps up with its events',
   promisedIn: ['consumers.md'],
   kind: 'consumer',
   severity: 'warning',

@@ -14,21 +14,23 @@ const checkRefusedCommands = ({ reactions }: DeadLetterHealthSources): Finding[]
     if (isActivity === true) {
       const id = activityProcess(formerly)
       const what = `${refused === 1 ? 'a command' : `${refused} commands`} of activity ${name} did not take effect`
-      return [{ id, what, todo: `glyn-node processes refused ${id} says why; then retry or drop` }]
+      return [
+        { id, what, todo: `glyn-node processes refused ${id} shows the reasons; then retry or drop them` },
+      ]
     }
     const commands = refused === 1 ? 'a command or an event' : `${refused} commands or events`
     return [
       {
         id: name,
         what: `${commands} of process ${name} ${refused === 1 ? 'was' : 'were'} refused`,
-        todo: `glyn-node processes refused ${name} says why; then retry or drop`,
+        todo: `glyn-node processes refused ${name} shows the reasons; then retry or drop them`,
       },
     ]
   })
 
 export const processCommandsCheck: HealthCheck<DeadLetterHealthSources> = {
   name: 'process-commands',
-  holds: 'What a process decides is done',
+  holds: 'No refused command of a process manager or an activity is waiting for an operator',
   promisedIn: ['failed-events.md'],
   kind: 'reaction',
   severity: 'warning',

@@ -26,9 +26,9 @@ function checkCausalOrder({ self, unordered }: OrderingHealthSources): Finding[]
   return [
     {
       id: `${self} causes`,
-      what: `since ${since}, handlers and processes on this node do not wait for the order of events: what ${events} lead to may come before them in queries with \`order: 'cluster'\``,
-      because: why ?? `the leader of partition ${cutsPartition} has not heard of these events`,
-      todo: `they wait again as soon as the leader of partition ${cutsPartition} can be reached and hears of them; glyn-node status says what is wrong with partitions and links`,
+      what: `since ${since}, handlers and processes on this node do not wait for the global order: the effects of ${events} may appear before those events in queries with \`order: 'cluster'\``,
+      because: why ?? `the leader of partition ${cutsPartition} has not seen these events`,
+      todo: `fix the partition and network problems that glyn-node status reports. Ordering resumes once the leader of partition ${cutsPartition} is reachable and sees these events`,
       sinceMs,
     },
   ]
@@ -36,7 +36,7 @@ function checkCausalOrder({ self, unordered }: OrderingHealthSources): Finding[]
 
 export const causesCheck: HealthCheck<OrderingHealthSources> = {
   name: 'causes',
-  holds: "With `order: 'cluster'`, what an event leads to comes after it",
+  holds: "With `order: 'cluster'`, an effect is ordered after its cause",
   promisedIn: ['global-order.md'],
   kind: 'reaction',
   severity: 'warning',

@@ -21,11 +21,11 @@ const checkQueryHealth = ({ queries }: QueryHealthSources): Finding[] => [
   ...queries.flatMap(query => findBuild(query) ?? []),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []
-    const behind = held === 0 ? '' : `, and ${held} are held back behind them`
+    const behind = held === 0 ? '' : `, and is holding back ${held} more`
     return [
       {
         id: `${name} parked`,
-        what: `query ${name} has parked ${parked} entries that it failed at${behind}`,
+        what: `query ${name} has parked ${parked === 1 ? '1 failed entry' : `${parked} failed entries`}${behind}`,
         todo: `glyn-node queries parked ${name}; then retry or drop them`,
       },
     ]
@@ -69,13 +69,13 @@ function findQueryProblem(query: QueryStatus): Finding | null {
   return {
     id: name,
     what: `query ${name} is ${lag} entries behind`,
-    todo: 'it catches up; if this grows, its handle is slower than the commands',
+    todo: 'it is catching up; if the lag grows, its handle function is too slow for the rate of events',
   }
 }
 
 export const queriesCheck: HealthCheck<QueryHealthSources> = {
   name: 'queries',
-  holds: 'Each event reaches each query on every node',
+  holds: 'Each query keeps up with its events on every node',
   promisedIn: ['G4', 'G6', 'queries.md', 'pubsub.md'],
   kind: 'query',
   severity: 'warning',

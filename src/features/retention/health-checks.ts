@@ -50,12 +50,12 @@ export const checkRetentionBlockingQueries = ({
   retentionBlockingQueries: queries = [],
 }: RetentionHealthSources): Finding[] =>
   queries.map(({ name, form, types, mayLack }) => {
-    const lacks = mayLack ? '; if any were removed before it came, it lacks them' : ''
-    const say = `${form === 'function' ? 'write it with defineQuery, and ' : ''}say needsEnded: false in it`
+    const lacks = mayLack ? '; it lacks any that were removed before it was added' : ''
+    const declare = `${form === 'function' ? 'write it with defineQuery, and ' : ''}set needsEnded: false in its definition`
     return {
       id: name,
-      what: `query ${name} needs all events of ${types.join(', ')} when it is built again, so ends and carry remove none of them${lacks}`,
-      todo: `${say}, or leave the type out of its filter. To keep all events and spare the disks, take --keep-local instead of ends and carry`,
+      what: `query ${name} needs all events of ${types.join(', ')} for a rebuild, so ends and carry remove none of them${lacks}`,
+      todo: `${declare}, or remove the type from its filter. To keep all events but save disk space, use --keep-local instead of ends and carry`,
     }
   })
 
@@ -69,7 +69,7 @@ const checkBlockedRemovals = ({ blockedRemovals = [], nowMs }: RetentionHealthSo
     if (by.length === 0) return []
     return {
       id: `${owner} ${id ?? ''}`,
-      what: `events of ${id === null ? owner : `${owner} ${id}`} stay, although their time is over`,
+      what: `events of ${id === null ? owner : `${owner} ${id}`} stay in the store, although they have expired`,
       because: by
         .map(({ text, nodes }) => (nodes.length === 0 ? text : `${text} (${nodes.join(', ')})`))
         .join('; '),
@@ -81,7 +81,7 @@ const checkBlockedRemovals = ({ blockedRemovals = [], nowMs }: RetentionHealthSo
 
 export const endsAllowedCheck: HealthCheck<RetentionHealthSources> = {
   name: 'ends-allowed',
-  holds: 'No query needs the events that `ends` and `carry` are to remove',
+  holds: 'No query needs the events that `ends` and `carry` remove',
   promisedIn: ['retention.md'],
   kind: 'plugin',
   severity: 'warning',
@@ -91,12 +91,12 @@ export const endsAllowedCheck: HealthCheck<RetentionHealthSources> = {
 
 export const endsCheck: HealthCheck<RetentionHealthSources> = {
   name: 'ends',
-  holds: 'Events are removed when their time is over',
+  holds: 'Expired events are removed',
   promisedIn: ['retention.md'],
   kind: 'history',
   severity: 'info',
   gracePeriodMs: 600_000,
-  gracePeriodAdvice: 'it is tried again all the time',
+  gracePeriodAdvice: 'this is retried automatically',
   reportedWithinMs: 660_000 + healthCheckIntervalMs,
   find: checkBlockedRemovals,
 }

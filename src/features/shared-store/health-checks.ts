@@ -25,13 +25,13 @@ function checkSharedStoreHealth({ store, truncations, nowMs }: SharedStoreHealth
   const more =
     others.length === 0
       ? ''
-      : `, and some of partition ${formatIds(others.map(({ partition }) => partition))}`
+      : `, and also entries of partition ${formatIds(others.map(({ partition }) => partition))}`
   return [
     ...problems,
     {
       id: `lost ${first.partition} ${first.lostIndex}`,
-      what: `${describeTruncation(first)}${more}, noticed ${new Date(first.timeMs).toISOString()}`,
-      todo: 'it failed over to a standby that lagged, or an older copy was restored. Their commands had been acknowledged: send them again',
+      what: `${describeTruncation(first)}${more}, detected at ${new Date(first.timeMs).toISOString()}`,
+      todo: 'the database failed over to a lagging standby, or was restored from a backup. The lost commands had been acknowledged, so send them again',
       sinceMs: first.timeMs,
     },
   ]
@@ -39,7 +39,7 @@ function checkSharedStoreHealth({ store, truncations, nowMs }: SharedStoreHealth
 
 export const sharedStoreCheck: HealthCheck<SharedStoreHealthSources> = {
   name: 'shared-store',
-  holds: 'The shared store answers, and keeps what it has confirmed',
+  holds: 'The shared store is reachable, and has lost no acknowledged events',
   promisedIn: ['G1', 'stores.md', 'custom-store.md'],
   kind: 'store',
   severity: 'critical',

@@ -36,7 +36,7 @@ t.test('a member that could not take over the archive is reported', async t => {
       .join()
   t.equal(found({}), '')
   t.equal(found({ increments: null }), '', 'the member has not counted the increments yet')
-  t.match(found(null), /node b has no archive, and node a file:/)
+  t.match(found(null), /node b has no archive, and node a has file:/)
   t.match(found({ location: 'file:///other' }), /node b has the archive file:\/\/\/other/)
   t.match(found({ increments: 0 }), /node b finds nothing in the archive/)
   t.equal(found({ increments: 250 }), '')
@@ -62,7 +62,7 @@ t.test('damage, an unreachable archive and blocked offloading are reported', t =
       .map(({ tone, what }) => `${tone ?? 'lost'}: ${what}`)
       .join()
   t.equal(found({ damage: null, left }), '')
-  t.match(found({ damage: 'it is cut off' }), /^lost: node a has found the archive .* damaged/)
+  t.match(found({ damage: 'it is cut off' }), /^lost: node a has found damage in the archive /)
   t.match(found({ left: { ...left, problem: 'no folder' } }), /^lost: old events that node a has offloaded/)
   t.match(
     found({ left: { ...left, heldUpBy: 'query balance has not read them' } }),

@@ -103,7 +103,7 @@ t.test('a handler and a consumer that wait for a slow archive are told so', t =>
     const problems = await problemsOf(node)
     t.match(problems, /handler mail is waiting for the archive/)
     t.match(problems, /consumer billing is waiting for the archive/)
-    t.notMatch(problems, /fails at an event|slower than|parked/)
+    t.notMatch(problems, /failing on an event|retrying a failed event|more slowly than|add workers|parked/)
     world.bucket(archive).fault = undefined
     await world.until(() => handled === 30, 'the handler has all events', { withinMs: 600_000 })
   }),

@@ -47,7 +47,7 @@ t.test('sealed data on the move', { timeout: 300_000 }, async t => {
     const options = { dataDirectory: join(folder, 'a'), configDirectory: null, deep: true }
     const [replay] = await checkReplay(store, { bindings, ends, options })
     t.match(replay, {
-      text: /2 aggregates, .*; 2 aggregates only up to the first event that rests encrypted/,
+      text: /2 aggregates, .*; 2 aggregates only up to the first encrypted event/,
     })
   })
 

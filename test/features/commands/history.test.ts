@@ -168,7 +168,7 @@ t.test('all readers see a renamed event type under its new name', t =>
     t.match(
       notes.filter(note => note.includes('Paid')),
       ['query', 'handler', 'process'].map(
-        kind => new RegExp(`^the filter of ${kind} late names Paid, which is Settled now`),
+        kind => new RegExp(`^the filter of ${kind} late names Paid, which is now Settled`),
       ),
     )
     await pay(node, 'a')
@@ -229,7 +229,7 @@ t.test(
       t.match(await node.status(), {
         quarantined: { count: 1, first: [found] },
         problems: [
-          /1 aggregate is quarantined, and takes no commands: account\/new \(event 1, Paid v2\)/,
+          /1 aggregate is quarantined, and accepts no commands: account\/new \(event 1, Paid v2\)/,
           atStart,
         ],
       })
@@ -268,7 +268,7 @@ t.test('undeclared event types and aggregate types without code are reported at 
     await world.stop('a')
     const without = await world.start('a', { aggregates: [counter] })
     t.match((await without.status()).problems, [
-      /the history has 1 event of account, and no aggregate of that type is loaded/,
+      /the history has 1 event of account, but no aggregate of that type is loaded/,
     ])
   }),
 )

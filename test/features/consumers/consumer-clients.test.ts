@@ -119,7 +119,7 @@ t.test('over HTTP: pull, fail until it is parked, drop; begin anew; remove', asy
   t.match(await ask('POST', '/http/ack', { lease, trough: event }), { status: 400 })
   t.match(await ask('GET', '/http/parked'), { body: [{ event, message: 'no ink', state: 'parked' }] })
   const { problems } = await node.status()
-  t.match(problems, [/consumer http has parked an event that it failed at: glyn-node consumers parked http/])
+  t.match(problems, [/consumer http has parked a failed event: glyn-node consumers parked http/])
   t.match(await ask('POST', '/http/parked/drop', { of: 'none' }), { status: 404 })
   t.match(await ask('POST', '/http/parked/drop', { of: event }), { body: { handled: 1 } })
   t.match(await ask('POST', '/http/reset', { from: 'now' }), { body: { from: 'now', lag: 0, parked: 0 } })

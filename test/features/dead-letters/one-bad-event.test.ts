@@ -250,7 +250,7 @@ t.test('a handler with one bad address sends all other mail', async t => {
   await eventually(() => sent.length === 3, 'the others have theirs')
   await eventually(async () => (await node.handlers.parked('mail')).length === 1, 'one is parked')
   t.match(await node.handlers.parked('mail'), [{ event: 'order/bad/1', message: '550 no such mailbox' }])
-  t.match(await problems(), [/handler mail has parked an event that it failed at: .*handlers parked mail/])
+  t.match(await problems(), [/handler mail has parked a failed event: .*handlers parked mail/])
   await t.rejects(node.handlers.retryParked('mail', { of: 'a' }), { code: 'ENTITY_NOT_FOUND' })
   await t.rejects(node.handlers.parked('mial'), { code: 'ENTITY_NOT_FOUND', message: /loaded: mail/ })
   const folder = await createFolder(t)

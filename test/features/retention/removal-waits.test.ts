@@ -146,7 +146,7 @@ t.test('retention that waits for a timer is a note, and does not hide a handler 
 t.test('retention that waits for the next round of the archive is not reported, but a long outage is', t =>
   onVirtualTime(t, async world => {
     const node = await world.start('a', { aggregates, archive: 's3://archive', partitions: 1 })
-    const reported = async () => (await node.status()).problems.filter(text => text.includes('time is over'))
+    const reported = async () => (await node.status()).problems.filter(text => text.includes('have expired'))
     await world.advance(15_000)
     await send(node, 'first', 'Delivered')
     const seen = new Set<string>()

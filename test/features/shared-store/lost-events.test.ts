@@ -61,7 +61,7 @@ t.test('queries are rebuilt, subscriptions end, and aggregates continue from the
     t.match(await node.status(), {
       queries: [{ state: 'running', building: null }],
       problems: [
-        /^the store lost entries 3 to 4 of partition 1, with counter\/a\/3, counter\/a\/4, noticed /,
+        /^the store lost entries 3 to 4 of partition 1, with counter\/a\/3, counter\/a\/4, detected at /,
       ],
     })
     await world.stop('a')
@@ -136,7 +136,7 @@ t.test('handlers and processes stop until an operator resumes them, also after a
     await add(node, 'a', 4)
     t.match((await node.status()).problems, [
       /^the store lost entries \d+ to \d+ of partition 1, with counter\/a\/2, /,
-      /^stopped on partition 1, because .* acted on: handler mails, process mirror\. glyn-node resume-reactions /,
+      /^handlers or process managers are stopped on partition 1, because .* acted on: handler mails, process mirror\. glyn-node resume-reactions /,
     ])
     t.same(handled, [1, 2], 'they do nothing by themselves')
     t.equal(await mirrored(node), 1)

@@ -59,7 +59,7 @@ t.test('the config folder: a present once, and a report with a key for a large d
   const { problems } = await node.status()
   // The manual does not show the aggregates of these.
   const named = problems.map(
-    text => /^the filter of process (\S+ names \S+), which no aggregate file/.exec(text)?.[1] ?? text,
+    text => /^the filter of process (\S+ names \S+), which matches no aggregate/.exec(text)?.[1] ?? text,
   )
   t.strictSame(named.toSorted(), [
     'cleaning names room',

@@ -20,7 +20,7 @@ export function checkArchiveLag({ self, running, nowMs }: ArchiveHealthSources):
   if (problem === null && copying !== null) {
     const percent = Math.floor((100 * copying.done) / copying.total)
     const what = `the history is being copied to the archive ${location}`
-    return [{ id: 'copying', what, todo: `${percent} % are there`, tone: 'passing' }]
+    return [{ id: 'copying', what, todo: `${percent} % done`, tone: 'passing' }]
   }
   if (problem === null && (behindMs ?? 0) < behindMsMax) return []
   const todo = 'fix the cause; the missing events stay on the nodes and are copied automatically'
@@ -47,7 +47,7 @@ export function checkArchiveLocations({ self, running, silent, state }: ArchiveH
   const writer = running.find(({ archive }) => archive?.isWriter === true)
   const older = silent.find(({ why }) => why === 'older')
   if (writer === undefined && older !== undefined && here?.archive != null) {
-    const what = `nothing is copied to the archive ${here.archive.location}: node ${older.name} runs an earlier release, which cannot do that, and seems to lead the controller`
+    const what = `nothing is copied to the archive ${here.archive.location}: node ${older.name} runs an earlier release, which cannot do that, and appears to lead the controller`
     return [{ id: older.peerId, what, todo: 'upgrade it' }]
   }
   const copying = writer ?? here
@@ -59,7 +59,7 @@ export function checkArchiveLocations({ self, running, silent, state }: ArchiveH
       return []
     const other = archive?.location ?? null
     if (other !== location) {
-      const what = `node ${name} has ${other === null ? 'no archive' : `the archive ${other}`}, and node ${copying.name} ${location === null ? 'none' : location}. Only the leader of the controller copies`
+      const what = `node ${name} has ${other === null ? 'no archive' : `the archive ${other}`}, and node ${copying.name} has ${location === null ? 'none' : location}. Only the leader of the controller writes the archive`
       return [{ id: peerId, what, todo: 'start all members with the same --archive' }]
     }
     if (archive === null) return []
@@ -74,12 +74,12 @@ export function checkArchiveLocations({ self, running, silent, state }: ArchiveH
         {
           id: peerId,
           what,
-          todo: `mount the same folder on both: what ${copying.name} has may be its own disk`,
+          todo: `mount the same folder on both nodes; ${copying.name} may be writing to its local disk`,
         },
       ]
     }
     if (archive.increments !== 0 || writerIncrements < emptyMax) return []
     const what = `node ${name} finds nothing in the archive ${location}, where node ${copying.name} has written`
-    return [{ id: peerId, what, todo: 'mount the same folder there' }]
+    return [{ id: peerId, what, todo: 'mount the same folder on that node' }]
   })
 }

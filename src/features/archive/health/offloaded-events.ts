@@ -14,7 +14,7 @@ export function checkOffloadedEvents({ running }: ArchiveHealthSources): Finding
         : [
             {
               id: `${peerId}/damage`,
-              what: `node ${name} has found the archive ${location} damaged`,
+              what: `node ${name} has found damage in the archive ${location}`,
               because: damage,
               todo: 'the writer repairs it if a node still has those events. Otherwise put the object back from a copy of the archive, and run glyn-node archive repair. Until then, glyn-node restore recovers everything except the damaged range, and no event is offloaded to a damaged object',
             },
