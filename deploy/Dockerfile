@@ -1,5 +1,5 @@
 # An image that runs a node. In a checkout:  docker build -f deploy/Dockerfile -t glyn-node .
-# It needs nothing but GLYN_… variables. Your aggregates and queries belong into /app/config: mount them there, or build on this image:
+# Configure it with GLYN_… variables. Mount your aggregates and queries at /app/config, or extend this image:
 #   FROM glyn-node
 #   COPY config config
 #   RUN npm install @aws-sdk/client-s3          (for GLYN_ARCHIVE=s3://bucket/prefix)

@@ -1,4 +1,4 @@
-# Each alert of alerts.yaml fires when it should: `promtool test rules alerts.test.yaml`.
+# Tests that each alert of alerts.yaml fires when it should. Run `promtool test rules alerts.test.yaml`.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 
@@ -22,14 +22,14 @@ tests:
       - { series: 'glyn_query_state{instance="a",query="balance",state="running"}', values: 1x60 }
       - { series: 'glyn_query_lag_seconds{instance="a",query="balance"}', values: 2x60 }
       - { series: 'glyn_promise_lost{instance="a",promise="copies",severity="warning"}', values: 0x60 }
-      # Of three members, b is off.
+      # The clock of one of the three members, b, is wrong.
       - { series: 'glyn_clock_offset_seconds{instance="a",member="a"}', values: 0x60 }
       - { series: 'glyn_clock_offset_seconds{instance="a",member="b"}', values: 35x60 }
       - { series: 'glyn_clock_offset_seconds{instance="a",member="c"}', values: 0.02x60 }
     promql_expr_test:
       - { eval_time: 1h, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
 
-  - name: a node is gone, and no majority is left
+  - name: a node is down, and the quorum is lost
     interval: 1m
     input_series:
       - { series: 'up{job="glyn-node",instance="b"}', values: 0x60 }
@@ -42,7 +42,7 @@ tests:
       - { series: 'glyn_command_seconds_bucket{instance="a",le="10"}', values: 0+100x60 }
       - { series: 'glyn_command_seconds_bucket{instance="a",le="+Inf"}', values: 0+100x60 }
       - { series: 'up{job="glyn-node",instance="a"}', values: 1x60 }
-      # Other alerts tell it.
+      # Other alerts cover this health check.
       - { series: 'glyn_promise_lost{instance="a",promise="members",severity="warning"}', values: 2x60 }
     alert_rule_test:
       - eval_time: 1m
@@ -50,15 +50,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: 33 partitions accept no commands
-              description: A majority of their voters is missing. Start the missing nodes; `glyn-node status` names them.
+              summary: "33 partitions have no leader, and accept no commands"
+              description: "They have probably lost their quorum. Start the unreachable nodes, which `glyn-node status` names. See docs/quorum-loss.md"
       - eval_time: 12m
         alertname: GlynCommandsFail
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: 38% of the commands fail
-              description: "`sum by (code) (rate(glyn_command_errors_total[5m]))` names the reasons: see docs/errors.md, and `glyn-node status`."
+              summary: "38% of the commands fail"
+              description: "Find the error codes with `sum by (code) (rate(glyn_command_errors_total[5m]))`, and run `glyn-node status`. See docs/troubleshooting.md#commands-fail-or-are-slow"
     promql_expr_test:
       - eval_time: 59m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -87,10 +87,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: No node answers, or Prometheus knows none with the job glyn-node
-              description: Nothing takes commands, and nothing watches the cluster. Start the nodes; their logs say why they ended. See docs/operations.md.
+              summary: "No node responds, or Prometheus has no targets in the job glyn-node"
+              description: "Commands fail, and no other alert can fire. Check the scrape job, read the logs of the nodes, and start them. See docs/troubleshooting.md#a-node-does-not-start-or-exits"
 
-  - name: a promise is broken that has no alert of its own, and two nodes see it
+  - name: a health check without an alert of its own fails on two nodes
     interval: 1m
     input_series:
       - { series: 'up{job="glyn-node",instance="a"}', values: 1x60 }
@@ -102,8 +102,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, promise: copies }
             exp_annotations:
-              summary: "A protection is gone, or a promise is broken: copies"
-              description: "`glyn-node status` on any node says what is wrong, on which node, since when, and what to do."
+              summary: "The health check copies fails"
+              description: "Run `glyn-node status` on any node. It shows the problem, the affected nodes and the fix. See docs/monitoring.md#health-checks"
 
   - name: everything else that can go wrong
     interval: 1m
@@ -155,7 +155,7 @@ tests:
           - { labels: '{alertname="GlynConsumerParked"}', value: 1 }
           - { labels: '{alertname="GlynAggregatesQuarantined"}', value: 1 }
 
-  - name: the archive is away for an hour
+  - name: the archive is unreachable for an hour
     interval: 1m
     input_series:
       - {
@@ -170,12 +170,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: "The archive does not get the newest events"
-              description: "`glyn-node status` says how far it is behind, and why. What is missing waits on the nodes."
+              summary: "The archive or its key copy lacks the newest data"
+              description: "`glyn-node status` shows the lag and its cause. The missing data stays on the nodes, and is copied once the cause is fixed. See docs/archive.md#checks"
       - { eval_time: 20m, alertname: GlynPromiseLost, exp_alerts: [] }
       - { eval_time: 75m, alertname: GlynArchiveBehind, exp_alerts: [] }
 
-  - name: the timer of the backups has stopped; one node does not know the last one yet
+  - name: the backup job has stopped, and one node does not know of the last backup yet
     interval: 1m
     input_series:
       - { series: 'glyn_last_backup_timestamp_seconds{instance="a"}', values: 0x3100 }
@@ -192,4 +192,4 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "The newest backup is 2d 2h 0m 0s old"
-              description: "Look at what the timer of `glyn-node backup` says, or make one."
+              description: "Check the scheduled job that runs `glyn-node backup`, and make a backup now. See docs/moving.md#backups-every-night"

@@ -1,5 +1,5 @@
-# Alerts for Prometheus: add this file to `rule_files`. The metrics come from GET /metrics of each node, with a job of this name, and
-# with what `glyn-node token create prometheus --may metrics` prints:
+# Alerts for Prometheus. Add this file to `rule_files`, and scrape GET /metrics of each node with a job named glyn-node.
+# The credentials file holds the token that `glyn-node token create prometheus --may metrics` prints:
 #   scrape_configs:
 #     - job_name: glyn-node
 #       authorization: { credentials_file: /etc/prometheus/glyn-http-token }
@@ -12,36 +12,36 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "No node answers, or Prometheus knows none with the job glyn-node"
-          description: "Nothing takes commands, and nothing watches the cluster. Start the nodes; their logs say why they ended. See docs/operations.md."
+          summary: "No node responds, or Prometheus has no targets in the job glyn-node"
+          description: "Commands fail, and no other alert can fire. Check the scrape job, read the logs of the nodes, and start them. See docs/troubleshooting.md#a-node-does-not-start-or-exits"
       - alert: GlynNodeDown
         expr: up{job="glyn-node"} == 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The node {{ $labels.instance }} does not answer"
-          description: "Start it again, or replace its machine. One more failure can stop partitions."
+          summary: "The node {{ $labels.instance }} does not respond"
+          description: "Restart the node, or replace it. One more failure can stop partitions. See docs/replace-node.md"
       - alert: GlynNodeNotReady
         expr: glyn_ready == 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The node {{ $labels.instance }} runs, and callers should not use it"
-          description: "`glyn-node status` on that node names the reason."
+          summary: "The node {{ $labels.instance }} is running, but is not ready"
+          description: "GET /readyz on that node returns the reason, and `glyn-node status` shows the fix. See docs/operations.md#health-checks"
       - alert: GlynPartitionsWithoutLeader
         expr: max(glyn_partitions_without_leader) > 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions accept no commands"
-          description: "A majority of their voters is missing. Start the missing nodes; `glyn-node status` names them."
+          summary: "{{ $value }} partitions have no leader, and accept no commands"
+          description: "They have probably lost their quorum. Start the unreachable nodes, which `glyn-node status` names. See docs/quorum-loss.md"
       - alert: GlynReplicasMissing
         expr: max(glyn_replicas_missing) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} replicas of partitions cannot be reached"
-          description: "One more failure can stop partitions. Start the missing node, or replace it; `glyn-node status` names it."
+          summary: "{{ $value }} replicas cannot be reached"
+          description: "One more failure can stop partitions. Restart or replace the unreachable node, which `glyn-node status` names. See docs/replace-node.md"
       - alert: GlynCommandsFail
         expr: |
           sum(rate(glyn_command_errors_total{code!~"INVALID_.*|UNKNOWN_.*|NON_POSITIVE_ARGUMENT|MESSAGE_TOO_LARGE|SUBJECT_FORGOTTEN"}[5m]))
@@ -50,143 +50,143 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the commands fail"
-          description: "`sum by (code) (rate(glyn_command_errors_total[5m]))` names the reasons: see docs/errors.md, and `glyn-node status`."
+          description: "Find the error codes with `sum by (code) (rate(glyn_command_errors_total[5m]))`, and run `glyn-node status`. See docs/troubleshooting.md#commands-fail-or-are-slow"
       - alert: GlynCommandsSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(glyn_command_seconds_bucket[5m]))) > 1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "One command in a hundred takes more than {{ $value | humanizeDuration }}"
-          description: "Look at the disks first: a command waits for an fsync on a majority of its replicas. Then at the network, and at the load of the event loops."
+          summary: "The p99 latency of commands is {{ $value | humanizeDuration }}"
+          description: "Check the disks first, because each command waits for an fsync on a quorum. Then check the network and the CPU load. See docs/troubleshooting.md#commands-fail-or-are-slow"
       - alert: GlynLeadersChange
         expr: sum(increase(glyn_leaderships_total[30m])) > 5 * sum(glyn_partitions_led)
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Partitions change their leader again and again"
-          description: "Nodes lose contact or stand still. `glyn-node explain` names the reasons of the last changes."
+          summary: "Partitions change their leaders too often"
+          description: "Look for a bad network, a slow disk or an overloaded CPU. `glyn-node explain` shows the reasons for the last changes. See docs/troubleshooting.md#members-cannot-reach-each-other"
       - alert: GlynEventLoopSlow
         expr: nodejs_eventloop_lag_p99_seconds{job="glyn-node"} > 0.5
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The node {{ $labels.instance }} stands still for {{ $value | humanizeDuration }} at a time"
-          description: "Its processor is overloaded, or the code of an aggregate takes too long."
+          summary: "The p99 event loop delay of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: "The CPU is overloaded, or aggregate code is slow. Give the node more CPU time, or find the slow command in the dashboard's Speed view. See docs/sizing.md"
       - alert: GlynClockOff
         expr: abs(quantile by (instance) (0.5, glyn_clock_offset_seconds)) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off from those of most members"
-          description: "Synchronise it, for example with chrony or systemd-timesyncd. Events get wrong times, and timers of processes end early or late."
+          summary: "The clock of {{ $labels.instance }} differs from the majority by {{ $value | humanizeDuration }}"
+          description: "Synchronise the clock, for example with chrony or systemd-timesyncd. Until then, events get wrong timestamps, and timers fire early or late. See docs/operations.md#clocks"
       - alert: GlynDiskFull
         expr: glyn_disk_seconds_left < 7 * 86400 or glyn_disk_free_bytes < 1e9
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full soon"
-          description: "A node with a full disk acknowledges nothing and ends. Give it more space."
+          summary: "The disk of {{ $labels.instance }} will be full soon"
+          description: "A node exits when its disk is full. Free up space, or enlarge the disk. See docs/disk-full.md"
       - alert: GlynDiskSlow
         expr: glyn_disk_slow == 1
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} is slow"
-          description: "It takes seconds for what takes milliseconds, and may be dying. Others lead meanwhile. `glyn_store_sync_seconds` shows since when; look at its errors, and replace it."
+          description: "The disk may be failing, and other nodes lead meanwhile. `glyn_store_sync_seconds` shows when it began. Check the disk for errors, and replace it if necessary. See docs/disk-full.md#a-slow-disk"
       - alert: GlynCertificateEnds
         expr: glyn_certificate_end_seconds - time() < 3 * 86400
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: "Callers refuse it then. Renew its files: the node reads them again by itself."
+          summary: "The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Renew the certificate, because clients refuse an expired one. The node reloads the files automatically. See docs/rotate-secrets.md#tls-certificates"
       - alert: GlynQueryFails
         expr: glyn_query_state{state=~"retrying|stopped|failed"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The query {{ $labels.query }} on {{ $labels.instance }} is {{ $labels.state }}"
-          description: "`glyn-node queries` shows its last error. Correct its file; it goes on where it was."
+          summary: "The query {{ $labels.query }} on {{ $labels.instance }} is in the state {{ $labels.state }}"
+          description: "`glyn-node queries` shows the last error. Fix the query file, which the node reloads automatically. See docs/troubleshooting.md#a-read-model-is-stale-or-wrong"
       - alert: GlynQueryBehind
         expr: glyn_query_lag_seconds > 300
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The query {{ $labels.query }} on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
-          description: "`glyn-node queries` shows its speed and its last error."
+          summary: "The query {{ $labels.query }} on {{ $labels.instance }} lags by {{ $value | humanizeDuration }}"
+          description: "`glyn-node queries` shows its speed and its last error. See docs/troubleshooting.md#a-read-model-is-stale-or-wrong"
       - alert: GlynQueryParked
         expr: glyn_query_parked_entries > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The query {{ $labels.query }} on {{ $labels.instance }} has parked {{ $value }} entries"
-          description: "Its code failed at them. Mend it, and then run `glyn-node queries retry`."
+          summary: "The query {{ $labels.query }} on {{ $labels.instance }} has parked {{ $value }} failed entries"
+          description: "List them with `glyn-node queries parked {{ $labels.query }}`. Fix the cause, and then retry or drop them. See docs/failed-events.md#queries"
       - alert: GlynReactionFails
         expr: glyn_reaction_state{state=~"retrying|stopped|failed"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} is {{ $labels.state }}"
-          description: "`glyn-node status` shows its last error, and what to do."
+          summary: "The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} is in the state {{ $labels.state }}"
+          description: "`glyn-node status` shows the last error and the fix. See docs/troubleshooting.md#a-handler-or-process-manager-is-stalled"
       - alert: GlynReactionBehind
         expr: glyn_reaction_lag_seconds > 300
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
-          description: "It is slower than the commands, or waits for an event that fails: see `glyn-node status`."
+          summary: "The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} lags by {{ $value | humanizeDuration }}"
+          description: "It is too slow for the rate of events, is paused, or is stalled on a failed event. `glyn-node status` shows which. See docs/troubleshooting.md#a-handler-or-process-manager-is-stalled"
       - alert: GlynHandlerParked
         expr: sum by (name) (glyn_handler_parked_events) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The handler {{ $labels.name }} has parked {{ $value }} events"
-          description: "It failed at them. `glyn-node handlers parked` shows them; then retry or drop them."
+          summary: "The handler {{ $labels.name }} has parked {{ $value }} failed events"
+          description: "List them with `glyn-node handlers parked {{ $labels.name }}`. Fix the cause, and then retry or drop them. See docs/failed-events.md#handlers-and-consumers"
       - alert: GlynProcessRefused
         expr: max by (name) (glyn_process_refused_commands) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} commands or events of the process {{ $labels.name }} were refused"
-          description: "`glyn-node processes refused` says why. Then retry or drop them."
+          summary: "{{ $value }} commands or events of the process manager {{ $labels.name }} were refused"
+          description: "List them with `glyn-node processes refused {{ $labels.name }}`. Fix the cause, and then retry or drop them. See docs/failed-events.md#refused-commands"
       - alert: GlynConsumerBehind
         expr: max by (name) (glyn_consumer_lag_seconds) > 300
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The consumer {{ $labels.name }} is {{ $value | humanizeDuration }} behind"
-          description: "`glyn-node consumers` shows its last error, and when a program last asked for its events."
+          summary: "The consumer {{ $labels.name }} lags by {{ $value | humanizeDuration }}"
+          description: "`glyn-node consumers` shows the last error, and when a worker last polled. Start or add workers. See docs/consumers.md#monitoring-and-limits"
       - alert: GlynConsumerParked
         expr: max by (name) (glyn_consumer_parked_events) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The consumer {{ $labels.name }} has parked {{ $value }} events"
-          description: "Its program failed at them. `glyn-node consumers parked` shows them; then retry or drop them."
+          summary: "The consumer {{ $labels.name }} has parked {{ $value }} failed events"
+          description: "List them with `glyn-node consumers parked {{ $labels.name }}`. Fix the cause, and then retry or drop them. See docs/consumers.md#errors-and-parked-events"
       - alert: GlynBackupOld
-        # When that is, depends on how often they are made.
+        # The `backups` health check decides when a backup is overdue, from the interval between the last two.
         expr: time() - max(glyn_last_backup_timestamp_seconds) and on () max(glyn_promise_lost{promise="backups"}) > 0
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "The newest backup is {{ $value | humanizeDuration }} old"
-          description: "Look at what the timer of `glyn-node backup` says, or make one."
+          description: "Check the scheduled job that runs `glyn-node backup`, and make a backup now. See docs/moving.md#backups-every-night"
       - alert: GlynArchiveBehind
         expr: max(glyn_promise_lost{promise="archive"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The archive does not get the newest events"
-          description: "`glyn-node status` says how far it is behind, and why. What is missing waits on the nodes."
+          summary: "The archive or its key copy lacks the newest data"
+          description: "`glyn-node status` shows the lag and its cause. The missing data stays on the nodes, and is copied once the cause is fixed. See docs/archive.md#checks"
       - alert: GlynAggregatesQuarantined
         expr: glyn_aggregates_quarantined > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} aggregates on {{ $labels.instance }} accept no commands"
-          description: "Their history does not fit their file. `glyn-node status` names them, and what to do."
-      # Whatever else is promised and watched, also by later releases: `promises` of `glyn-node status --json` lists it. Left out is what an
-      # alert above tells in more words. The severity is that of the promise.
+          summary: "{{ $value }} aggregates on {{ $labels.instance }} are quarantined, and accept no commands"
+          description: "Their history cannot be read. `glyn-node status` names them, and shows the fix. See docs/history.md#quarantine-the-history-does-not-match-the-code"
+      # Covers every health check that has no alert of its own above, including checks that later releases add. The alert takes the
+      # severity of the check. `glyn-node status --json` lists the checks under `promises`.
       - alert: GlynPromiseLost
         expr: |
           max by (promise, severity) (
@@ -194,5 +194,5 @@ groups:
           ) > 0
         for: 3m
         annotations:
-          summary: "A protection is gone, or a promise is broken: {{ $labels.promise }}"
-          description: "`glyn-node status` on any node says what is wrong, on which node, since when, and what to do."
+          summary: "The health check {{ $labels.promise }} fails"
+          description: "Run `glyn-node status` on any node. It shows the problem, the affected nodes and the fix. See docs/monitoring.md#health-checks"

@@ -12,7 +12,7 @@ x-node: &node
   secrets: [swarm.key]
   networks:
     mesh:
-      # One name for all of them: each finds the others there.
+      # All nodes share this DNS name, and find each other through it.
       aliases: [nodes]
 
 x-settings: &settings

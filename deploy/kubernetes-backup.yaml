@@ -1,4 +1,4 @@
-# Backs up the cluster of kubernetes.yaml every night, and keeps the last 14. The volume should rest somewhere else than those of the nodes.
+# Backs up the cluster of kubernetes.yaml every night, and keeps the last 14 backups. Put the volume on different storage than the nodes' volumes.
 #   kubectl exec glyn-0 -- glyn-node token create backup --may events > backup.token
 #   kubectl create secret generic glyn-backup --from-file=token=backup.token
 #   kubectl apply -f deploy/kubernetes-backup.yaml
@@ -29,7 +29,7 @@ spec:
           securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
           containers:
             - name: backup
-              # The image of kubernetes.yaml.
+              # Use the same image as in kubernetes.yaml.
               image: registry.example/glyn-node:1
               args:
                 [

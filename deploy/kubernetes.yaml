@@ -1,12 +1,12 @@
-# Three nodes that form one cluster. First the image, in a registry that your machines can read: write its name at `image` below, too.
+# Three nodes that form one cluster. First push the image to a registry that your machines can read, and set `image` below to its name.
 #   docker build -f deploy/Dockerfile -t registry.example/glyn-node:1 . && docker push registry.example/glyn-node:1
-# Then the secret of the mesh, the token of the HTTP API, and your aggregates and queries:
+# Then create the cluster secret, the token of the HTTP API, and config maps with your aggregates and queries:
 #   glyn-node keygen swarm.key
 #   kubectl create secret generic glyn --from-file=swarm.key --from-literal=http-token="$(openssl rand -hex 32)"
 #   kubectl create configmap glyn-aggregates --from-file=config/aggregates
 #   kubectl create configmap glyn-queries --from-file=config/queries
 #   kubectl apply -f deploy/kubernetes.yaml
-# That token may do everything. Programs get tokens of their own, see docs/access.md. For Prometheus, one that only reads metrics:
+# That token has all permissions, so give each client its own (see docs/access.md). For Prometheus, create one that only reads metrics:
 #   kubectl rollout status statefulset/glyn
 #   kubectl exec glyn-0 -- glyn-node token create prometheus --may metrics > prometheus.token
 apiVersion: v1
@@ -16,7 +16,7 @@ metadata:
   labels: { app: glyn }
 spec:
   clusterIP: None
-  # Nodes must find each other before they are ready: without this, a cluster that starts after a power cut waits for itself for ever.
+  # Nodes must find each other before they are ready. Without this setting, the cluster would deadlock when all pods start at once.
   publishNotReadyAddresses: true
   selector: { app: glyn }
   ports:
@@ -48,7 +48,7 @@ metadata:
 spec:
   serviceName: glyn
   replicas: 3
-  # All at once: each needs the others.
+  # The pods start in parallel, because none becomes ready without a quorum.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: glyn }
@@ -81,7 +81,7 @@ spec:
           ports:
             - { name: mesh, containerPort: 4001 }
             - { name: http, containerPort: 8080 }
-          # What is stored may have to be migrated first.
+          # The limit is generous, because a node may have to migrate its data at startup.
           startupProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 2
@@ -95,7 +95,7 @@ spec:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
             timeoutSeconds: 5
-          # The service sends calls for another moment after a pod was told to stop.
+          # The service keeps routing requests to a terminating pod for a moment, so the node waits before it stops.
           lifecycle:
             preStop: { exec: { command: [sleep, "5"] } }
           resources:

@@ -21,7 +21,7 @@ export function createLoopDelays(registry: Registry): { note(delayMs: number): v
   const gauges = Object.entries(values).map(([value, read]) => {
     const name = `nodejs_eventloop_lag_${value}_seconds`
     registry.removeSingleMetric(name)
-    const help = `Delay of the event loop since the last look at these metrics: ${value}`
+    const help = `Event loop delay since the previous scrape (${value})`
     return { gauge: new Gauge({ name, help, registers: [registry] }), read }
   })
   return {

@@ -29,13 +29,13 @@ export function createMetrics(findNode: () => NodeApi | null): Metrics {
   const loopDelays = createLoopDelays(registry)
   const commands = new Counter({
     name: 'glyn_commands_total',
-    help: 'Commands answered over HTTP, by result',
+    help: 'Commands that this node received over HTTP, by result: accepted, rejected or failed',
     labelNames: ['result'] as const,
     registers,
   })
   const calls = new Histogram({
     name: 'glyn_http_request_seconds',
-    help: 'Duration of HTTP calls, by route and status',
+    help: 'Latency of HTTP requests, by route and status code',
     labelNames: ['route', 'status'] as const,
     buckets: [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10],
     registers,
@@ -68,12 +68,12 @@ export function createMetrics(findNode: () => NodeApi | null): Metrics {
         await metricsOfNode({ isReady, status, refused }),
         durationsOf(
           'glyn_command_seconds',
-          'How long commands took that this node was asked for, those that failed among them',
+          'Latency of the commands that this node received, including failed ones',
           status?.commands.durations,
         ),
         durationsOf(
           'glyn_store_sync_seconds',
-          'How long the disk of the data directory took to make a commit durable',
+          'Time to sync a commit to the disk of the data directory',
           status?.store.syncs,
         ),
       ]
@@ -124,39 +124,46 @@ async function metricsOfNode(seen: {
     read: (status: NodeStatus) => number | null | undefined,
   ): void => gauge(name, help, [], known => [[{}, read(known)]])
 
-  new Gauge({ name: 'glyn_ready', help: '1 when GET /readyz succeeds', registers }).set(seen.isReady ? 1 : 0)
+  new Gauge({ name: 'glyn_ready', help: '1 if GET /readyz succeeds, otherwise 0', registers }).set(
+    seen.isReady ? 1 : 0,
+  )
   ofCommands({ ...seen, registry })
   single(
     'glyn_commands_pending',
-    'Commands under way in the partitions led here',
+    'Commands in progress in the partitions that this node leads',
     ({ commands }) => commands.pending,
   )
   gauge(
     'glyn_problems',
-    'Lines of `glyn-node status` that say what is wrong, by what they are about; those that need only time among them',
+    'Problems that this node sees, by kind, including those that resolve automatically',
     ['kind'],
     known => countKinds(known.problemKinds),
   )
 
   gauge(
     'glyn_promise_lost',
-    'Problems in the whole cluster that break a promise of the manual: `glyn-node status` says what to do',
+    'Problems that this node sees, by health check. 0 means that the check passes',
     ['promise', 'severity'],
     known => known.promises.map(({ name: promise, severity, lost }) => [{ promise, severity }, lost]),
   )
 
   // The cluster, as this node sees it.
-  gauge('glyn_members', 'Members in the whole cluster, by reachability', ['reachable'], ({ members }) => {
-    // Removed members do not count as unreachable.
-    const present = members.filter(({ state }) => state !== 'removed')
-    return [true, false].map(isReachable => [
-      { reachable: String(isReachable) },
-      present.filter(({ reachable }) => reachable === isReachable).length,
-    ])
-  })
+  gauge(
+    'glyn_members',
+    'Members in the whole cluster, by whether this node can reach them',
+    ['reachable'],
+    ({ members }) => {
+      // Removed members do not count as unreachable.
+      const present = members.filter(({ state }) => state !== 'removed')
+      return [true, false].map(isReachable => [
+        { reachable: String(isReachable) },
+        present.filter(({ reachable }) => reachable === isReachable).length,
+      ])
+    },
+  )
   gauge(
     'glyn_clock_offset_seconds',
-    'How far the clock of a member is ahead of that of this node',
+    'Clock offset of a member from this node. A positive value means that the member is ahead',
     ['member'],
     ({ members }) =>
       members.map(({ name, clockOffsetMs }) => [
@@ -166,27 +173,27 @@ async function metricsOfNode(seen: {
   )
   single(
     'glyn_partitions_led',
-    'Partitions this node leads',
+    'Partitions that this node leads, including the controller',
     ({ node, partitions }) => partitions.filter(({ leader }) => leader === node.peerId).length,
   )
   single(
     'glyn_partitions_without_leader',
-    'Partitions in the whole cluster that accept no commands: this node knows of no leader',
+    'Partitions in the whole cluster for which this node knows no leader, including the controller',
     ({ partitions }) => partitions.filter(({ leader }) => leader === null).length,
   )
   single(
     'glyn_replicas_missing',
-    'Voters in the whole cluster that this node cannot reach, counted for each partition',
+    'Voters in the whole cluster that this node cannot reach, counted once per partition',
     missingReplicas,
   )
   single(
     'glyn_last_backup_timestamp_seconds',
-    'When the newest backup of the whole cluster was made that it was told of',
+    'Unix time of the newest backup that is recorded in the whole cluster',
     ({ cluster: { lastBackup } }) => (lastBackup === null ? null : Date.parse(lastBackup) / 1000),
   )
   single(
     'glyn_archive_timestamp_seconds',
-    'All that was acknowledged by then can be restored from the archive; left out by members that do not copy',
+    'Unix time up to which all acknowledged events can be restored from the archive. Only the writer of the archive reports it',
     ({ archive }) =>
       archive?.isWriter !== true || archive.completeUntil === null
         ? null
@@ -194,45 +201,49 @@ async function metricsOfNode(seen: {
   )
   single(
     'glyn_archived_entries',
-    'Old entries whose events rest in the archive only, and not on this node',
+    'Entries whose events this node has offloaded to the archive',
     ({ archive }) => archive?.left?.entries ?? null,
   )
   const leaderships = new Counter({
     name: 'glyn_leaderships_total',
-    help: 'How often this node has begun to lead a partition',
+    help: 'Number of times that this node has become the leader of a partition',
     registers,
   })
   leaderships.inc(status?.leaderships ?? 0)
 
   single(
     'glyn_certificate_end_seconds',
-    'When the certificate of HTTPS ends, in seconds since 1970',
+    'Unix time at which the TLS certificate of the HTTP API expires',
     ({ node }) => (node.certificateEnds === null ? null : Date.parse(node.certificateEnds) / 1000),
   )
 
   // Disk.
-  single('glyn_disk_free_bytes', 'Free on the disk of the data directory', ({ disk }) => disk?.freeBytes)
+  single(
+    'glyn_disk_free_bytes',
+    'Free space on the disk of the data directory',
+    ({ disk }) => disk?.freeBytes,
+  )
   single('glyn_disk_size_bytes', 'Size of the disk of the data directory', ({ disk }) => disk?.totalBytes)
   single(
     'glyn_disk_seconds_left',
-    'Time until the disk is full, if the history grows as in the last week',
+    'Time until the disk is full, at the growth rate of the last week. +Inf without growth',
     ({ disk }) => (disk === null ? null : (disk.daysLeft ?? Number.POSITIVE_INFINITY) * secondsPerDay),
   )
   // Kept for compatibility with earlier releases.
   single(
     'glyn_disk_days_left',
-    'Days until the disk is full: see glyn_disk_seconds_left',
+    'The same as glyn_disk_seconds_left, in days',
     ({ disk }) => disk && (disk.daysLeft ?? Number.POSITIVE_INFINITY),
   )
   single(
     'glyn_disk_slow',
-    '1 while the disk of the data directory is so slow that others lead',
+    '1 while the disk is so slow that this node gives up its leaderships, otherwise 0',
     ({ store }) => Number(store.isSlow),
   )
   single('glyn_store_bytes', 'Size of the database in the data directory', ({ store }) => store.bytes)
   single(
     'glyn_aggregates_quarantined',
-    'Aggregates met since the node runs whose history does not fit their file',
+    'Aggregates that this node has quarantined, because their history cannot be read',
     ({ quarantined }) => quarantined.count,
   )
 
@@ -243,24 +254,28 @@ async function metricsOfNode(seen: {
     read: (query: NodeStatus['queries'][number]) => number,
   ): void =>
     gauge(name, help, ['query'], ({ queries }) => queries.map(query => [{ query: query.name }, read(query)]))
-  ofQueries('glyn_query_lag_entries', 'Committed entries that a query has not seen', ({ lag }) => lag)
+  ofQueries('glyn_query_lag_entries', 'Committed entries that a query has not processed', ({ lag }) => lag)
   ofQueries(
     'glyn_query_lag_seconds',
-    'Age of the oldest event that a query has not seen',
+    'Age of the oldest event that a query has not processed',
     ({ lagSeconds }) => lagSeconds,
   )
   ofQueries(
     'glyn_query_parked_entries',
-    'Entries that a query failed at and put aside',
+    'Failed entries that a query has parked (dead letters)',
     ({ parked }) => parked,
   )
-  ofQueries('glyn_query_held_entries', 'Entries held back behind parked ones', ({ held }) => held)
-  gauge('glyn_query_state', '1 for the state that a query is in', ['query', 'state'], ({ queries }) =>
+  ofQueries(
+    'glyn_query_held_entries',
+    'Entries that wait behind a parked entry of their aggregate',
+    ({ held }) => held,
+  )
+  gauge('glyn_query_state', '1 for the current state of a query', ['query', 'state'], ({ queries }) =>
     queries.map(({ name, state }) => [{ query: name, state }, 1]),
   )
   gauge(
     'glyn_query_messages',
-    'Messages to a query since the node runs: handled, failed, dropped',
+    'Messages to a query since the node started, by result: handled, failed or dropped',
     ['query', 'result'],
     ({ queries }) =>
       queries.flatMap(({ name, messages = {} }) =>
@@ -271,25 +286,25 @@ async function metricsOfNode(seen: {
   // Handlers and processes.
   gauge(
     'glyn_reaction_lag_entries',
-    'Committed entries of the partitions led here that a handler or a process has not done',
+    'Committed entries that a handler or process manager has not processed, in the partitions that this node leads',
     ['kind', 'name'],
     ({ reactions }) => reactions.map(({ kind, name, lag }) => [{ kind, name }, lag]),
   )
   gauge(
     'glyn_reaction_lag_seconds',
-    'For how long the oldest entry has been waiting that a handler or a process has not done',
+    'Waiting time of the oldest entry that a handler or process manager has not processed',
     ['kind', 'name'],
     ({ reactions }) => reactions.map(({ kind, name, lagSeconds }) => [{ kind, name }, lagSeconds]),
   )
   gauge(
     'glyn_reaction_state',
-    '1 for the state that a handler or a process is in',
+    '1 for the current state of a handler or process manager',
     ['kind', 'name', 'state'],
     ({ reactions }) => reactions.map(({ kind, name, state }) => [{ kind, name, state }, 1]),
   )
   gauge(
     'glyn_handler_parked_events',
-    'Events that a handler failed at too often, in the partitions led here',
+    'Failed events that a handler has parked, in the partitions that this node leads',
     ['name'],
     ({ reactions }) =>
       reactions.flatMap(({ kind, name, parked = 0 }) => (kind === 'handler' ? [[{ name }, parked]] : [])),
@@ -306,31 +321,31 @@ async function metricsOfNode(seen: {
     )
   ofProcesses(
     'glyn_process_timers',
-    'Timers of the partitions led here that are not due yet',
+    'Pending timers of a process manager, in the partitions that this node leads',
     ({ timers }) => timers,
   )
   ofProcesses(
     'glyn_process_refused_commands',
-    'Commands of a process that were refused and wait for somebody, in the whole cluster',
+    'Refused commands and events of a process manager that wait for an operator, in the whole cluster',
     ({ refused }) => refused,
   )
 
   // Consumers.
   gauge(
     'glyn_consumer_lag_entries',
-    'Entries that a named consumer has not done, in the whole cluster',
+    'Entries that a named consumer has not processed, in the whole cluster',
     ['name'],
     ({ consumers }) => consumers.map(({ name, lag }) => [{ name }, lag]),
   )
   gauge(
     'glyn_consumer_lag_seconds',
-    'Age of the oldest event that a named consumer has not done, in the whole cluster',
+    'Age of the oldest event that a named consumer has not processed, in the whole cluster',
     ['name'],
     ({ consumers }) => consumers.map(({ name, lagSeconds }) => [{ name }, lagSeconds]),
   )
   gauge(
     'glyn_consumer_parked_events',
-    'Events that a named consumer failed at too often, in the whole cluster',
+    'Failed events that a named consumer has parked, in the whole cluster',
     ['name'],
     ({ consumers }) => consumers.map(({ name, parked }) => [{ name }, parked]),
   )
@@ -344,7 +359,7 @@ function ofCommands(seen: {
 }): void {
   const errors = new Counter({
     name: 'glyn_command_errors_total',
-    help: 'Commands that failed here, by error code, without those that an aggregate rejected',
+    help: 'Commands that this node received and that failed, by error code. Rejections are not counted',
     labelNames: ['code'] as const,
     registers: [seen.registry],
   })
@@ -404,10 +419,10 @@ function timingsOf(timings: ReturnType<NodeApi['timings']>): string {
     }),
   )
   return [
-    `# HELP ${name} How long commands took to be decided and durable here, questions to be answered, and handlers to return; after a hundred names of a kind, others`,
+    `# HELP ${name} Latency by kind (command, query or handler) and name. Commands are timed on their leader. Beyond 100 names per kind, the name is "others"`,
     `# TYPE ${name} histogram`,
     ...lines.filter((_, index) => index % 2 === 0).flat(),
-    '# HELP glyn_calls_refused_total Those that an aggregate rejected, or that failed',
+    '# HELP glyn_calls_refused_total Calls of glyn_call_seconds that did not succeed, by end: rejected or failed',
     '# TYPE glyn_calls_refused_total counter',
     ...lines.filter((_, index) => index % 2 === 1).flat(),
     '',

@@ -6,6 +6,7 @@ import t from 'tap'
 import { thisRelease } from '../../src/core/level.ts'
 import { releases } from '../released/check-out.ts'
 import { plantedBugs } from '../sim/planted-bugs.ts'
+import { anchorsOf } from '../support/anchors.ts'
 import { snippetsOf } from '../support/snippets.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -42,19 +43,6 @@ interface Lock {
     >
   >
 }
-
-/** The anchors of a page, as GitHub makes them of its headings. */
-const anchorsOf = (document: string): readonly string[] =>
-  [
-    ...read(document)
-      .replace(/^```.*?^```/gms, '')
-      .matchAll(/^#+ (.+)$/gm),
-  ].map(([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N}\p{M}_ -]/gu, '')
-      .replaceAll(' ', '-'),
-  )
 
 const { files } = JSON.parse(read('package.json')) as Package
 /** Whoever has installed the package finds this file in it. */
