@@ -17,18 +17,23 @@ export const event = schemaOf<EventEnvelope>()(
     id: z
       .string()
       .describe(
-        '`<aggregate type>/<aggregate id>/<sequence>`; behind it `#2`, `#3` … for later parts of an event that `upcast` has split',
+        '`<aggregate type>/<aggregate id>/<sequence>`. If `upcast` splits an event, the ids of the later parts end in `#2`, `#3` and so on.',
       ),
     aggregate: aggregateKey,
-    sequence: z.int().min(1).describe('Place within the aggregate: 1, 2, 3 … without gaps.'),
+    sequence: z
+      .int()
+      .min(1)
+      .describe('The number of the event within its aggregate, from 1 and without gaps.'),
     position,
     type: z.string(),
-    version: z.int().min(1).describe('Of the schema of its data.'),
+    version: z.int().min(1).describe('The schema version of the data.'),
     data: z.unknown(),
     metadata,
     commandId: z.string(),
-    time: time().describe('When the leader decided. Data, never an order.'),
-    key: z.string().exactOptional().describe('Id of the key that the data rest encrypted with.'),
+    time: time().describe(
+      'When the leader decided the command. Order events by position or sequence, never by time.',
+    ),
+    key: z.string().exactOptional().describe('The id of the key that encrypts the stored data.'),
   }),
 )
 
@@ -38,12 +43,14 @@ const accepted = named(
     type: z.literal('accepted'),
     commandId: z.string(),
     aggregate: aggregateKey,
-    events: z.array(event).describe('Empty for a command that had nothing to say.'),
-    sequence: count().describe('Of the aggregate after this command.'),
+    events: z.array(event).describe('Empty if the command produced no events.'),
+    sequence: count().describe('The sequence of the aggregate after this command.'),
     position,
-    token: z.string().describe('For `after` and `from`.'),
-    replicas: count().describe('Replicas known to hold the events on their disks.'),
-    replayed: z.boolean().describe('This command id had been decided before; this is its first outcome.'),
+    token: z.string().describe('A position token, for `after` and `from`.'),
+    replicas: count().describe('The number of replicas that are known to have the events on disk.'),
+    replayed: z
+      .boolean()
+      .describe('True if this command id was already decided. This is then the first outcome.'),
   }),
 )
 
@@ -52,7 +59,7 @@ const rejected = named(
   z.object({
     type: z.literal('rejected'),
     commandId: z.string(),
-    code: z.string().describe('As the domain names it.'),
+    code: z.string().describe('The rejection code, as the aggregate defines it.'),
     message: z.string(),
     details: z.unknown().optional(),
   }),
@@ -63,7 +70,8 @@ export const outcomes = { accepted, rejected }
 export const outcome = schemaOf<Outcome>()('Outcome', z.discriminatedUnion('type', [accepted, rejected]))
 
 const codes = Object.entries(errorSummaries).map(
-  ([code, summary]) => `- \`${code}\` (${statusOfError[code as ErrorCode]}): ${summary}`,
+  ([code, { meaning, action }]) =>
+    `- \`${code}\` (${statusOfError[code as ErrorCode]}): ${meaning} ${action}`,
 )
 
 export const errorBody = schemaOf<ErrorBody>()(
@@ -71,9 +79,9 @@ export const errorBody = schemaOf<ErrorBody>()(
   z.object({
     code: z
       .string()
-      .describe(`Stable. In brackets the status that an answer has then:\n\n${codes.join('\n')}`),
-    message: z.string().describe('For people.'),
-    retryable: z.boolean().describe('The same call, with the same command id, may succeed later.'),
+      .describe(`A stable error code. The codes, with their HTTP statuses:\n\n${codes.join('\n')}`),
+    message: z.string().describe('A description for people. Its wording may change between releases.'),
+    retryable: z.boolean().describe('True if the same request, with the same command id, may succeed later.'),
     details: z.unknown().optional(),
   }),
 )
@@ -86,7 +94,7 @@ export const quarantined = named(
   z.object({
     aggregate: aggregateKey,
     partition: count(),
-    sequence: count().describe('Of the first event that its code cannot read.'),
+    sequence: count().describe('The sequence of the first event that the code of the aggregate cannot read.'),
     eventType: z.string(),
     version: count(),
     misfit: z.enum(['unknown-type', 'unknown-version', 'upcast-failed', 'apply-failed', 'events-lost']),

@@ -1,6 +1,7 @@
-// The one table of errors: complete, documented, and the same on both sides of a wire.
+// Every error code is documented, and survives serialization. This file also generates docs/errors.md.
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
+import { statusOfError, statusOfRejection } from '../../src/api/status-of-error.ts'
 import { errorSummaries } from '../../src/core/error-summaries.ts'
 import {
   type ErrorCode,
@@ -19,48 +20,62 @@ import { toErrorText } from '../../src/plugin/error-text.ts'
 const codes = Object.keys(errorTable) as ErrorCode[]
 const docsPath = new URL('../../docs/errors.md', import.meta.url)
 
-/** What to do, by exit code. */
-const groups = [
-  [4, 'Try again later'],
-  [2, 'The call or a setting is wrong'],
-  [5, 'It is not there'],
-  [6, 'The store failed'],
-  [1, 'Others'],
+/** The sections of the page, one per exit code. */
+const sections = [
+  [4, 'Temporary failures'],
+  [2, 'Invalid calls and settings'],
+  [5, 'Not found'],
+  [6, 'Store failures'],
+  [1, 'Other errors'],
 ] as const
 
-/** How to retry is said once. */
-const summaryOf = (code: ErrorCode): string => errorSummaries[code].replace(/ Retry .*$/, '')
+const introduction = `# Errors
 
-t.test('docs/errors.md has all of the table', async t => {
-  const lists = groups.flatMap(([exitCode, what]) => {
-    const rows = codes.flatMap(code =>
-      errorTable[code].exitCode === exitCode ? [`| \`${code}\` | ${summaryOf(code)} |`] : [],
-    )
-    return [`## ${what}: exit code ${exitCode}`, '', '| code | means |', '| --- | --- |', ...rows, '']
-  })
-  t.equal(lists.filter(line => line.startsWith('| `')).length, codes.length, 'each code is in a group')
-  const expected = [
-    '# Errors',
+Every error has a stable code. Act on the code, because the wording of a message may change between releases.
+
+In the library, the code is \`error.code\` of a \`GlynError\`. With \`--json\` and over HTTP, an error is
+\`{"error":{"code","message","retryable","details"}}\`. A rejection by an aggregate is not an error but an [outcome](commands.md#outcomes), with
+HTTP status ${statusOfRejection} and exit code 3. \`glyn-node start\` has some [exit codes of its own](cli.md#exit-codes).
+
+The column "retry" shows the field \`retryable\`: whether the same call may succeed later. Retry with exponential backoff. A command that failed with
+such an error may have taken effect, so resend it [with the same command id, marked as a retry](commands.md#retry).
+
+Two HTTP statuses differ from the tables. A failed \`If-Match\` or \`If-None-Match\` header gives \`SEQUENCE_CONFLICT\` with status 412, and a wrong
+content type gives \`INVALID_ARGUMENT\` with status 415. Once a stream or a batch has begun with status 200, errors arrive in its body.
+`
+
+function rowOf(code: ErrorCode): string {
+  const { meaning, action, see } = errorSummaries[code]
+  const advice = see === undefined ? action : `${action} See ${see}.`
+  const retry = errorTable[code].retryable ? 'yes' : 'no'
+  return `| \`${code}\` | ${statusOfError[code]} | ${retry} | ${meaning} | ${advice} |`
+}
+
+t.test('docs/errors.md gives each code with its HTTP status, whether to retry, and what to do', async t => {
+  const tables = sections.flatMap(([exitCode, title]) => [
+    `## ${title}: exit code ${exitCode}`,
     '',
-    'In the library, the code is `error.code` of a `GlynError`. With `--json` and over HTTP, an error is',
-    '`{"error":{"code","message","retryable","details"}}`. A rejection by an aggregate is no error, but an [outcome](commands.md#outcomes).',
-    '`glyn-node start` has some [exit codes of its own](cli.md#exit-codes).',
+    '| code | HTTP | retry | meaning | what to do |',
+    '| --- | --- | --- | --- | --- |',
+    ...codes.filter(code => errorTable[code].exitCode === exitCode).map(rowOf),
     '',
-    'Only the first ones are `retryable`: the same call may succeed later. Send a command again',
-    '[with the same id, marked as a retry](commands.md#retry).',
-    '',
-    ...lists,
-  ].join('\n')
-  // Written anew with: UPDATE_DOCS=1 node test/core/errors.test.ts
+  ])
+  t.equal(tables.filter(line => line.startsWith('| `')).length, codes.length, 'each code is in a section')
+  const expected = [introduction, ...tables].join('\n')
   if (process.env['UPDATE_DOCS'] === '1') writeFileSync(docsPath, expected)
-  t.equal(readFileSync(docsPath, 'utf8'), expected)
+  t.equal(
+    readFileSync(docsPath, 'utf8'),
+    expected,
+    'the page is current; regenerate it with UPDATE_DOCS=1 node test/core/errors.test.ts',
+  )
 })
 
 t.test('every summary is a sentence, and what may be retried exits with 4', async t => {
   for (const code of codes) {
     const { retryable, exitCode } = errorTable[code]
     t.match(code, /^[A-Z][A-Z_]*[A-Z]$/)
-    t.match(errorSummaries[code], /^[A-Z].*\.$/, code)
+    t.match(errorSummaries[code].meaning, /^[A-Z].*\.$/, code)
+    t.match(errorSummaries[code].action, /^[A-Z].*\.$/, code)
     t.equal(exitCode === 4, retryable, `${code} exits with ${exitCode}`)
     t.equal(exitCodeOf(code), exitCode)
   }
