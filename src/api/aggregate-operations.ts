@@ -25,7 +25,7 @@ import { count, named, schemaOf, time } from './schema-of.ts'
 
 const commandFields = {
   command: z.string().describe('The name of the command.'),
-  data: z.unknown().optional().describe('`{}` when left out.'),
+  data: z.unknown().optional().describe('The data of the command. Defaults to `{}`.'),
   ...Object.fromEntries(
     Object.entries(executeOptions).map(([name, { description, schema }]) => [
       name,
@@ -48,7 +48,7 @@ const batchLine = named(
 )
 
 const failedLine = z.object({
-  key: key.nullable().describe('Null: the line could not be read, and the call ends.'),
+  key: key.nullable().describe('Null if the line could not be parsed, which ends the request.'),
   error: errorBody,
 })
 const batchAnswer = named('BatchAnswer', z.union([z.object({ key, outcome }), failedLine]))
@@ -59,7 +59,9 @@ const appendLine = named(
     key: key.optional(),
     type: z.string(),
     id: z.string(),
-    expectedSequence: count().describe("Of the aggregate's last event before these."),
+    expectedSequence: count().describe(
+      'The sequence of the last event before these, or 0 for a new aggregate.',
+    ),
     commandId: z.string(),
     time: z.string().describe('ISO 8601: when the events were decided.'),
     metadata: metadata.optional(),
@@ -67,12 +69,12 @@ const appendLine = named(
       .array(
         z.strictObject({
           type: z.string(),
-          version: z.int().min(1).optional().describe('1 when left out.'),
+          version: z.int().min(1).optional().describe('The schema version of the data. Defaults to 1.'),
           data: z.unknown().optional(),
           dataText: z
             .string()
             .optional()
-            .describe('In the place of `data`: JSON as text, stored letter by letter.'),
+            .describe('Instead of `data`: JSON in a string, which is stored unchanged.'),
         }),
       )
       .min(1),
@@ -101,12 +103,12 @@ const loaded = schemaOf<LoadedAggregate>()(
 )
 
 const snapshotFields = {
-  sequence: count().describe('The state holds the events 1 to this one.'),
+  sequence: count().describe('The sequence of the last event that the state includes.'),
   position,
   time: time(),
-  definition: z.string().describe('Names the code that made it.'),
-  isCurrent: z.boolean().describe('False: other code made it than the one that is loaded, so it is ignored.'),
-  bytes: count().describe('Of the state as JSON.'),
+  definition: z.string().describe('Identifies the code that created the snapshot.'),
+  isCurrent: z.boolean().describe('False if different code created the snapshot. It is then ignored.'),
+  bytes: count().describe('The size of the state as JSON.'),
 }
 
 const snapshot = schemaOf<AggregateSnapshot>()(
@@ -122,12 +124,12 @@ const stats = schemaOf<AggregateStats>()(
     leader: z.object({ peerId: z.string(), name: z.string() }),
     sequence: count(),
     events: count(),
-    bytes: count().nullable().describe('Null for more events than are counted.'),
+    bytes: count().nullable().describe('The size of data and metadata as JSON. Null above 100,000 events.'),
     firstTime: time().nullable(),
     lastTime: time().nullable(),
     snapshot: z.object(snapshotFields).nullable(),
-    pending: count().describe('Commands that wait for their commit.'),
-    quarantined: quarantined.nullable().describe('Why it takes no commands.'),
+    pending: count().describe('The number of commands that are waiting to be committed.'),
+    quarantined: quarantined.nullable().describe('Why the aggregate is quarantined and accepts no commands.'),
   }),
 )
 
@@ -147,7 +149,9 @@ const rebuildSummary = schemaOf<SnapshotRebuildSummary & { readonly event: 'rebu
     event: z.literal('rebuilt'),
     rebuilt: count(),
     failed: count(),
-    busy: count().describe('They changed all the time; ask again.'),
+    busy: count().describe(
+      'The number of aggregates that kept changing during the rebuild. Repeat the request.',
+    ),
     failures: z.array(z.object({ aggregate: aggregateKey, error: z.string() })),
     differences: z.array(
       z.object({
@@ -189,20 +193,23 @@ export const aggregateOperations = {
         name: 'If-Match',
         in: 'header',
         description:
-          'The `ETag` that the aggregate was read with: as `expectedSequence`, but the answer is 412 where the aggregate has moved on.',
+          'The `ETag` from reading the aggregate. It works like `expectedSequence`, but a mismatch has status 412.',
         schema: { type: 'string' },
       },
       {
         name: 'If-None-Match',
         in: 'header',
-        description: '`*`: only for an aggregate without events. Else the answer is 412.',
+        description: 'With `*`, the command is refused with status 412 if the aggregate already has events.',
         schema: { type: 'string' },
       },
     ],
     body: { json: command },
     answers: {
-      200: { json: outcomes.accepted, description: 'Its events are durable.' },
-      422: { json: outcomes.rejected, description: 'The domain said no. Nothing was stored.' },
+      200: { json: outcomes.accepted, description: 'The command was accepted, and its events are durable.' },
+      422: {
+        json: outcomes.rejected,
+        description: 'The aggregate rejected the command. No event was stored.',
+      },
     },
     errors: errorsOfCommands,
   },
@@ -210,14 +217,14 @@ export const aggregateOperations = {
     id: 'getAggregate',
     group: 'aggregates',
     right: 'load',
-    summary: 'The state, with every command that was acknowledged before the call',
+    summary: 'Returns the state of an aggregate',
     description:
-      'The `ETag` is the sequence: a command with it in `If-Match` is refused where the aggregate has moved on.',
+      'The state includes every command that was acknowledged before the request. The `ETag` is the sequence. Send it as `If-Match` with a command, which is then refused if the aggregate has changed.',
     parameters: [
       {
         name: 'at',
         description:
-          'The state as it was: after the event with this sequence, or at this moment (ISO 8601). The present state when left out.',
+          'Returns a past state: after the event with this sequence, or at this time (ISO 8601). Defaults to the present state.',
         schema: { type: 'string' },
       },
       timeoutMs,
@@ -236,7 +243,7 @@ export const aggregateOperations = {
     group: 'aggregates',
     right: 'delete',
     audited: [],
-    summary: 'Removes all events of an aggregate, for ever, as soon as everybody has handled them',
+    summary: 'Permanently removes all events of an aggregate, once every reader has processed them',
     parameters: [timeoutMs],
     answers: { 200: { json: deletion } },
     errors: ['ENTITY_NOT_FOUND'],
@@ -246,16 +253,20 @@ export const aggregateOperations = {
     id: 'getAggregateEvents',
     group: 'aggregates',
     right: 'events',
-    summary: 'The events of an aggregate, by sequence',
+    summary: 'Returns the events of an aggregate in sequence order',
     parameters: [
-      { name: 'from', description: 'A sequence.', schema: { type: 'integer', minimum: 1, default: 1 } },
-      limit('All when left out.'),
+      {
+        name: 'from',
+        description: 'The first sequence to return.',
+        schema: { type: 'integer', minimum: 1, default: 1 },
+      },
+      limit('The maximum number of events. Defaults to all.'),
       timeoutMs,
       {
         name: 'Prefer',
         in: 'header',
         description:
-          '`end-mark`: the last line is `{"end":true}`, or `{"error"}`, as `Preference-Applied: end-mark` then promises. An answer without it was cut on its way.',
+          'With `end-mark`, the last line is `{"end":true}` or `{"error"}`, and the node confirms with `Preference-Applied: end-mark`. A confirmed response without that line is truncated.',
         schema: { type: 'string' },
       },
     ],
@@ -266,7 +277,7 @@ export const aggregateOperations = {
     id: 'getSnapshot',
     group: 'aggregates',
     right: 'load',
-    summary: 'The snapshot that the leader has',
+    summary: 'Returns the snapshot of an aggregate from its leader',
     parameters: [timeoutMs],
     answers: { 200: { json: snapshot } },
     errors: ['ENTITY_NOT_FOUND', ...errorsOfReads],
@@ -276,7 +287,7 @@ export const aggregateOperations = {
     id: 'getAggregateStats',
     group: 'aggregates',
     right: 'load',
-    summary: 'Counts of an aggregate, and why it is quarantined',
+    summary: 'Returns statistics of an aggregate, and the reason for a quarantine',
     parameters: [timeoutMs],
     answers: { 200: { json: stats } },
     errors: ['ENTITY_NOT_FOUND', ...errorsOfReads],
@@ -286,8 +297,9 @@ export const aggregateOperations = {
     id: 'rebuildSnapshots',
     group: 'aggregates',
     right: 'operate',
-    summary: 'Makes snapshots again from the first event',
-    description: 'A line for each step, and the summary or an error last.',
+    summary: 'Rebuilds snapshots from the first event',
+    description:
+      'The response has one line for each progress update. The last line is the summary or an error.',
     body: {
       json: named('SnapshotRebuild', z.strictObject({ type: z.string(), id: z.string().optional() })),
     },
@@ -301,9 +313,9 @@ export const aggregateOperations = {
     group: 'aggregates',
     right: 'execute',
     isCheckedByItem: true,
-    summary: 'Executes many commands',
+    summary: 'Executes a batch of commands',
     description:
-      'Answers come in the order of completion, while lines are still sent. Commands of one aggregate are executed in the order of their lines.',
+      'Outcomes arrive in the order of completion, while the request is still being sent. Commands of one aggregate are executed in the order of their lines.',
     body: { lines: batchLine },
     answers: { 200: { lines: batchAnswer } },
     errors: errorsOfCommands,
@@ -313,8 +325,8 @@ export const aggregateOperations = {
     group: 'events',
     right: 'append',
     isCheckedByItem: true,
-    summary: 'Stores events that were decided elsewhere',
-    description: 'Each line is one append: events of one aggregate, stored together or not at all.',
+    summary: 'Appends events without executing a command',
+    description: 'Each line holds events of one aggregate, which are stored atomically.',
     body: { lines: appendLine },
     answers: { 200: { lines: appendAnswer } },
     errors: [

@@ -14,7 +14,10 @@ const archiveSync = schemaOf<ArchiveSync>()(
   z.object({
     location: z.string(),
     restorePoint: time().nullable().describe('The time of the newest restore point.'),
-    keyLocation: z.string().nullable().describe('Null if the cluster runs without `--keys-to`.'),
+    keyLocation: z
+      .string()
+      .nullable()
+      .describe('The URL of the key copy, or null if the cluster runs without `--keys-to`.'),
   }),
 )
 
@@ -47,7 +50,7 @@ export const archiveOperations = {
     id: 'syncArchive',
     group: 'cluster',
     right: 'operate',
-    summary: 'Returns when every acknowledged command is in the archive, and its keys are in the key copy',
+    summary: 'Waits until every acknowledged command is in the archive, and its keys are in the key copy',
     parameters: [timeoutMs],
     answers: { 200: { json: archiveSync } },
     errors: ['TIMEOUT'],

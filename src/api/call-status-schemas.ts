@@ -10,9 +10,11 @@ export const callStatusFields = {
     .describe('Set if the handler is paused. The activities of a restored cluster start paused.'),
   calls: z
     .object({
-      running: count().describe('Their call is running, or their result is being recorded or sent.'),
-      waiting: count().describe('They wait for a free slot or for the rate limit.'),
-      deferred: count().describe('They are slow or failing, and on the list of waiting retries.'),
+      running: count().describe(
+        'The number of events whose call is running, or whose result is being recorded or sent.',
+      ),
+      waiting: count().describe('The number of events that wait for a free slot or for the rate limit.'),
+      deferred: count().describe('The number of slow or failing events on the list of waiting retries.'),
     })
     .exactOptional()
     .describe('The events in progress, for an activity or a handler with `concurrency`.'),

@@ -12,7 +12,10 @@ import { confirmedNames, streamParameters } from './subscribe-options.ts'
 
 const published = schemaOf<PublishedMessage>()(
   'PublishedMessage',
-  z.object({ id: z.string(), peers: count().describe('The neighbours that it was handed to.') }),
+  z.object({
+    id: z.string(),
+    peers: count().describe('The number of neighbours that received the message to forward it.'),
+  }),
 )
 
 const subscribers = schemaOf<readonly NodeSubscribers[]>()(
@@ -21,7 +24,7 @@ const subscribers = schemaOf<readonly NodeSubscribers[]>()(
     z.object({
       peerId: z.string(),
       name: z.string(),
-      state: z.enum(['known', 'unknown']).describe('`unknown`: it did not answer in time.'),
+      state: z.enum(['known', 'unknown']).describe('`unknown` means that the node did not respond in time.'),
       queries: z.array(
         z.object({
           name: z.string(),
@@ -41,11 +44,11 @@ const subjectReport = schemaOf<SubjectReport>()(
   'SubjectReport',
   z.object({
     subject: z.string(),
-    reference: z.string().describe('Stands for the subject in the files of keys.'),
+    reference: z.string().describe('The pseudonym that stands for the subject in key files.'),
     complete: z
       .boolean()
       .describe(
-        'Every member has destroyed its keys, the log of every aggregate says so, and the keys have left the key copy.',
+        'True once every member has destroyed the keys, every affected aggregate has a tombstone in its log, and the keys have left the key copy.',
       ),
     members: z.array(
       z.object({
@@ -59,7 +62,7 @@ const subjectReport = schemaOf<SubjectReport>()(
     ),
     notReached: z
       .array(z.object({ text: z.string(), nodes: z.array(z.string()) }))
-      .describe('Where its data may still be, with what to do about it, and the names of the members.'),
+      .describe('Where the data may remain, each with advice and the names of the affected members.'),
     keyCopy: z
       .object({
         location: z.string(),
@@ -78,9 +81,9 @@ const lostKeys = schemaOf<LostKeys>()(
   'LostKeys',
   z.object({
     keys: count(),
-    events: count().describe('Events that cannot be read without them.'),
-    aggregates: z.array(aggregateKey).describe('The first ten that have such events.'),
-    notAsked: z.array(z.string()).describe('Names of members that did not say which keys they have.'),
+    events: count().describe('The number of events that cannot be decrypted.'),
+    aggregates: z.array(aggregateKey).describe('The first ten aggregates with such events.'),
+    notAsked: z.array(z.string()).describe('The names of the members that did not report their keys.'),
   }),
 )
 
@@ -92,8 +95,8 @@ const leaving = schemaOf<LeaveProgress & { readonly event: 'leaving' }>()(
     leads: count(),
     total: count(),
     waitsFor: z.array(z.string()),
-    copiesLeft: count().optional().describe('Voters of each partition when the node has left.'),
-    copiesWanted: count().optional().describe('As many are wanted.'),
+    copiesLeft: count().optional().describe('The number of voters per partition after the node has left.'),
+    copiesWanted: count().optional().describe('The number of voters that each partition should have.'),
   }),
 )
 const left = z.object({ event: z.literal('left'), peerId: z.string() })
@@ -105,17 +108,23 @@ const speed = schemaOf<Speed>()(
       .array(
         z.object({
           kind: z.enum(['command', 'query', 'handler']),
-          name: z.string().describe('`order PlaceOrder`, `orders get`, `receipt`.'),
-          perMinute: z.array(count()).describe('The oldest minute first; the last one is not over.'),
+          name: z
+            .string()
+            .describe(
+              'The command type, question or handler, such as `order PlaceOrder`, `orders get` or `receipt`.',
+            ),
+          perMinute: z
+            .array(count())
+            .describe('Counts per minute, oldest first. The last minute is incomplete.'),
           count: count(),
-          rejected: count().describe('By the aggregate.'),
+          rejected: count().describe('The number of commands that the aggregate rejected.'),
           failed: count(),
-          p50Ms: z.number().describe('So long took half of them, about.'),
-          p99Ms: z.number().describe('So long took 99 in 100.'),
+          p50Ms: z.number().describe('The approximate median latency.'),
+          p99Ms: z.number().describe('The approximate 99th percentile latency.'),
         }),
       )
-      .describe('Those that took the most time together come first.'),
-    silent: z.array(z.string()).describe('Names of members that did not answer.'),
+      .describe('Sorted by total time, highest first.'),
+    silent: z.array(z.string()).describe('The names of the members that did not respond.'),
   }),
 )
 
@@ -125,23 +134,25 @@ const flow = schemaOf<Flow>()(
     boxes: z.array(
       z.object({
         kind: z.enum(['aggregate', 'process', 'handler', 'query', 'consumer']),
-        name: z.string().describe('Of the type of aggregates, or of who reads their events.'),
+        name: z.string().describe('The name of the aggregate type or the reader.'),
       }),
     ),
     lines: z.array(
       z.object({
-        from: count().describe('Place of its box.'),
+        from: count().describe('An index into `boxes`.'),
         to: count(),
-        count: count().describe('Events, or commands of a process, in the last hour.'),
+        count: count().describe('The number of events or commands in the last hour.'),
       }),
     ),
-    silent: z.array(z.string()).describe('Names of members that did not answer.'),
+    silent: z.array(z.string()).describe('The names of the members that did not respond.'),
   }),
 )
 
 const sharedSettings = z.object({
-  replicas: count().describe('Voters of a partition at most: an odd number.'),
-  replaceAfterMs: count().describe('After so long without a member, others take its replicas. 0: never.'),
+  replicas: count().describe('The maximum number of voters per partition. It must be odd.'),
+  replaceAfterMs: count().describe(
+    'How long a member may be down before its replicas are reassigned. 0 disables reassignment.',
+  ),
 })
 
 const subject = { subject: z.string(), timeoutMs: z.int().min(1).optional() }
@@ -158,26 +169,26 @@ export const clusterOperations = {
     group: 'events',
     right: 'events',
     isCheckedByItem: true,
-    summary: 'All committed events as server-sent events',
+    summary: 'Streams committed events as server-sent events',
     description:
-      'Each message is an event, and its id is the place to go on from. `event: ready` says that the stream is open, `event: end` that `until` is reached, `event: place` has an id that is past what a filter left out, `event: error` carries an error.',
+      'Each message is an event, and its id is the cursor to resume from. `event: ready` confirms that the stream is open. `event: end` means that `until` is reached. `event: place` has a cursor past the events that the filter excluded. `event: error` carries an error.',
     parameters: [
       ...streamParameters,
       {
         name: 'browser',
         description:
-          '`true`: for an `EventSource`. An error comes as `event: failure`, and a browser that comes back after `event: end`, or after an error that will not pass, gets 204 and stays away.',
+          'Set it to `true` for an `EventSource`. Errors then arrive as `event: failure`. A browser that reconnects after `event: end` or a permanent error gets status 204, which stops it from reconnecting.',
         schema: { type: 'boolean', default: false },
       },
       {
         name: 'ticket',
-        description: 'In place of the token, which an `EventSource` cannot send. See `POST /v1/tickets`.',
+        description: 'Replaces the access token, which an `EventSource` cannot send. See `POST /v1/tickets`.',
         schema: { type: 'string' },
       },
       {
         name: 'Last-Event-ID',
         in: 'header',
-        description: 'Instead of `from`, after a lost connection.',
+        description: 'Replaces `from` when a client reconnects.',
         schema: { type: 'string' },
       },
     ],
@@ -186,7 +197,10 @@ export const clusterOperations = {
         messages: event,
         named: { ready: streamReady, place: noData, end: noData, error: failure, failure },
       },
-      204: { isEmpty: true, description: 'The browser has had all that it asked for.' },
+      204: {
+        isEmpty: true,
+        description: 'An `EventSource` has reconnected after the end of the stream or a permanent error.',
+      },
     },
     errors: ['HISTORY_TRUNCATED', 'KEY_UNAVAILABLE'],
   },
@@ -195,15 +209,15 @@ export const clusterOperations = {
     group: 'events',
     right: 'events',
     isCheckedByItem: true,
-    summary: 'A ticket that opens the stream of events without the token, for a minute',
-    description: 'Each node that was started with the same token takes it.',
+    summary: 'Issues a ticket that opens the event stream without the access token, for one minute',
+    description: 'Every node that accepts the access token also accepts the ticket.',
     answers: { 200: { json: named('Ticket', z.object({ ticket: z.string(), expiresAt: time() })) } },
   },
   'GET /v1/heads': {
     id: 'getHeads',
     group: 'events',
     right: 'any',
-    summary: 'A token of everything that was acknowledged before the call, on any node',
+    summary: 'Returns a position token that covers everything acknowledged before the request, on any node',
     answers: { 200: { json: named('Heads', z.object({ token: z.string() })) } },
     call: {
       method: 'heads',
@@ -216,24 +230,25 @@ export const clusterOperations = {
     id: 'getBackup',
     group: 'events',
     right: 'events',
-    summary: 'A backup of the whole cluster',
-    description: 'For `glyn-node restore`. A failure on the way is the last frame.',
+    summary: 'Streams a backup of the whole cluster',
+    description:
+      'Restore it with `glyn-node restore`. If the backup fails midway, its last frame holds the error.',
     answers: { 200: { text: octets } },
   },
   'POST /v1/backups': {
     id: 'noteBackup',
     group: 'events',
     right: 'events',
-    summary: 'Tells the cluster that a backup was written whole and is durable',
+    summary: 'Records that a backup is complete and durable',
     description:
-      '`glyn-node backup` does so. The cluster remembers the time, and says when the next one is late.',
+      '`glyn-node backup` calls it. The cluster stores the time, and reports when the next backup is overdue.',
     body: {
       json: named(
         'FinishedBackup',
         z.strictObject({
-          cluster: z.string().describe('The id of the cluster that it is of.'),
-          takenAt: time().describe('When it was begun, as its header says.'),
-          isRepeated: z.boolean().describe('More are to follow.'),
+          cluster: z.string().describe('The id of the cluster that was backed up.'),
+          takenAt: time().describe('When the backup started, as in its header.'),
+          isRepeated: z.boolean().describe('True if backups recur.'),
         }),
       ),
     },
@@ -245,7 +260,7 @@ export const clusterOperations = {
     id: 'publishMessage',
     group: 'queries',
     right: 'publish',
-    summary: 'Tells the queries of all nodes something that is no event',
+    summary: 'Broadcasts a message to the queries of all nodes, without storing it',
     body: {
       json: named(
         'Message',
@@ -264,7 +279,7 @@ export const clusterOperations = {
     id: 'getSubscribers',
     group: 'queries',
     right: 'status',
-    summary: 'Which nodes run which queries',
+    summary: 'Lists the queries that each node runs',
     parameters: [timeoutMs],
     answers: { 200: { json: subscribers } },
     call: { method: 'subscribers', anyMember: true, timeoutMs: 2000 },
@@ -273,18 +288,18 @@ export const clusterOperations = {
     id: 'getStatus',
     group: 'cluster',
     right: 'status',
-    summary: 'This node, its cluster as it sees it, its queries, and what is wrong',
+    summary: 'Returns the status of this node, its cluster and its queries, including problems',
     parameters: [
       {
         name: 'brief',
         description:
-          '`true`: without what grows with the number of partitions, which is their list and the positions of queries.',
+          'Omits the list of partitions and the positions of queries, which grow with the number of partitions.',
         schema: { type: 'boolean', default: false },
       },
       {
         name: 'own',
         description:
-          '`true`: only the problems that this node sees. Otherwise it asks the others for theirs, for a second at most.',
+          'Reports only the problems that this node sees. Otherwise it waits up to a second for the problems of other members.',
         schema: { type: 'boolean', default: false },
       },
     ],
@@ -294,7 +309,7 @@ export const clusterOperations = {
   'GET /v1/activity': {
     id: 'getActivity',
     group: 'cluster',
-    summary: 'Commands of the last hour in the whole cluster: how many, how long they took, and what failed',
+    summary: 'Returns the counts, latency and errors of commands in the whole cluster during the last hour',
     right: 'status',
     answers: { 200: { json: activity } },
     call: { method: 'activity', anyMember: true },
@@ -303,7 +318,7 @@ export const clusterOperations = {
     id: 'getSpeed',
     group: 'cluster',
     summary:
-      'What takes how long in the whole cluster, in the last hour: commands by type, questions to queries, handlers',
+      'Returns the latency by command type, question and handler in the whole cluster during the last hour',
     right: 'status',
     answers: { 200: { json: speed } },
     call: { method: 'speed', anyMember: true },
@@ -312,7 +327,7 @@ export const clusterOperations = {
     id: 'getFlow',
     group: 'cluster',
     summary:
-      'Who tells whom, and how much in the last hour: aggregate types, processes, handlers, queries, consumers',
+      'Returns the flow of events and commands between aggregate types and their readers during the last hour',
     right: 'status',
     answers: { 200: { json: flow } },
     call: { method: 'flow', anyMember: true },
@@ -321,7 +336,7 @@ export const clusterOperations = {
     id: 'getPlacement',
     group: 'cluster',
     right: 'status',
-    summary: 'Which node holds which partition, and what has to move',
+    summary: 'Returns the placement of replicas and leaders, and the pending moves',
     answers: { 200: { json: placement } },
     call: { method: 'placement', anyMember: true },
   },
@@ -329,7 +344,7 @@ export const clusterOperations = {
     id: 'explainAggregate',
     group: 'cluster',
     right: 'status',
-    summary: 'Where an aggregate lives, why there, and how far its replicas and queries are',
+    summary: 'Explains which nodes hold an aggregate and why, with the lag of its replicas and queries',
     answers: { 200: { json: explanation } },
     call: { method: 'explain', anyMember: true },
   },
@@ -338,7 +353,7 @@ export const clusterOperations = {
     group: 'cluster',
     right: 'operate',
     audited: ['replicas', 'replaceAfterMs'],
-    summary: 'Changes what all members share, and returns what holds now',
+    summary: 'Changes cluster-wide settings, and returns the new settings',
     body: { json: named('SettingsToChange', sharedSettings.partial()) },
     answers: { 200: { json: named('SharedSettings', sharedSettings) } },
     call: { method: 'changeSettings' },
@@ -348,7 +363,7 @@ export const clusterOperations = {
     group: 'cluster',
     right: 'operate',
     audited: [],
-    summary: 'Removes a dead member for ever',
+    summary: 'Permanently removes a dead member',
     answers: { 200: { json: named('Removed', z.object({ removed: z.string() })) } },
     errors: ['ENTITY_NOT_FOUND'],
     call: {
@@ -371,7 +386,8 @@ export const clusterOperations = {
     group: 'cluster',
     right: 'operate',
     audited: [],
-    summary: 'Takes commands again, although this cluster was begun beside an older one',
+    summary:
+      'Confirms that this cluster was started beside an older one on purpose, so that it accepts commands again',
     answers: { 200: { json: named('Kept', z.object({ kept: z.literal(true) })) } },
     call: { method: 'keepCluster', toBody: () => ({ kept: true }), fromBody: () => undefined },
   },
@@ -380,9 +396,9 @@ export const clusterOperations = {
     group: 'cluster',
     right: 'operate',
     audited: [],
-    summary: 'This node leaves for ever',
+    summary: 'Decommissions this node: moves its replicas, and then removes it permanently',
     description:
-      'A line several times a second with how far it is; `left` or an error last. The node goes on leaving when the caller goes away.',
+      'The response has several progress lines per second. The last line is `left` or an error. The node continues to leave if the caller disconnects.',
     answers: { 200: { lines: named('LeaveLine', z.union([leaving, left, failure])) } },
   },
   'DELETE /v1/leave': {
@@ -390,7 +406,7 @@ export const clusterOperations = {
     group: 'cluster',
     right: 'operate',
     audited: [],
-    summary: 'The node stays after all',
+    summary: 'Cancels the decommissioning of this node',
     answers: { 200: { json: named('Staying', z.object({ staying: z.string() })) } },
     errors: ['MEMBER_REMOVED'],
     call: {
@@ -404,7 +420,7 @@ export const clusterOperations = {
     group: 'cluster',
     right: 'forget',
     audited: ['force'],
-    summary: 'Destroys the keys of a subject on every node, for ever',
+    summary: 'Permanently destroys the keys of a subject on every node',
     body: { json: named('SubjectToForget', z.object({ ...subject, force: z.boolean().optional() })) },
     answers: { 200: { json: subjectReport } },
     errors: ['ENTITY_NOT_FOUND'],
@@ -414,7 +430,7 @@ export const clusterOperations = {
     id: 'getSubjectStatus',
     group: 'cluster',
     right: 'forget',
-    summary: 'Who has forgotten a subject',
+    summary: 'Reports which members have forgotten a subject',
     body: { json: named('Subject', z.object(subject)) },
     answers: { 200: { json: subjectReport } },
     call: { method: 'forgetStatus', bodyArguments: ['subject'], timeoutMs: 2000 },
@@ -423,8 +439,8 @@ export const clusterOperations = {
     id: 'getLostKeys',
     group: 'cluster',
     right: 'forget',
-    summary: 'Which keys of subjects no member has, though events need them',
-    description: 'Reads all of the history.',
+    summary: 'Finds the encryption keys that events need but no member has',
+    description: 'It reads the whole history.',
     parameters: [timeoutMs],
     answers: { 200: { json: lostKeys } },
     errors: ['TIMEOUT'],
@@ -435,7 +451,7 @@ export const clusterOperations = {
     group: 'cluster',
     right: 'forget',
     audited: [],
-    summary: 'Declares these keys lost for ever, so that readers pass over their events',
+    summary: 'Declares the missing keys permanently lost, so that readers continue past their events',
     parameters: [timeoutMs],
     answers: { 200: { json: lostKeys } },
     errors: ['TIMEOUT'],
@@ -445,7 +461,7 @@ export const clusterOperations = {
     id: 'getStats',
     group: 'node',
     right: 'status',
-    summary: 'Counts of this node: history on its disk, commands and questions since it runs',
+    summary: 'Returns statistics of the store of this node, and counters since it started',
     answers: { 200: { json: systemStats } },
     call: { method: 'systemStats' },
   },
@@ -453,35 +469,35 @@ export const clusterOperations = {
     id: 'isAlive',
     group: 'node',
     right: 'open',
-    summary: 'The process answers',
+    summary: 'Liveness check: succeeds while the process responds',
     answers: { 200: { json: named('Alive', z.object({ status: z.literal('ok') })) } },
   },
   'GET /readyz': {
     id: 'isReady',
     group: 'node',
     right: 'open',
-    summary: 'Callers should come to this node',
+    summary: 'Readiness check: succeeds if this node should receive traffic',
     answers: { 200: { json: named('Ready', z.object({ status: z.literal('ready'), peerId: z.string() })) } },
   },
   'GET /metrics': {
     id: 'getMetrics',
     group: 'node',
     right: 'metrics',
-    summary: 'Metrics for Prometheus',
+    summary: 'Returns metrics in the Prometheus text format',
     answers: { 200: { text: 'text/plain' } },
   },
   'GET /': {
     id: 'getDashboard',
     group: 'node',
     right: 'open',
-    summary: 'A page for people, which asks the other routes',
+    summary: 'Returns the dashboard',
     answers: { 200: { text: 'text/html' } },
   },
   'GET /openapi.json': {
     id: 'getDocument',
     group: 'node',
     right: 'any',
-    summary: 'This document',
+    summary: 'Returns this OpenAPI document',
     answers: { 200: { json: named('Document', z.record(z.string(), z.unknown())) } },
   },
 } satisfies Readonly<Record<string, Operation>>

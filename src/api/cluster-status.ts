@@ -33,7 +33,7 @@ export interface MemberStatus {
    */
   readonly isMissing: boolean
   /**
-   * `kept`: it keeps all events. `offloaded`: it leaves old events to the archive (`--keep-local`), and relies on another voter for a full
+   * `kept`: it keeps all events. `offloaded`: it offloads old events to the archive (`--keep-local`), and relies on another voter for a full
    * copy. `archive-alone`: it offloads without one. Null if that is not known. Releases before 0.5.0 leave it out.
    */
   readonly oldEvents?: 'kept' | 'offloaded' | 'archive-alone' | null | undefined
@@ -61,7 +61,7 @@ export interface SharedSettings {
 /** The leader and replicas of a partition. */
 export interface PartitionStatus {
   readonly id: number
-  /** Peer id, or null when this node knows of none. */
+  /** The peer id of the leader, or null if this node knows of none. */
   readonly leader: string | null
   readonly term: number
   /** Peer ids. */
@@ -217,7 +217,7 @@ export type ProblemKind =
   | 'plugin'
   | 'backup'
 
-/** Which node holds which partition, and what has to move. */
+/** The placement of replicas and leaders, and the pending moves. */
 export interface PlacementStatus {
   readonly partitions: readonly {
     readonly id: number
@@ -237,7 +237,7 @@ export interface PlacementStatus {
     readonly wantedLeads: number
     readonly wantedReplicas: number
   }[]
-  /** What has to happen until every partition has the replicas that are wanted. */
+  /** The moves that are needed until every partition has its assigned replicas. */
   readonly moves: readonly {
     readonly partition: number
     readonly peerId: string

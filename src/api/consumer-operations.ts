@@ -12,19 +12,19 @@ const filter = z
     aggregateTypes: z.array(z.string()).exactOptional(),
     eventTypes: z.array(z.string()).exactOptional(),
   })
-  .describe('Names that are left out let all events pass.')
+  .describe('Selects events by type. An omitted list matches everything.')
 
 const order = z
   .literal('cluster')
   .describe(
-    '`cluster`: all events in one order, for one program at a time. Else each partition has its own order.',
+    '`cluster` delivers events in global order, to one client at a time. If omitted, each partition is ordered.',
   )
 
 export const consumerStatus = schemaOf<ConsumerStatus>()(
   'ConsumerStatus',
   z.object({
     name: z.string(),
-    from: z.string().describe('Where it began: `start`, `now`, a token, or a time.'),
+    from: z.string().describe('The starting position: `start`, `now`, a position token, or a time.'),
     filter,
     order: order.exactOptional(),
     maxAttempts: count(),
@@ -33,21 +33,27 @@ export const consumerStatus = schemaOf<ConsumerStatus>()(
       .object({ needsEnded: z.boolean() })
       .exactOptional()
       .describe('Present if the consumer mirrors the checkpoint of a read model in another database.'),
-    state: z.enum(['running', 'retrying']).describe('`retrying`: an event failed and is tried again.'),
-    lag: count().describe('Entries that are not done, from the first event on that it wants.'),
+    state: z
+      .enum(['running', 'retrying'])
+      .describe('`retrying` means that an event failed and is being retried.'),
+    lag: count().describe(
+      'The number of unprocessed entries, counted from the first event that matches the filter.',
+    ),
     lagSeconds: z
       .number()
-      .describe('Since the oldest of their events was made, in the partition that is furthest behind.'),
+      .describe('The age of the oldest unprocessed event, in the partition with the most lag.'),
     token: z
       .string()
       .exactOptional()
       .describe(
-        'Where it is: everything before is done. Another consumer can begin there. Left out while some leader has not said it.',
+        'The checkpoint as a position token, usable as `from` of another consumer. Absent until every leader has reported.',
       ),
-    leased: count().describe('Partitions whose events some program handles now.'),
-    parked: count().describe('Events that failed too often.'),
-    silentSeconds: count().describe('Since a program asked for events.'),
-    unknown: z.array(count()).describe('Partitions whose leader has not said how far it is there.'),
+    leased: count().describe('The number of partitions that are leased to a client.'),
+    parked: count().describe('The number of events that were parked after repeated failures.'),
+    silentSeconds: count().describe('Seconds since a client last pulled events.'),
+    unknown: z
+      .array(count())
+      .describe('The partitions whose leader has not reported the progress of the consumer.'),
     lastError,
   }),
 )
@@ -58,20 +64,26 @@ const newConsumer = named(
     from: z
       .string()
       .optional()
-      .describe('`start` of the history, `now` (default), a token, or a time in ISO 8601.'),
+      .describe('The starting position: `start`, `now` (default), a position token, or a time in ISO 8601.'),
     filter: filter.optional(),
     order: order.optional(),
-    maxAttempts: z.int().min(1).optional().describe('An event that fails so often is parked. Default: 10.'),
+    maxAttempts: z
+      .int()
+      .min(1)
+      .optional()
+      .describe('An event is parked after this many failures. Defaults to 10.'),
   }),
 )
 
 const pulled = schemaOf<PulledEvents>()(
   'PulledEvents',
   z.object({
-    lease: z.string().nullable().describe('Names the lease. Null when there was nothing to do.'),
-    leaseMs: count().describe('How long nobody else gets the events.'),
-    attempt: count().describe('Of the first event: 1, 2, 3 …'),
-    events: z.array(event).describe('In order; of one partition, unless the consumer has an `order`.'),
+    lease: z.string().nullable().describe('The id of the lease, or null if there were no events.'),
+    leaseMs: count().describe('How long the events are reserved for this client.'),
+    attempt: count().describe('The delivery attempt of the first event, starting at 1.'),
+    events: z
+      .array(event)
+      .describe('The events in order. They belong to one partition, unless the consumer has an `order`.'),
   }),
 )
 
@@ -79,15 +91,17 @@ const parked = schemaOf<ParkedEvent>()(
   'ParkedEvent',
   z.object({
     aggregate: aggregateKey,
-    event: z.string().describe('Its id.'),
+    event: z.string().describe('The id of the event.'),
     type: z.string(),
     sequence: count(),
     attempts: count(),
-    message: z.string().describe('Why it failed last, as the program said it.'),
+    message: z.string().describe('The reason that was reported for the last failure.'),
     time: time(),
     state: z
       .enum(['parked', 'retrying'])
-      .describe('`retrying`: it is handed out again, and what was held back after it.'),
+      .describe(
+        '`retrying` means that the event is being redelivered, followed by the events held back behind it.',
+      ),
   }),
 )
 
@@ -134,14 +148,14 @@ const settle = (
 }
 
 const listed = {
-  summary: 'Events that failed too often',
+  summary: 'Lists the events that were parked after repeated failures',
   description: 'Later events of their aggregates are held back.',
   parameters: [timeoutMs],
   answers: { 200: { json: named('ParkedEvents', z.array(parked)) } },
   errors: notFound,
 } as const
-const retries = 'Hands parked events out again, and then what was held back after them'
-const drops = 'Gives parked events up, and hands out what was held back after them'
+const retries = 'Redelivers parked events, followed by the events held back behind them'
+const drops = 'Permanently discards parked events, and delivers the events held back behind them'
 const common = { selection, outcome: handled, errors: notFound }
 const ofConsumer = handlingDeadLetters({ ...common, group: 'consumers' })
 const ofHandler = handlingDeadLetters({ ...common, group: 'handlers' })
@@ -193,7 +207,7 @@ export const consumerOperations = {
     id: 'getConsumers',
     group: 'consumers',
     right: 'status',
-    summary: 'All consumers, and how far they are',
+    summary: 'Lists all consumers with their lag',
     parameters: [timeoutMs],
     answers: { 200: { json: named('ConsumerStatuses', z.array(consumerStatus)) } },
     call: { method: 'consumers.list', anyMember: true },
@@ -205,7 +219,7 @@ export const consumerOperations = {
     isForFilter: true,
     summary: 'Creates a consumer',
     description:
-      'One that exists stays as it is; an error names what differs from the body. Who may not `operate` also needs the right to the `events` of its filter.',
+      'An existing consumer is unchanged. If its definition differs from the body, the error names the difference. A caller without `operate` also needs the `events` permission for the filter.',
     parameters: [timeoutMs],
     body: { json: newConsumer },
     isBodyOptional: true,
@@ -217,7 +231,7 @@ export const consumerOperations = {
     group: 'consumers',
     right: 'operate',
     audited: [],
-    summary: 'Removes a consumer, and how far it was',
+    summary: 'Removes a consumer and its checkpoint',
     parameters: [timeoutMs],
     answers: { 200: { json: named('RemovedConsumer', z.object({ removed: z.string() })) } },
     errors: notFound,
@@ -233,7 +247,7 @@ export const consumerOperations = {
     group: 'consumers',
     right: 'operate',
     audited: ['from', 'filter', 'backfill'],
-    summary: 'A consumer begins again from another place, or goes on with another filter',
+    summary: 'Restarts a consumer at another position, or changes its filter',
     parameters: [timeoutMs],
     body: {
       json: named(
@@ -242,13 +256,15 @@ export const consumerOperations = {
           from: z
             .string()
             .optional()
-            .describe('`start`, `now`, a token, or a time in ISO 8601. Left out: it goes on where it is.'),
-          filter: filter.optional().describe('What it gets from there on. Left out: the same as before.'),
+            .describe(
+              '`start`, `now`, a position token, or a time in ISO 8601. If omitted, the consumer continues from its checkpoint.',
+            ),
+          filter: filter.optional().describe('The new filter. If omitted, the filter is unchanged.'),
           backfill: z
             .union([z.literal(true), z.array(z.string())])
             .optional()
             .describe(
-              'With a filter: it first gets earlier events that it has not had, of these types or of all that the filter lets pass.',
+              'With `filter`: first delivers earlier events that the consumer has not had, either of the listed types or, with `true`, all that match the filter.',
             ),
         }),
       ),
@@ -261,18 +277,19 @@ export const consumerOperations = {
     id: 'pullEvents',
     group: 'consumers',
     right: 'consume',
-    summary: 'The next events that nobody else handles, with a lease',
+    summary: 'Leases the next available events',
     description:
-      'Without events it answers after `timeoutMs`. Until the events are acknowledged, nobody gets later ones of their partition.',
+      'If there are no events, the response comes after `timeoutMs`. Later events of the partition are not delivered until these are acknowledged.',
     parameters: [
       {
         name: 'max',
-        description: 'Events at most. Those of one command come together, though they are more.',
+        description:
+          'The maximum number of events. The events of one command are never split, even if they exceed it.',
         schema: { type: 'integer', minimum: 1, default: 100 },
       },
       {
         name: 'leaseMs',
-        description: 'How many milliseconds nobody else gets the events.',
+        description: 'How many milliseconds the events are reserved for this client.',
         schema: { type: 'integer', minimum: 1, default: 30_000 },
       },
       {
@@ -286,31 +303,38 @@ export const consumerOperations = {
     call: { method: 'consumers.pull', anyMember: true, isOnce: true },
   },
   'POST /v1/consumers/:name/ack': settle('ack', {
-    summary: 'The events of a lease are done',
-    description: 'When the answer comes, the place of the consumer is stored.',
+    summary: 'Acknowledges the events of a lease',
+    description: 'The response confirms that the checkpoint of the consumer is stored.',
     options: {
       through: z
         .string()
         .optional()
-        .describe('The id of an event: those after it are not done yet, and their lease begins anew.'),
+        .describe('Acknowledges only up to this event id, and renews the lease for the remaining events.'),
     },
   }),
   'POST /v1/consumers/:name/nack': settle('nack', {
-    summary: 'An event failed, or was not begun',
+    summary: 'Reports a failed event, or releases events that were not processed',
     options: {
-      event: z.string().optional().describe('Its id; those before it are done. The first one when left out.'),
+      event: z
+        .string()
+        .optional()
+        .describe('The id of the event. Earlier events are acknowledged. Defaults to the first event.'),
       error: z
         .string()
         .optional()
         .describe(
-          'Why it failed. It comes again after a pause, and is parked after `maxAttempts`. Left out: it comes again at once.',
+          'Why the event failed. It is redelivered after a delay, and parked after `maxAttempts`. If omitted, it is redelivered at once.',
         ),
     },
   }),
   'POST /v1/consumers/:name/extend': settle('extend', {
-    summary: 'The lease begins anew',
+    summary: 'Renews a lease',
     options: {
-      leaseMs: z.int().min(1).optional().describe('How long it lasts from now on. Default: 30 000.'),
+      leaseMs: z
+        .int()
+        .min(1)
+        .optional()
+        .describe('The new duration of the lease, counted from now. Defaults to 30,000.'),
     },
   }),
   'GET /v1/consumers/:name/parked': {

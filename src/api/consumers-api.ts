@@ -13,7 +13,7 @@ export type { HandlerContext } from '../readers/handler/define-handler.ts'
 
 /** The settings of a consumer, fixed when it is created. */
 export interface NewConsumer {
-  /** `start` of the history, `now` (default), a token, or a time in ISO 8601. */
+  /** The starting position: `start`, `now` (default), a position token, or a time in ISO 8601. */
   readonly from?: 'start' | 'now' | (string & {})
   /** Selects the events. Defaults to all events. */
   readonly filter?: EventFilter
@@ -28,7 +28,7 @@ export interface NewConsumer {
 
 /** The cluster-wide status of a consumer. */
 export interface ConsumerStatus extends ConsumerDefinition {
-  /** `retrying`: an event failed and is tried again, see `lastError`. */
+  /** `retrying` means that an event failed and is being retried. See `lastError`. */
   readonly state: 'running' | 'retrying'
   /** The number of unprocessed entries, counted from the first event that matches the filter. */
   readonly lag: number
@@ -40,7 +40,7 @@ export interface ConsumerStatus extends ConsumerDefinition {
   readonly token?: string
   /** The number of partitions that are leased to a client. */
   readonly leased: number
-  /** Events that failed too often: see `parked`. */
+  /** The number of events that were parked after repeated failures. */
   readonly parked: number
   /** Seconds since a client last pulled events, as far as the current leaders know. */
   readonly silentSeconds: number
@@ -49,9 +49,9 @@ export interface ConsumerStatus extends ConsumerDefinition {
   readonly lastError: LastError | null
 }
 
-/** Events to handle, in order, and the lease that they come with. */
+/** The result of a pull: events in order, and their lease. */
 export interface PulledEvents {
-  /** Null when there was nothing to do. */
+  /** The id of the lease, or null if there were no events. */
   readonly lease: string | null
   /** How long the events are reserved for this client. 0 without a lease. */
   readonly leaseMs: number
@@ -86,7 +86,7 @@ export interface ConsumeOptions {
   readonly onError?: (error: unknown, event: EventEnvelope | null) => void
 }
 
-/** Parked events, by id or by the id of their aggregate; or all. */
+/** Selects parked events by event id or aggregate id, or selects all. */
 export type ParkedEventSelection = ParkedSelection
 
 /** Parked events (dead letters) of a named consumer or handler. Any node answers for the whole cluster. */

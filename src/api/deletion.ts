@@ -32,11 +32,13 @@ export const deletion = schemaOf<Deletion>()(
     aggregate: aggregateKey,
     isDeleted: z
       .boolean()
-      .describe('False: nothing has happened yet, because of those in `waitsFor`. Ask again later.'),
+      .describe(
+        'False if nothing has been deleted yet because of the readers in `waitsFor`. Repeat the request later.',
+      ),
     waitsFor: notReachedList.describe(
-      'Who has not handled all of its events, with what to do, and the names of the members.',
+      'The readers that have not processed all events of the aggregate, each with advice and the names of the affected members.',
     ),
-    notReached: notReachedList.describe('Where its data may still be, with what to do about it.'),
+    notReached: notReachedList.describe('Where the data may remain, with advice.'),
     warnings: notReachedList
       .describe('The readers that receive `glyn.Removed` without declaring that they handle it.')
       .optional(),

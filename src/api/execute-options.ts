@@ -26,27 +26,28 @@ export const executeOptions: {
   readonly [Name in keyof SentOptions]-?: ExecuteOption
 } = {
   commandId: {
-    description: 'A retry with the same id returns the first outcome. Made when left out.',
+    description:
+      'The idempotency key: a retry with the same id returns the first outcome. Generated if omitted.',
     schema: { type: 'string' },
     check: (value, name) => checkName(name, value),
     flag: [
       '--id <command-id>',
-      'the id of the command; the same id again gets the first outcome (default: a new one)',
+      'the id of the command; a retry with the same id gets the first outcome (default: a new id)',
     ],
   },
   retry: {
     description:
-      'True: sent before with this `commandId`, without an answer. A rejection is final then: the earlier call, which may still arrive, takes no effect after it. Not on a shared store.',
+      'Set it if the command was sent before with this `commandId` and got no response. A rejection is then final: the earlier attempt, which may still arrive, has no effect. On a shared store, no rejection is final.',
     schema: { type: 'boolean' },
     check: (value, name) => expect(typeof value === 'boolean', name, value, 'true or false'),
     flag: [
       '--retry',
-      'it was sent before with this --id and had no answer: a rejection now is final (with --batch: all its lines)',
+      'mark the command as a retry of an unanswered attempt with this --id, which makes a rejection final (with --batch: every line)',
     ],
   },
   expectedSequence: {
     description:
-      'The `sequence` of the state that the command is based on, 0 for an aggregate without events. Refused with SEQUENCE_CONFLICT where the aggregate has moved on.',
+      'The `sequence` of the state that the command is based on, or 0 for an aggregate without events. On a mismatch, the command fails with SEQUENCE_CONFLICT.',
     schema: { type: 'integer', minimum: 0 },
     check(value, name) {
       const allowed = 'a whole number: the sequence of the aggregate, 0 for one without events'
@@ -54,18 +55,19 @@ export const executeOptions: {
     },
     flag: [
       '--expected-sequence <number>',
-      'refuse the command unless the aggregate is at this sequence, as `state` shows it; 0: it has no events',
+      'refuse the command unless the aggregate is at this sequence, as `state` shows it (0 means no events)',
     ],
   },
   unless: {
     description:
-      'For an aggregate of a group: refused with SEQUENCE_CONFLICT if an event of the group came after this place. Lists that are left out let all events count.',
+      'For a grouped aggregate: the command fails with SEQUENCE_CONFLICT if the group has a matching event after `after`. An omitted list matches everything.',
     schema: {
       type: 'object',
       properties: {
         after: {
           anyOf: [{ type: 'string' }, { $ref: '#/components/schemas/Position' }],
-          description: 'What the caller has read: a token, or a `position`. Of several, the earliest.',
+          description:
+            'The position token or `position` of the read that the command is based on. After several reads, pass the earliest.',
         },
         aggregateTypes: names,
         eventTypes: names,
@@ -77,25 +79,23 @@ export const executeOptions: {
     check: (value, _name, id) => void checkUnless(value, id),
     flag: [
       '--unless <token>',
-      'for a group: refuse the command if something has happened in it after this token; or JSON with after, eventTypes, …',
+      'refuse the command if its group has events after this position token; also takes JSON with after, eventTypes, …',
     ],
     fromText: token => ({ after: token }),
   },
   after: {
     description:
-      "A token: readers of all events in one order (`order: 'cluster'`) get the events of this command after what it stands for. QUERY_LAGGING if the order does not get there in time. Without such readers the command is decided at once.",
+      "A position token. In the global order (`order: 'cluster'`), the events of this command come after that position. The command fails with QUERY_LAGGING if the order does not reach it in time. If no reader uses the global order, the command is decided at once.",
     schema: { type: 'string' },
     check(value, name) {
       expect(typeof value === 'string', name, value, 'a token, as a command returned it')
       parseToken(String(value))
     },
-    flag: [
-      '--after <token>',
-      'in the order of all events, the events of this command come after what a command with this token did',
-    ],
+    flag: ['--after <token>', 'put the events of this command after this position token in the global order'],
   },
   metadata: {
-    description: 'Travels into the events. Names that begin with `glyn.` are left out: the node sets them.',
+    description:
+      'Strings that are copied to the events. Names that begin with `glyn.` are reserved, and are dropped.',
     schema: {
       type: 'object',
       propertyNames: { type: 'string' },

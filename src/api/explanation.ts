@@ -5,7 +5,7 @@ import type { Refusal } from '../aggregates/refusals.ts'
 import type { AggregateKey } from '../core/command.ts'
 import type { Role } from '../raft/raft.ts'
 
-/** Where an aggregate lives and why there; what `explain` answers. */
+/** The result of `explain`: which nodes hold an aggregate, and why. */
 export interface Explanation {
   readonly aggregate: AggregateKey
   readonly partition: number
@@ -24,9 +24,9 @@ export interface Explanation {
     readonly name: string
     readonly isChosen: boolean
   }[]
-  /** Why the replicas and the leader are where they are, a sentence each. */
+  /** The reasons for the placement of the replicas and the leader, one sentence each. */
   readonly why: readonly string[]
-  /** Newest first, over all replicas that answered. */
+  /** The leadership changes that the responding replicas remember, newest first. */
   readonly changes: readonly LeadershipChange[]
   readonly pending: {
     readonly commands: number
@@ -64,7 +64,7 @@ export interface Explanation {
 export interface ReplicaExplanation {
   readonly peerId: string
   readonly name: string
-  /** `joining`: wanted, and not a member of the partition yet. */
+  /** `joining` means that the node is assigned to the partition, but is not yet a member of it. */
   readonly seat: 'voter' | 'learner' | 'joining'
   readonly isLeader: boolean
   /** False if the replica is being removed. */

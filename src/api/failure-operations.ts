@@ -6,29 +6,33 @@ import { limit, type Operation, timeoutMs } from './operation.ts'
 import { count, named, schemaOf, time } from './schema-of.ts'
 
 const kind = z.enum(['query', 'consumer', 'handler', 'process'])
-const silent = z.array(z.string()).describe('Names of members that did not answer.')
+const silent = z.array(z.string()).describe('The names of the members that did not respond.')
 
 const failure = z.object({
-  entry: z.string().describe('Names it.'),
+  entry: z.string().describe('The identifier of the entry.'),
   event: z
     .string()
     .nullable()
-    .describe('The id of the event; of the first one, where one command had several.'),
+    .describe(
+      'The id of the event, or of the first event if a command produced several. Null for a command.',
+    ),
   aggregate: aggregateKey,
-  what: z.string().describe('Types of events, or of a command.'),
+  what: z.string().describe('The event types, or the command type.'),
   state: z
     .enum(['failing', 'failed', 'refused', 'held', 'retrying'])
     .describe(
-      '`failing`: it is tried again now and then, and what is behind it waits. `held`: it waits behind an earlier one of its aggregate.',
+      '`failing`: the item is retried periodically, and blocks later items. `held`: it waits behind an earlier item of its aggregate.',
     ),
   attempts: count().nullable(),
   message: z.string().nullable(),
   stack: z.string().nullable(),
   time: time(),
-  nodes: z.array(z.string()).describe('Names of the nodes that have it. Empty: the whole cluster.'),
+  nodes: z
+    .array(z.string())
+    .describe('The names of the affected nodes. Empty if the failure is cluster-wide.'),
   behind: z
     .array(z.object({ type: z.string(), aggregates: count() }))
-    .describe('How many aggregates of each type have events that wait behind it.'),
+    .describe('The number of blocked aggregates, by type.'),
 })
 
 const list = schemaOf<FailureList>()(
@@ -45,7 +49,7 @@ const outcome = schemaOf<FailureOutcome>()(
     handled: count(),
     dropped: count(),
     failed: z.array(failure.pick({ entry: true, aggregate: true, message: true, stack: true })),
-    nodes: z.array(z.string()).describe('Names of the nodes that had any of it.'),
+    nodes: z.array(z.string()).describe('The names of the affected nodes.'),
     silent,
   }),
 )
@@ -54,9 +58,9 @@ const selection = named(
   'FailureSelection',
   z.object({
     kind,
-    name: z.string().describe('Of the query, handler, process or consumer.'),
+    name: z.string().describe('The name of the query, handler, process manager or consumer.'),
     of: z.string().min(1).optional().describe('An entry, or the id of an aggregate or an instance.'),
-    all: z.literal(true).optional().describe('Instead of `of`.'),
+    all: z.literal(true).optional().describe('Selects all failures, instead of `of`.'),
   }),
 )
 
@@ -80,23 +84,23 @@ export const failureOperations = {
     group: 'cluster',
     right: 'status',
     summary:
-      'What queries, handlers, processes and consumers fail at, and what they have put aside, on all nodes',
-    parameters: [limit('Of each of them; 100 when left out.'), timeoutMs],
+      'Lists the failing and parked items of queries, handlers, process managers and consumers on all nodes',
+    parameters: [limit('The maximum number of failures per reader. Defaults to 100.'), timeoutMs],
     answers: { 200: { json: list } },
     call: { method: 'failures.list' },
   },
   'POST /v1/failures/retry': handling('failures.retry', {
     id: 'retryFailures',
-    summary: 'Tries it again at once, on each node that has it',
+    summary: 'Retries failures at once on every affected node',
   }),
   'POST /v1/failures/park': handling('failures.park', {
     id: 'parkFailures',
-    summary: 'Puts aside what is failing now, so that what is behind it goes on',
+    summary: 'Parks failing items, so that later items can proceed',
     audited: ['kind', 'name', 'of', 'all'],
   }),
   'POST /v1/failures/drop': handling('failures.drop', {
     id: 'dropFailures',
-    summary: 'Gives up what was put aside, for ever, on each node that has it',
+    summary: 'Permanently discards parked items on every affected node',
     audited: ['kind', 'name', 'of', 'all'],
   }),
 } satisfies Readonly<Record<string, Operation>>

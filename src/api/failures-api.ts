@@ -7,10 +7,10 @@ import type { ReadOptions } from './queries-api.ts'
 export interface DeadLetter {
   /** The identifier of the entry. */
   readonly entry: string
-  /** Id of the event; of the first one, where one command had several. Null for a command. */
+  /** The id of the event, or of the first event if a command produced several. Null for a command. */
   readonly event: string | null
   readonly aggregate: AggregateKey
-  /** Types of events, or of a command. */
+  /** The event types, or the command type. */
   readonly what: string
   /** `held`: it waits behind an earlier entry of its aggregate. `retrying`: a retry was requested. */
   readonly state: 'failed' | 'refused' | 'held' | 'retrying'
@@ -37,7 +37,7 @@ export interface Failure extends Omit<DeadLetter, 'state'> {
   readonly behind: readonly { readonly type: string; readonly aggregates: number }[]
 }
 
-/** What one query, handler, process or consumer fails at. */
+/** The failures of one query, handler, process manager or consumer. */
 export interface FailuresOf {
   readonly kind: FailureKind
   readonly name: string
@@ -47,7 +47,7 @@ export interface FailuresOf {
   readonly failures: readonly Failure[]
 }
 
-/** What fails in the whole cluster. */
+/** The failures in the whole cluster. */
 export interface FailureList {
   /** Only owners that have failures. */
   readonly owners: readonly FailuresOf[]
@@ -67,7 +67,7 @@ export interface FailureOutcome {
   readonly handled: number
   /** The number of items discarded. */
   readonly dropped: number
-  /** What failed again at once. */
+  /** The items that failed again immediately. */
   readonly failed: readonly Pick<Failure, 'entry' | 'aggregate' | 'message' | 'stack'>[]
   /** The names of the affected nodes. */
   readonly nodes: readonly string[]

@@ -96,7 +96,7 @@ export interface TypedCalls {
     options?: ExecuteOptions,
   ): Promise<OutcomeTo<Target>>
 
-  /** The state of an aggregate, with every command in it that was acknowledged before the call. */
+  /** Returns the state of an aggregate, including every command that was acknowledged before the call. */
   loadAggregate<Definition extends AnyAggregate>(
     aggregate: Definition,
     id: string,
@@ -105,7 +105,7 @@ export interface TypedCalls {
   /** The same, by the name of the aggregate type. */
   loadAggregate(type: string, id: string, options?: LoadOptions): Promise<LoadedAggregate>
 
-  /** Events of an aggregate by sequence, with every command in them that was acknowledged before the call. */
+  /** Returns the events of an aggregate in sequence order, including those of every command acknowledged before the call. */
   loadEvents<Definition extends AnyAggregate>(
     aggregate: Definition,
     id: string,
@@ -170,7 +170,7 @@ export interface TypedCalls {
 
 /** Inspects an aggregate's snapshot and statistics, by definition or by name. */
 export interface TypedInspection {
-  /** The newest snapshot of an aggregate, with its state; null when there is none. */
+  /** Returns the newest snapshot of an aggregate with its state, or null if there is none. */
   latestSnapshot<Definition extends AnyAggregate>(
     aggregate: Definition,
     id: string,
@@ -178,11 +178,11 @@ export interface TypedInspection {
   ): Promise<AggregateSnapshot<StateOf<Definition>> | null>
   /** The same, by the name of the aggregate type. */
   latestSnapshot(type: string, id: string, options?: ReadOptions): Promise<AggregateSnapshot | null>
-  /** Counts of one aggregate. */
+  /** Returns statistics of one aggregate. */
   aggregateStats(aggregate: AnyAggregate | string, id: string, options?: ReadOptions): Promise<AggregateStats>
 }
 
-/** What `createNode` resolves with. */
+/** A running node, as `createNode` returns it. */
 export interface GlynNode
   extends Omit<NodeApi, keyof TypedCalls | keyof TypedInspection | 'executeNext'>,
     TypedCalls,

@@ -7,7 +7,7 @@ import type { Position } from '../core/position.ts'
 /** The stored state of an aggregate at a sequence. It is only a cache of the events. */
 export interface AggregateSnapshot<State = unknown> {
   readonly aggregate: AggregateKey
-  /** The state holds the events 1 to this one. */
+  /** The sequence of the last event that the state includes. */
   readonly sequence: number
   readonly position: Position
   readonly state: State
@@ -33,11 +33,11 @@ export interface AggregateStats {
   readonly events: number
   /** The size of data and metadata as JSON. Null above 100,000 events. */
   readonly bytes: number | null
-  /** ISO 8601, of the first and the last event; null without events. */
+  /** The times of the first and the last event, in ISO 8601. Null without events. */
   readonly firstTime: string | null
   readonly lastTime: string | null
   readonly snapshot: Omit<AggregateSnapshot, 'aggregate' | 'state'> | null
-  /** Commands that wait for their commit. */
+  /** The number of commands that are waiting to be committed. */
   readonly pending: number
   /** Why the aggregate accepts no commands. Null if it is healthy or has not been loaded since the node started. */
   readonly quarantined: QuarantinedAggregate | null
@@ -46,7 +46,7 @@ export interface AggregateStats {
 /** The commands that this node has received since it started, by outcome. */
 export interface CommandCounts {
   readonly accepted: number
-  /** Retries of what was accepted before. */
+  /** Retries of commands that were already accepted. */
   readonly replayed: number
   readonly rejected: number
   readonly failed: number
@@ -101,7 +101,7 @@ export interface SystemStats {
   }
   readonly mesh: {
     readonly members: number
-    /** Without this node. */
+    /** The number of other members that this node can reach. */
     readonly connected: number
     /** Partitions that this node leads. */
     readonly leads: number
@@ -112,10 +112,10 @@ export interface SystemStats {
 /** A state that differs from the result of replaying the events. */
 export interface SnapshotDifference {
   readonly aggregate: AggregateKey
-  /** In the snapshot, or in the memory of the leader. */
+  /** Where the differing state was found: in the snapshot, or in the memory of the leader. */
   readonly where: 'snapshot' | 'memory'
   readonly sequence: number
-  /** JSON, cut at 2000 characters. */
+  /** The state as JSON, truncated to 2000 characters. */
   readonly found: string
   readonly replayed: string
 }
@@ -136,7 +136,7 @@ export interface RebuiltSnapshot {
 
 /** The progress of a snapshot rebuild. */
 export interface SnapshotRebuildProgress {
-  /** Aggregates that are done. */
+  /** The number of aggregates that are done. */
   readonly done: number
   /** The number of aggregates that the leaders know of. It may grow during the rebuild. */
   readonly total: number
@@ -170,9 +170,9 @@ export interface RebuildOptions {
 
 /** Inspects aggregates and rebuilds their snapshots. */
 export interface InspectionApi {
-  /** The snapshot that the leader of the aggregate has; null for none. */
+  /** Returns the snapshot of an aggregate from its leader, or null if there is none. */
   latestSnapshot(type: string, id: string, options?: InspectOptions): Promise<AggregateSnapshot | null>
-  /** Linearizable. `sequence` is 0 for an aggregate without events. */
+  /** Returns statistics of an aggregate. The read is linearizable, and `sequence` is 0 without events. */
   aggregateStats(type: string, id: string, options?: InspectOptions): Promise<AggregateStats>
   /**
    * Rebuilds the snapshots of a type or one aggregate from the first event, one at a time on their leaders, and reports

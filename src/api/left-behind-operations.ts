@@ -8,9 +8,9 @@ const leftBehind = schemaOf<LeftBehind>()(
   'LeftBehind',
   z.object({
     kind: z.enum(['handler', 'process']),
-    name: z.string().describe('Its first name.'),
-    timers: count().describe('Of a process: they do not fire.'),
-    parked: count().describe('Events that it has put aside.'),
+    name: z.string().describe('The original name, before any rename.'),
+    timers: count().describe('The number of timers of a process manager. They do not fire.'),
+    parked: count().describe('The number of parked events.'),
   }),
 )
 
@@ -21,7 +21,7 @@ export const leftBehindOperations = {
     ...common,
     id: 'getLeftBehind',
     right: 'status',
-    summary: 'What handlers and processes have left whose files are gone',
+    summary: 'Lists the orphaned state of handlers and process managers whose files were removed',
     answers: { 200: { json: named('AllLeftBehind', z.array(leftBehind)) } },
     call: { method: 'leftBehind.list' },
   },
@@ -30,7 +30,8 @@ export const leftBehindOperations = {
     id: 'dropLeftBehind',
     right: 'operate',
     audited: [],
-    summary: 'Gives it up for ever: place, parked events, timers, refused commands',
+    summary:
+      'Permanently discards orphaned state: the checkpoint, parked events, timers and refused commands',
     answers: { 200: { json: leftBehind } },
     call: { method: 'leftBehind.drop', timeoutMs: 60_000 },
   },
@@ -39,9 +40,14 @@ export const leftBehindOperations = {
     id: 'handOverLeftBehind',
     right: 'operate',
     audited: ['to'],
-    summary: 'Another handler does what is left, or another process takes over timers',
+    summary: 'Transfers the remaining events to another handler, or the timers to another process manager',
     body: {
-      json: named('HandOver', z.object({ to: z.string().min(1).describe('The name of the other one.') })),
+      json: named(
+        'HandOver',
+        z.object({
+          to: z.string().min(1).describe('The name of the handler or process manager that takes over.'),
+        }),
+      ),
     },
     answers: { 200: { json: leftBehind } },
     call: { method: 'leftBehind.handOver', timeoutMs: 60_000 },

@@ -71,7 +71,7 @@ export interface ExecuteOptions extends CommandOptions {
    */
   readonly retry?: boolean
   readonly metadata?: Metadata
-  /** How long to try, over all retries and redirects. Default 10 000. */
+  /** The timeout, including all retries and redirects. Defaults to 10,000. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
 }
@@ -84,7 +84,7 @@ export type GivenAppendResult =
   | (Extract<AppendResult, { type: 'appended' }> & { readonly partition: number })
   | Exclude<AppendResult, { type: 'appended' }>
 
-/** Which state of an aggregate is read. */
+/** Options of `loadAggregate`. */
 export interface LoadOptions extends ReadOptions {
   /**
    * Loads a past state: after the event with this sequence, or at this time (ISO 8601, UTC without an offset). The
@@ -93,10 +93,10 @@ export interface LoadOptions extends ReadOptions {
   readonly at?: number | string
 }
 
-/** An aggregate as its leader has it. */
+/** The state of an aggregate, as read from its leader. */
 export interface LoadedAggregate<State = unknown> {
   readonly aggregate: AggregateKey
-  /** 0 for an aggregate without events: `state` is the empty state then. */
+  /** The sequence of the last event. It is 0 for an aggregate without events, whose `state` is the empty state. */
   readonly sequence: number
   readonly state: State
   readonly position: Position
@@ -106,17 +106,17 @@ export interface LoadedAggregate<State = unknown> {
 export interface FinishedBackup {
   /** The id of the cluster that was backed up. */
   readonly cluster: string
-  /** ISO 8601: when it was begun. */
+  /** When the backup started, in ISO 8601. */
   readonly takenAt: string
   /** True if backups recur. The cluster then reports when the next one is overdue. */
   readonly isRepeated: boolean
 }
 
-/** What a node has loaded. */
+/** The definitions that a node has loaded. */
 export interface LoadedDefinitions {
   /** By aggregate type: the command names that its schemas list, or null when it has no list. */
   readonly aggregates: ReadonlyMap<string, readonly string[] | null>
-  /** The schemas of these commands, by aggregate type and command name. Undefined: any data. */
+  /** The command schemas, by aggregate type and command name. A command without a schema accepts any data. */
   readonly commands: ReadonlyMap<string, Readonly<Record<string, StandardSchemaV1 | undefined>>>
   readonly queries: readonly string[]
   /** The questions of each query that has loaded. */
@@ -130,7 +130,7 @@ export interface LoadedDefinitions {
 
 /** Where a subscription begins and ends. */
 export interface SubscribeOptions {
-  /** `start`, `now` (the moment of the call), or a token. */
+  /** `start`, `now` (the moment of the call), or a position token. */
   readonly from: 'start' | 'now' | (string & {})
   /**
    * `now` ends the subscription after the events that the node knew to be committed at the call. A token ends it at
@@ -223,9 +223,9 @@ export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggre
    * KiB of data), OVERLOADED or SHUTTING_DOWN.
    */
   publish(message: NewQueryMessage): Promise<PublishedMessage>
-  /** Linearizable: includes every command acknowledged before the call. */
+  /** Returns the state of an aggregate. The read is linearizable: it includes every command acknowledged before the call. */
   loadAggregate(type: string, id: string, options?: LoadOptions): Promise<LoadedAggregate>
-  /** Which nodes run which queries: asks every member, each for `timeoutMs` (default 2000) at most. Sorted by node name. */
+  /** Lists the queries of each member, sorted by node name. Waits up to `timeoutMs` (default 2000) for each member. */
   subscribers(options?: ReadOptions): Promise<readonly NodeSubscribers[]>
   /**
    * Returns a position token that covers everything acknowledged before the call on any node. Throws UNAVAILABLE if a
@@ -238,9 +238,9 @@ export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggre
    * sees itself.
    */
   status(options?: ReadOptions & { readonly brief?: boolean; readonly own?: boolean }): Promise<NodeStatus>
-  /** Which node holds which partition, and what has to move. */
+  /** Returns the placement of replicas and leaders, and the pending moves. */
   placement(options?: ReadOptions): Promise<PlacementStatus>
-  /** What the cluster did in the last hour, as its nodes remember it. Asks every member that can be reached. */
+  /** Returns the counts, latency and errors of commands in the last hour. Asks every reachable member. */
   activity(options?: ReadOptions): Promise<ClusterActivity>
   /** Returns the latency of commands, questions and handlers in the last hour. Asks every reachable member. */
   speed(options?: ReadOptions): Promise<Speed>
@@ -257,8 +257,8 @@ export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggre
    */
   find(text: string, options?: ReadOptions): Promise<FoundList>
   /**
-   * Where an aggregate lives, why there, how far its replicas and queries are, and the last changes of leadership. It
-   * asks every member that can be reached, and needs neither a leader nor a majority. The aggregate need not exist.
+   * Explains which nodes hold an aggregate and why, the lag of its replicas and queries, and recent leader changes. It
+   * asks every reachable member, and needs neither a leader nor a quorum. The aggregate need not exist.
    */
   explain(type: string, id: string, options?: ReadOptions): Promise<Explanation>
 }
@@ -270,11 +270,11 @@ export interface Readiness {
   readonly reason: string | null
 }
 
-/** What a running node does, by name; `GlynNode` adds definitions and their types. */
+/** The calls of a running node, by name. `GlynNode` adds definitions and their types. */
 export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonApi {
   readonly peerId: string
   readonly clusterId: string
-  /** Where others reach this node: multiaddrs with `/p2p/<peer id>`. */
+  /** Returns the multiaddrs at which others reach this node, each ending in `/p2p/<peer id>`. */
   addresses(): readonly string[]
   /**
    * Returns the result of `GET /readyz`, for applications with their own server. A node becomes ready once it has its
@@ -282,11 +282,11 @@ export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonAp
    * most partitions.
    */
   readiness(): Readiness
-  /** What this node has loaded. */
+  /** Returns the definitions that this node has loaded. */
   definitions(): LoadedDefinitions
   /** Like `query`, but returns UTF-8 JSON, so that a server can forward a large answer without parsing it. */
   queryJson: (...question: Parameters<MemberApi['query']>) => Promise<Uint8Array>
-  /** Throws GlynError. A rejection by the domain is an outcome. */
+  /** Executes a command. Throws GlynError, but a rejection by the aggregate is returned as an outcome. */
   execute(type: string, id: string, command: Command, options?: ExecuteOptions): Promise<Outcome>
   /**
    * Like `execute`, but pipelined: the command is decided after `before`, an earlier command of the same aggregate that
@@ -301,7 +301,7 @@ export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonAp
    * `duplicate`. Throws INVALID_ARGUMENT before any write, MESSAGE_TOO_LARGE, OVERLOADED or UNAVAILABLE.
    */
   append(appends: readonly GivenAppend[], options?: ReadOptions): Promise<readonly GivenAppendResult[]>
-  /** Linearizable; by sequence. */
+  /** Returns the events of an aggregate in sequence order. The read is linearizable. */
   loadEvents(
     type: string,
     id: string,
@@ -424,6 +424,6 @@ export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonAp
   }): Promise<void>
   /** Cancels leaving. Replicas that have moved away return. */
   cancelLeave(): Promise<void>
-  /** Hands leaderships over, finishes what was accepted, closes. Idempotent. */
+  /** Transfers leaderships, finishes pending commands, and stops the node. It is idempotent. */
   close(): Promise<void>
 }

@@ -170,7 +170,7 @@ const positive = { type: 'integer', minimum: 1 }
 
 export const timeoutMs: Parameter = {
   name: 'timeoutMs',
-  description: 'How many milliseconds to try.',
+  description: 'The timeout of the request, in milliseconds.',
   schema: positive,
 }
 

@@ -8,37 +8,37 @@ import { count, named, schemaOf, time } from './schema-of.ts'
 const refusedCommand = schemaOf<RefusedCommand>()(
   'RefusedCommand',
   z.object({
-    entry: z.string().describe('Names it: `<step>.<number within the step>/<instance>`.'),
+    entry: z.string().describe('The identifier of the entry: `<step>.<number within the step>/<instance>`.'),
     instance: z.string(),
-    aggregate: aggregateKey.describe('To whom it was sent.'),
-    command: z.string().describe('Its type.'),
+    aggregate: aggregateKey.describe('The target of the command.'),
+    command: z.string().describe('The command type.'),
     event: z
       .string()
       .exactOptional()
       .describe(
-        'It is no command: the process failed at this event, of the type `command` and of `aggregate`.',
+        'Set if the entry is not a command, but an event that the process manager failed to handle. `command` and `aggregate` then describe that event.',
       ),
-    code: z.string().describe('Why: a code of the domain, or of an error.'),
+    code: z.string().describe('A rejection code or an error code.'),
     message: z.string(),
     time: time(),
-    attempt: count().describe('It is sent with this number in its id next.'),
+    attempt: count().describe('The attempt number that the command id will contain at the next retry.'),
   }),
 )
 
 const refusedOutcome = schemaOf<RefusedOutcome>()(
   'RefusedOutcome',
   z.object({
-    sent: count().describe('Accepted now.'),
+    sent: count().describe('The number of commands that were accepted this time.'),
     dropped: count(),
-    refused: z.array(refusedCommand).describe('Refused again, with the new reason.'),
-    left: count().describe('Listed now.'),
+    refused: z.array(refusedCommand).describe('The commands that were refused again, with the new reason.'),
+    left: count().describe('The number of commands that are still listed.'),
   }),
 )
 
 const refusedSelection = named(
   'RefusedSelection',
   z.union([
-    z.object({ of: z.string().min(1).describe('An entry, `2.0/acc-1`, or the id of an instance.') }),
+    z.object({ of: z.string().min(1).describe('An entry such as `2.0/acc-1`, or the id of an instance.') }),
     z.object({ all: z.literal(true) }),
   ]),
 )
@@ -55,7 +55,7 @@ export const processOperations = {
     id: 'getRefused',
     group: 'processes',
     right: 'status',
-    summary: 'Commands of the process that were refused, and events that it failed at',
+    summary: 'Lists the refused commands and failed events of a process manager',
     parameters: [timeoutMs],
     answers: { 200: { json: named('RefusedCommands', z.array(refusedCommand)) } },
     errors: ['ENTITY_NOT_FOUND'],
@@ -63,10 +63,10 @@ export const processOperations = {
   },
   'POST /v1/processes/:name/refused/retry': handleRefused(
     { method: 'processes.retryRefused', timeoutMs: 60_000 },
-    'Sends refused commands again',
+    'Resends refused commands',
   ),
   'POST /v1/processes/:name/refused/drop': handleRefused(
     { method: 'processes.dropRefused', timeoutMs: 60_000 },
-    'Takes refused commands off the list',
+    'Permanently discards refused commands',
   ),
 } satisfies Readonly<Record<string, Operation>>

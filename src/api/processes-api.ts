@@ -4,7 +4,7 @@ import type { ParkedOptions, ParkedSelection } from './queries-api.ts'
 
 export type { RefusedCommand } from '../readers/dead-letters/refused-commands.ts'
 
-/** One command or those of an instance, by `entry` or `instance` of {@link RefusedCommand}; or all. */
+/** Selects refused commands by the `entry` or `instance` of a {@link RefusedCommand}, or selects all. */
 export type RefusedSelection = ParkedSelection
 
 /** The result of retrying or dropping refused commands. */
@@ -12,7 +12,7 @@ export interface RefusedOutcome {
   /** The number of commands that were accepted this time. */
   readonly sent: number
   readonly dropped: number
-  /** Refused again, with the new reason. */
+  /** The commands that were refused again, with the new reason. */
   readonly refused: readonly RefusedCommand[]
   /** The number of commands still listed. */
   readonly left: number
@@ -31,6 +31,6 @@ export interface ProcessesApi {
    * again.
    */
   retryRefused(name: string, selection: RefusedSelection, options?: ParkedOptions): Promise<RefusedOutcome>
-  /** Takes them off the list: they are never sent again. Throws as `retryRefused`. */
+  /** Permanently discards refused commands. Throws like `retryRefused`. */
   dropRefused(name: string, selection: RefusedSelection, options?: ParkedOptions): Promise<RefusedOutcome>
 }

@@ -17,7 +17,7 @@ export type {
 
 /** Lists, rebuilds, pauses and resumes queries. */
 export interface QueriesApi extends ParkedApi, SqlApi {
-  /** Sorted by name. */
+  /** Lists the queries of this node, sorted by name. */
   list(): Promise<readonly QueryStatus[]>
   /**
    * Starts to rebuild the read model. The old one keeps answering until the new one has caught up. Resolves once
@@ -30,7 +30,7 @@ export interface QueriesApi extends ParkedApi, SqlApi {
    * UNKNOWN_QUERY.
    */
   pause(name: string): Promise<QueryStatus>
-  /** Idempotent. Throws UNKNOWN_QUERY. */
+  /** Resumes a paused query. It is idempotent. Throws UNKNOWN_QUERY. */
   resume(name: string): Promise<QueryStatus>
 }
 
@@ -66,9 +66,9 @@ export type ParkedOptions = ReadOptions
 /** Read-only SQL on the read model of a query. */
 export interface SqlApi {
   /**
-   * Runs one SELECT on the read model of a query of this node, in a process of its own that can only read. `:name`, `@name`
-   * and `$name` in the text are parameters. Throws UNKNOWN_QUERY, INVALID_ARGUMENT for anything but one SELECT and for what
-   * SQLite says of it, TIMEOUT, OVERLOADED, QUERY_LAGGING, QUERY_FAILED.
+   * Runs one SELECT on a read model of this node, in a separate read-only process. `:name`, `@name` and `$name` in the
+   * statement are parameters. Throws INVALID_ARGUMENT for anything but one SELECT and for an error from SQLite. Also throws
+   * UNKNOWN_QUERY, TIMEOUT, OVERLOADED, QUERY_LAGGING and QUERY_FAILED.
    */
   sql(
     name: string,
@@ -82,7 +82,7 @@ export interface SqlApi {
 export interface SqlOptions {
   /** The maximum number of rows. Defaults to 1000. `truncated` reports that there are more. */
   readonly limit?: number
-  /** Default 10 000. */
+  /** Defaults to 10,000. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
   /** A position token that the query must reach before the statement runs, or `now` for all acknowledged commands. */

@@ -16,7 +16,7 @@ import { count, named, schemaOf, time } from './schema-of.ts'
 
 const parkedCounts = z.object({ failed: count(), held: count() })
 const parkedEntry = {
-  entry: z.string().describe('`<partition>:<index>`'),
+  entry: z.string().describe('The position of the entry: `<partition>:<index>`.'),
   aggregate: aggregateKey,
   message: z.string().nullable(),
   stack: z.string().nullable(),
@@ -43,7 +43,7 @@ const parkedOutcome = schemaOf<ParkedOutcome>()(
   z.object({
     dropped: count(),
     handled: count(),
-    failed: z.array(z.object(parkedEntry)).describe('The first 100 at which the handler failed again.'),
+    failed: z.array(z.object(parkedEntry)).describe('The first 100 entries that failed again.'),
     counts: parkedCounts,
   }),
 )
@@ -51,7 +51,7 @@ const parkedOutcome = schemaOf<ParkedOutcome>()(
 const parkedSelection = named(
   'ParkedSelection',
   z.union([
-    z.object({ of: z.string().min(1).describe('An entry, `3:17`, or the id of an aggregate.') }),
+    z.object({ of: z.string().min(1).describe('An entry such as `3:17`, or the id of an aggregate.') }),
     z.object({ all: z.literal(true) }),
   ]),
 )
@@ -63,12 +63,12 @@ const sqlAnswer = schemaOf<SqlAnswer>()(
     rows: z.array(
       z.record(z.string(), z.union([z.string(), z.number(), z.null(), z.object({ base64: z.string() })])),
     ),
-    truncated: z.boolean().describe('There are more rows.'),
+    truncated: z.boolean().describe('True if there are more rows than the limit.'),
   }),
 )
 
 const parameters = named('QuestionParameters', z.record(z.string(), z.unknown()))
-const answer = named('QueryAnswer', z.unknown().describe('Whatever the question answers.'))
+const answer = named('QueryAnswer', z.unknown().describe('The answer to the question.'))
 
 const errorsOfQueries = ['UNKNOWN_QUERY', 'QUERY_FAILED', 'OVERLOADED', 'TIMEOUT'] as const
 
@@ -94,7 +94,7 @@ export const queryOperations = {
     id: 'getQueries',
     group: 'queries',
     right: 'status',
-    summary: 'All queries: state, lag, rate, progress, what is built beside, last error',
+    summary: 'Lists the queries of this node with their state, lag, rate, build progress and last error',
     answers: { 200: { json: named('QueryStatuses', z.array(queryStatus)) } },
     call: { method: 'queries.list' },
   },
@@ -102,12 +102,12 @@ export const queryOperations = {
     id: 'askQuery',
     group: 'queries',
     right: 'query',
-    summary: 'Asks a query; the parameters of the question are in the query string',
+    summary: 'Asks a query, with the parameters in the query string',
     parameters: [
       {
         name: 'parameters',
         description:
-          'Each by its own name: `?id=acc-1`. `?parameters[id]=acc-1` is the same, and so is `?parameters={"id":"acc-1"}`. If a parameter of the question is itself called `parameters`, send a JSON object in it as `?parameters[parameters]={…}`, or use `POST`.',
+          'Pass each parameter under its own name, as in `?id=acc-1`. `?parameters[id]=acc-1` and `?parameters={"id":"acc-1"}` are equivalent. If a parameter of the question is itself called `parameters`, send a JSON object in it as `?parameters[parameters]={…}`, or use `POST`.',
         schema: { type: 'object', additionalProperties: { type: 'string' } },
       },
       ...after,
@@ -122,7 +122,7 @@ export const queryOperations = {
     id: 'askQueryWithJson',
     group: 'queries',
     right: 'query',
-    summary: 'Asks a query; the parameters of the question are the body',
+    summary: 'Asks a query, with the parameters in the body',
     parameters: [...after, timeoutMs, partial, failover],
     body: { json: parameters },
     isBodyOptional: true,
@@ -130,22 +130,28 @@ export const queryOperations = {
     errors: [...errorsOfQueries, 'UNKNOWN_QUESTION', 'QUERY_LAGGING'],
     call: { method: 'query', jsonMethod: 'queryJson', anyMember: true },
   },
-  'POST /v1/queries/:name/-/rebuild': change('rebuild', 'Builds its read model again beside the old one'),
-  'POST /v1/queries/:name/-/pause': change('pause', 'It sees no more events until it is resumed'),
-  'POST /v1/queries/:name/-/resume': change('resume', 'It sees events again'),
+  'POST /v1/queries/:name/-/rebuild': change(
+    'rebuild',
+    'Rebuilds the read model of a query, while the old one keeps answering',
+  ),
+  'POST /v1/queries/:name/-/pause': change('pause', 'Pauses the event processing of a query'),
+  'POST /v1/queries/:name/-/resume': change('resume', 'Resumes a paused query'),
   'POST /v1/queries/:name/sql': {
     id: 'selectFromQuery',
     group: 'queries',
     right: 'sql',
-    summary: 'Runs one select on its read model',
+    summary: 'Runs one SELECT on the read model of a query',
     parameters: [...after, timeoutMs, partial],
     body: {
       json: named(
         'SqlSelect',
         z.strictObject({
           sql: z.string(),
-          parameters: z.record(z.string(), z.unknown()).optional().describe('For `:name` in the text.'),
-          limit: count().optional().describe('Rows of the answer at most.'),
+          parameters: z
+            .record(z.string(), z.unknown())
+            .optional()
+            .describe('The values for placeholders such as `:name` in the statement.'),
+          limit: count().optional().describe('The maximum number of rows.'),
         }),
       ),
     },
@@ -157,18 +163,18 @@ export const queryOperations = {
     id: 'getParked',
     group: 'queries',
     right: 'status',
-    summary: 'What the query failed at and put aside, and what is held back behind that',
-    parameters: [limit('100 when left out.'), timeoutMs],
+    summary: 'Lists the parked entries of a query, and the entries held back behind them',
+    parameters: [limit('The maximum number of entries. Defaults to 100.'), timeoutMs],
     answers: { 200: { json: parkedList } },
     errors: errorsOfQueries,
     call: { method: 'queries.parked' },
   },
   'POST /v1/queries/:name/parked/retry': handleParked(
     { method: 'queries.retryParked', timeoutMs: 60_000 },
-    'Handles again what was put aside',
+    'Retries the parked entries of a query',
   ),
   'POST /v1/queries/:name/parked/drop': handleParked(
     { method: 'queries.dropParked', timeoutMs: 60_000 },
-    'Discards what was put aside, for ever',
+    'Permanently discards parked entries of a query',
   ),
 } satisfies Readonly<Record<string, Operation>>

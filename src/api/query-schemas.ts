@@ -3,7 +3,9 @@ import { z } from 'zod'
 import type { QueryStatus } from './queries-api.ts'
 import { count, schemaOf, time } from './schema-of.ts'
 
-const progress = z.object({ done: count(), total: count() }).describe('In entries, over all partitions.')
+const progress = z
+  .object({ done: count(), total: count() })
+  .describe('The progress in log entries, summed over all partitions.')
 export const lastError = z
   .object({ message: z.string(), stack: z.string().nullable(), time: time() })
   .nullable()
@@ -20,46 +22,50 @@ export const queryState = z.enum([
 export const messageCounts = z.object({
   handled: count(),
   failed: count(),
-  dropped: count().describe('It was not running, or behind its bound.'),
+  dropped: count().describe(
+    'The number of messages dropped because the query was not running or its queue was full.',
+  ),
 })
 
 export const queryStatus = schemaOf<QueryStatus>()(
   'QueryStatus',
   z.object({
     name: z.string(),
-    formerly: z.string().exactOptional().describe('Its first name, where it has another one now.'),
+    formerly: z.string().exactOptional().describe('The original name, if the query was renamed.'),
     version: count(),
     state: queryState,
-    reason: z.string().exactOptional().describe('What went wrong, while it does not go on because of that.'),
-    lag: count().describe('Committed entries that it has not seen yet.'),
-    lagSeconds: z.number().describe('The age of the oldest of them, about.'),
-    ratePerSecond: z.number().describe('Events handled, over the last few seconds.'),
-    parked: count().describe('Entries put aside because the handler failed at them.'),
-    held: count().describe('Entries held back behind those.'),
-    progress: progress.nullable().describe('While it catches up for the first time.'),
+    reason: z.string().exactOptional().describe('The error that stalls the query, if any.'),
+    lag: count().describe('The number of committed entries that the query has not processed.'),
+    lagSeconds: z.number().describe('The approximate age of the oldest unprocessed entry.'),
+    ratePerSecond: z.number().describe('Events processed per second, over the last few seconds.'),
+    parked: count().describe('The number of entries that were parked because `handle` failed.'),
+    held: count().describe('The number of entries held back behind parked ones.'),
+    progress: progress.nullable().describe('Set while the query catches up for the first time.'),
     building: z
       .object({
         version: count(),
         contentHash: z.string().nullable(),
         state: queryState,
-        reason: z.string().exactOptional().describe('Why it does not get further.'),
+        reason: z.string().exactOptional().describe('The error that stalls the build, if any.'),
         ratePerSecond: z.number(),
         progress,
         lastError,
         hasTooManyParked: z
           .literal(true)
           .exactOptional()
-          .describe('It has parked more entries than the serving version, and waits for an operator.'),
+          .describe(
+            'The new version has parked more entries than the serving version, and waits for an operator.',
+          ),
       })
       .nullable()
-      .describe('The next version, while it is built beside the one that answers.'),
+      .describe('The next version, while it is built beside the serving version.'),
     incomplete: z
       .object({ progress, reason: z.string(), forMs: count() })
       .exactOptional()
       .describe('Present while the query has no complete read model to answer from.'),
-    positions: z.record(z.string(), count()).describe('The last index that it has seen, by partition.'),
+    positions: z.record(z.string(), count()).describe('The last processed index, by partition.'),
     file: z.string().nullable(),
     lastError,
-    messages: messageCounts.exactOptional().describe('Left out for a query without `onMessage`.'),
+    messages: messageCounts.exactOptional().describe('Absent for a query without `onMessage`.'),
   }),
 )

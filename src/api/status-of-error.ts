@@ -1,7 +1,7 @@
 // Maps error codes to HTTP statuses.
 import type { ErrorCode } from '../core/errors.ts'
 
-/** Every code has one status; a client decides by the code in the body, proxies and people by the status. */
+/** The HTTP status of each error code. Clients should act on the code in the body; the status is for proxies and people. */
 export const statusOfError: Readonly<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
   INVALID_CONFIGURATION: 400,

@@ -13,31 +13,33 @@ import { count, schemaOf, time } from './schema-of.ts'
 const peerId = z.string()
 const peerIds = z.array(peerId)
 const node = { peerId, name: z.string() }
-const leader = peerId.nullable().describe('Null when this node knows of none.')
+const leader = peerId.nullable().describe('The peer id of the leader, or null if this node knows of none.')
 const role = z.enum(['follower', 'pre-candidate', 'candidate', 'leader'])
 const severity = z.enum(['critical', 'warning', 'info'])
 const problems = z
   .array(z.string())
-  .describe('What is degraded, in the whole cluster, and what to do, in words. Empty when all is well.')
+  .describe('A description of each problem in the cluster and its fix. Empty if the cluster is healthy.')
 
 const durations = z.object({
   sumMs: z.number(),
   counts: z
     .array(z.object({ maxMs: z.number().nullable(), count: count() }))
-    .describe('Each: longer than the one before, and up to maxMs. Null: longer than all others.'),
+    .describe(
+      'Non-cumulative histogram buckets with the upper bound `maxMs`. Null marks the overflow bucket.',
+    ),
 })
 
 const commands = z
   .object({
     accepted: count(),
-    replayed: count().describe('Retries of what was accepted before.'),
+    replayed: count().describe('Retries of commands that were already accepted.'),
     rejected: count(),
     failed: count(),
-    errors: z.record(z.string(), count()).describe('Those that failed, by error code.'),
-    durations: durations.describe('How long all of them took, those that failed among them.'),
-    pending: count().describe('Under way now.'),
+    errors: z.record(z.string(), count()).describe('Failed commands by error code.'),
+    durations: durations.describe('A latency histogram of all commands, including failed ones.'),
+    pending: count().describe('The commands in flight.'),
   })
-  .describe('Commands that this node was asked for since it runs, by how they ended.')
+  .describe('The commands that this node has received since it started, by outcome.')
 
 export const nodeStatus = schemaOf<NodeStatus>()(
   'NodeStatus',
@@ -48,22 +50,22 @@ export const nodeStatus = schemaOf<NodeStatus>()(
       addresses: z.array(z.string()),
       dataDirectory: z.string().nullable(),
       uptimeSeconds: z.number(),
-      certificateEnds: time().nullable().describe('Of HTTPS. Null without TLS.'),
+      certificateEnds: time().nullable().describe('When the HTTPS certificate expires. Null without TLS.'),
       state: z.enum(['starting', 'joining', 'ready', 'stopping', 'failed']),
     }),
     store: z.object({
       type: z.enum(['local', 'shared']),
       location: z.string(),
-      bytes: count().describe('Of the database in the data directory of this node.'),
+      bytes: count().describe('The size of the database in the data directory of this node.'),
       savesBytes: count()
-        .describe('About so much of them would be free for new events if this node compressed old ones.')
+        .describe('The approximate bytes that compressing old events would free for new ones.')
         .exactOptional(),
-      syncs: durations
-        .describe('How long the disk of this node took for each commit since it runs.')
-        .exactOptional(),
+      syncs: durations.describe('The disk commit latency since the node started.').exactOptional(),
       isSlow: z
         .boolean()
-        .describe('The disk has been too slow for some time: this node leads nothing that another can lead.')
+        .describe(
+          'True if the disk has been slow for some time. The node then gives up every leadership that another node can take.',
+        )
         .exactOptional(),
     }),
     disk: z
@@ -74,40 +76,50 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         daysLeft: count()
           .nullable()
           .describe(
-            'Until it is full, if the history grows as in the last week. Null when it does not grow, or is stored elsewhere.',
+            'Days until the disk is full at the growth rate of the last week. Null if the history does not grow or is stored on another system.',
           ),
       })
       .nullable()
-      .describe('Of the data directory. Null in memory, and where the system does not tell.'),
+      .describe(
+        'The disk of the data directory. Null in memory, or if the operating system does not report it.',
+      ),
     cluster: z.object({
       id: z.string(),
       topic: z.string(),
       scope: z.string(),
       partitions: count(),
       replicas: count(),
-      replaceAfterMs: count().describe('After so long without a member, others take its replicas. 0: never.'),
+      replaceAfterMs: count().describe(
+        'How long a member may be down before its replicas are reassigned. 0 disables reassignment.',
+      ),
       zones: z
         .array(z.object({ name: z.string(), stops: z.array(count()) }))
         .describe(
-          'Of the members, if there are several; and the partitions that have no majority without one.',
+          'The zones of the members, if there are several. `stops` lists the partitions that lose quorum without the zone.',
         ),
-      level: count().describe('What every member can read. Rises by itself once all run a newer release.'),
+      level: count().describe(
+        'The newest data format that every member can read. It rises automatically after all members are upgraded.',
+      ),
       levelRisesInMs: z
         .number()
         .nullable()
-        .describe('After an upgrade: until then each member can go back, and what is new is refused.'),
+        .describe(
+          'Milliseconds until the level rises after an upgrade. Until then, members can be downgraded and new features are refused.',
+        ),
       lastBackup: time()
         .nullable()
-        .describe('When the newest backup was made that the cluster was told of. Null: of none.'),
+        .describe('The time of the newest backup that was reported to the cluster, or null.'),
     }),
     archive: z
       .object({
         location: z.string(),
-        isWriter: z.boolean().describe('The member that says this copies for all of them.'),
-        restorePoint: time().nullable().describe('When the newest one was made.'),
+        isWriter: z.boolean().describe('True if the reporting member writes the archive for the cluster.'),
+        restorePoint: time().nullable().describe('The time of the newest restore point.'),
         completeUntil: time()
           .nullable()
-          .describe('All that was acknowledged by then can be restored. Null: nothing yet.'),
+          .describe(
+            'Everything that was acknowledged by this time can be restored. Null if nothing can be restored yet.',
+          ),
         eventsCompleteUntil: time()
           .nullable()
           .optional()
@@ -115,14 +127,16 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         token: z
           .string()
           .optional()
-          .describe('How far it has the history; only the node that copies says so.'),
+          .describe(
+            'The position token of the archived history, if the reporting member has written or read it.',
+          ),
         copying: z
           .object({ done: count(), total: count() })
           .nullable()
-          .describe('Entries, while there are many.'),
+          .describe('The progress in entries, while there is a large backlog.'),
         problem: z.string().nullable(),
         failedCheck: z.string().optional().describe('Why a restore would fail, and what to do.'),
-        damage: z.string().nullable().optional().describe('What was found damaged there.'),
+        damage: z.string().nullable().optional().describe('The damage that was found in the archive.'),
         verifiedAt: z.string().nullable().optional().describe('When the whole archive was last verified.'),
         left: z
           .object({
@@ -132,8 +146,10 @@ export const nodeStatus = schemaOf<NodeStatus>()(
             problem: z.string().nullable(),
           })
           .optional()
-          .describe('With `--keep-local`: old entries of this node whose events rest there only.'),
-        increments: count().nullable().describe('Pieces that were seen there.'),
+          .describe('With `--keep-local`: the old entries that this node has offloaded to the archive.'),
+        increments: count()
+          .nullable()
+          .describe('The number of increments that the reporting member has seen in the archive.'),
         keys: z
           .object({
             location: z.string(),
@@ -149,30 +165,34 @@ export const nodeStatus = schemaOf<NodeStatus>()(
               .describe('Why old copies, which may hold destroyed keys, are still in the location.'),
           })
           .nullable()
-          .describe('Where the keys of encrypted data are copied to. Null: nowhere.'),
+          .describe('The copy of the encryption keys. Null without `--keys-to`.'),
       })
       .nullable()
-      .describe('Where the history is copied to, as the member says it that does so. Null: nowhere.'),
+      .describe('The archive status, as reported by the writer if it responded. Null without an archive.'),
     members: z.array(
       z.object({
         ...node,
         state: z.enum(['active', 'draining', 'removed']),
         role: z.enum(['full', 'query']),
         addresses: z.array(z.string()),
-        reachable: z.boolean().describe('From the node that was asked.'),
+        reachable: z.boolean().describe('True if the responding node can reach the member.'),
         unreachableSince: time().nullable(),
-        lastWords: z.string().nullable().describe('Why it stopped, as it said itself.'),
+        lastWords: z.string().nullable().describe('The shutdown reason that the member reported.'),
         noContactWith: peerIds.describe(
-          'Members that work, and that it does not hear, or that do not hear it.',
+          'The running members with which it has no contact in one or both directions.',
         ),
         zone: z.string().nullable(),
-        isMissing: z.boolean().describe('Others have taken its replicas until it is back.'),
+        isMissing: z
+          .boolean()
+          .describe(
+            'True if the member has been down so long that its replicas were reassigned. They move back when it returns.',
+          ),
         oldEvents: z
           .enum(['kept', 'offloaded', 'archive-alone'])
           .nullable()
           .optional()
           .describe(
-            'Whether it keeps all events, or leaves old ones to the archive. Null if that is not known.',
+            'Whether the member keeps all events, or offloads old ones to the archive. Null if unknown.',
           ),
         codeVersion: z
           .string()
@@ -183,19 +203,17 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         clockOffsetMs: z
           .number()
           .nullable()
-          .describe(
-            'How far its clock is ahead of that of the node that was asked. Null while that is not known.',
-          ),
-        leads: count().describe('Data partitions that it leads.'),
+          .describe('How far its clock is ahead of the clock of the responding node. Null if unknown.'),
+        leads: count().describe('The number of data partitions that it leads.'),
       }),
     ),
     partitionCounts: z
       .object({
-        withoutLeader: count().describe('Their commands wait.'),
-        withoutReplica: count().describe('They are led, while a voter cannot be reached.'),
-        moving: count().describe('Replicas are on their way to their wanted places.'),
+        withoutLeader: count().describe('Commands for these partitions wait for an election or a quorum.'),
+        withoutReplica: count().describe('These partitions have a leader, but a voter is unreachable.'),
+        moving: count().describe('These partitions are moving replicas to their assigned nodes.'),
       })
-      .describe('Partitions, the controller among them, that are not as they should be.'),
+      .describe('The number of degraded partitions, including the controller.'),
     partitions: z
       .array(
         z.object({
@@ -207,9 +225,7 @@ export const nodeStatus = schemaOf<NodeStatus>()(
           commitIndex: count(),
         }),
       )
-      .describe(
-        'The group of the controller first (id 0), then the data partitions. Empty in a brief status.',
-      ),
+      .describe('The controller (id 0), followed by the data partitions. Empty in a brief status.'),
     queries: z.array(queryStatus),
     reactions: z
       .array(
@@ -218,31 +234,31 @@ export const nodeStatus = schemaOf<NodeStatus>()(
           formerly: z
             .string()
             .exactOptional()
-            .describe(
-              'Its first name, where it has another one now: ids and all that is stored have this one.',
-            ),
+            .describe('The original name, if it was renamed. Ids and stored data use this name.'),
           leftBehind: z
             .array(z.string())
             .exactOptional()
             .describe(
-              'It is new, and these of its kind have a place and no file any more: one may be its first name.',
+              'Set for a new handler or process manager: the names of those of the same kind that have a checkpoint but no file. One may be its former name.',
             ),
           kind: z.enum(['handler', 'process']),
           ...callStatusFields,
           file: z.string().nullable(),
           state: z.enum(['loading', 'running', 'retrying', 'stopped', 'failed']),
-          partitions: count().describe('That this node leads, and so runs it for.'),
+          partitions: count().describe(
+            'The number of partitions that it runs for, which are those that this node leads.',
+          ),
           lag: count(),
-          lagSeconds: z.number().describe('For how long the oldest of these entries has been waiting.'),
+          lagSeconds: z.number().describe('The age of the oldest unprocessed entry.'),
           timers: count(),
           refused: count()
             .nullable()
             .describe(
-              'Commands of a process that were refused and wait for somebody, in the whole cluster. Null when the node cannot say.',
+              'The number of refused commands in the whole cluster that wait for an operator. Null if unknown.',
             ),
           parked: count().exactOptional().describe('Events that a handler has parked in these partitions.'),
           passedOver: count().describe(
-            'Events for instances of a process that have ended, since the node runs.',
+            'The number of events since the node started that were skipped because their process instance had ended.',
           ),
           droppedTimers: z
             .object({ count: count(), instance: z.string(), dueAt: time() })
@@ -257,16 +273,16 @@ export const nodeStatus = schemaOf<NodeStatus>()(
           lost: z
             .array(count())
             .describe(
-              'Partitions where it is stopped until it is resumed: the shared store has lost events.',
+              'The partitions in which it is stopped until it is resumed, because the shared store has lost events.',
             ),
           lastError,
         }),
       )
-      .describe('Handlers and processes.'),
+      .describe('Handlers and process managers.'),
     consumers: z.array(consumerStatus).describe('Named consumers, in the whole cluster.'),
     quarantined: z.object({ count: count(), first: z.array(quarantined) }),
     commands,
-    leaderships: count().describe('How often this node has begun to lead a partition since it runs.'),
+    leaderships: count().describe('How often this node has become a partition leader since it started.'),
     problems,
     problemKinds: z
       .array(
@@ -292,20 +308,22 @@ export const nodeStatus = schemaOf<NodeStatus>()(
     problemDetails: z
       .array(
         z.object({
-          promise: z.string().describe('The name of the promise that does not hold.'),
+          promise: z.string().describe('The name of the failed health check.'),
           severity,
           what: z.string(),
           todo: z.string().nullable(),
-          nodes: z.array(z.object(node)).describe('Who has it. Empty: the whole cluster.'),
+          nodes: z
+            .array(z.object(node))
+            .describe('The nodes that have or observe the problem. Empty if it affects the whole cluster.'),
           since: time(),
-          isPassing: z.boolean().describe('It takes its time, and there is nothing to do.'),
+          isPassing: z.boolean().describe('True if the problem is transient and needs no action.'),
         }),
       )
-      .describe('The same problems, in the same order.'),
-    notes: z.array(z.string()).describe('Worth knowing, and no problem.'),
+      .describe('The same problems in structured form, in the same order.'),
+    notes: z.array(z.string()).describe('Informational notes that are not problems.'),
     promises: z
       .array(z.object({ name: z.string(), holds: z.string(), severity, lost: count() }))
-      .describe('All that is watched, with how many of the problems break it.'),
+      .describe('All health checks. `lost` is the number of problems that fail the check.'),
   }),
 )
 
@@ -318,14 +336,16 @@ export const activity = schemaOf<ClusterActivity>()(
       from: time().describe('When the first step began.'),
       stepSeconds: count(),
       accepted: z.array(count()),
-      rejected: z.array(count()).describe('By their aggregate.'),
+      rejected: z.array(count()).describe('Commands that the aggregate rejected.'),
       failed: z.array(count()),
-      p50Ms: milliseconds.describe('So long took half of them, about. Null for a step without commands.'),
-      p99Ms: milliseconds.describe('So long took 99 in 100.'),
-      errors: z.record(z.string(), count()).describe('Those that failed, by error code.'),
-      silent: z.array(z.string()).describe('Names of members that did not answer.'),
+      p50Ms: milliseconds.describe('The approximate median latency. Null for a step without commands.'),
+      p99Ms: milliseconds.describe('The approximate 99th percentile latency.'),
+      errors: z.record(z.string(), count()).describe('Failed commands by error code.'),
+      silent: z.array(z.string()).describe('The names of the members that did not respond.'),
     })
-    .describe('Of all members together, in steps; the first number of each list is the oldest.'),
+    .describe(
+      'The commands of all members, in steps of `stepSeconds`. Each list starts with the oldest step.',
+    ),
 )
 
 const seat = z.enum(['voter', 'learner', 'none'])
@@ -337,7 +357,7 @@ export const placement = schemaOf<PlacementStatus>()(
       z.object({
         id: count(),
         leader,
-        wanted: peerIds.describe('The preferred leader first.'),
+        wanted: peerIds.describe('The assigned replicas, with the preferred leader first.'),
         voters: peerIds,
         learners: peerIds,
       }),
@@ -353,7 +373,7 @@ export const placement = schemaOf<PlacementStatus>()(
       }),
     ),
     moves: z.array(z.object({ partition: count(), ...node, from: seat, to: seat })),
-    asWanted: z.boolean().describe('Every replica and every leadership is where it belongs.'),
+    asWanted: z.boolean().describe('True if every replica and leader is on its assigned node.'),
   }),
 )
 
@@ -395,7 +415,7 @@ export const explanation = schemaOf<Explanation>()(
   z.object({
     aggregate: aggregateKey,
     partition: count(),
-    partitions: count().describe('Of how many.'),
+    partitions: count().describe('The total number of partitions.'),
     leader: z.object({ ...node, isPreferred: z.boolean() }).nullable(),
     term: count(),
     commitIndex: count(),
@@ -435,22 +455,21 @@ export const explanation = schemaOf<Explanation>()(
         z.object({
           time: time(),
           commandId: z.string(),
-          command: z.string().describe('Its type.'),
-          code: z.string().describe('A code of the domain, or of an error.'),
+          command: z.string().describe('The command type.'),
+          code: z.string().describe('A rejection code or an error code.'),
           message: z.string(),
         }),
       )
-      .describe('Why its last commands were refused, newest first, as far as the nodes remember.'),
+      .describe(
+        'Recent refusals of commands to the aggregate, newest first, as far as the nodes remember them.',
+      ),
     queries: z.array(
       z.object({
         peerId,
         node: z.string(),
         name: z.string(),
         state: z.string(),
-        reason: z
-          .string()
-          .exactOptional()
-          .describe('What went wrong, while it does not go on because of that.'),
+        reason: z.string().exactOptional().describe('The error that stalls the query, if any.'),
         position: count(),
         behind: count(),
       }),

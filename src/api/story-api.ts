@@ -5,7 +5,7 @@ import { aggregateName } from '../core/aggregate-name.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { parseEventId } from '../core/record.ts'
 
-/** A column: what happened to one aggregate, or what one instance of a process decided. */
+/** A column of a story: the events of one aggregate, or the steps of one process instance. */
 export interface StoryLane {
   readonly kind: 'aggregate' | 'process'
   /** `order/o-300`, or the name of the process. */
@@ -25,7 +25,7 @@ export interface StoryCommand {
   readonly reason: string | null
 }
 
-/** Commands that are sent later. */
+/** A timer that a step has set, with the commands that it sends. */
 export interface StoryTimer {
   readonly name: string
   /** ISO 8601. */
@@ -59,15 +59,15 @@ export interface StoryBox {
   readonly reason: string | null
   readonly commands: readonly StoryCommand[]
   readonly timers: readonly StoryTimer[]
-  /** The instance of the process is over. */
+  /** True if the process instance has ended. */
   readonly isEnd: boolean
-  /** A timer was due. */
+  /** True if a timer triggered this step. */
   readonly isTimer: boolean
 }
 
 /** The causal trace of a business case. */
 export interface Story {
-  /** What was asked for, as it was found. */
+  /** The subject of the story, as it was identified. */
   readonly about: {
     readonly kind: 'aggregate' | 'event' | 'command' | 'correlation'
     readonly id: string
@@ -82,9 +82,9 @@ export interface Story {
 /** A search result. */
 export type Found =
   | { readonly kind: 'aggregate'; readonly aggregate: AggregateKey }
-  /** An event, and the aggregate that it is of. */
+  /** An event and its aggregate. */
   | { readonly kind: 'event'; readonly aggregate: AggregateKey; readonly event: string }
-  /** A type of event. */
+  /** An event type. */
   | {
       readonly kind: 'type'
       readonly aggregateType: string

@@ -8,14 +8,17 @@ import { type FoundList, type Story, visibleFound, visibleStory } from './story-
 const command = z.object({ aggregate: aggregateKey, command: z.string() })
 
 const box = z.object({
-  id: z.string().describe('Of the event, or of the step of the process.'),
-  lane: count().describe('Place of its lane.'),
+  id: z.string().describe('The id of the event or process step.'),
+  lane: count().describe('An index into `lanes`.'),
   time: time(),
   kind: z.enum(['event', 'step', 'refusal']),
   title: z.string(),
   data: z.unknown(),
-  told: z.string().nullable().describe('The event that the process was told of. Its box may be left out.'),
-  because: z.string().nullable().describe('The box that led to it.'),
+  told: z
+    .string()
+    .nullable()
+    .describe('The id of the event that the process manager received. The box of that event may be absent.'),
+  because: z.string().nullable().describe('The id of the box that caused this one.'),
   reason: z.string().nullable().describe('Why a command was refused, or a step failed.'),
   commands: z
     .array(
@@ -25,7 +28,7 @@ const box = z.object({
         reason: z.string().nullable(),
       }),
     )
-    .describe('That the process has decided.'),
+    .describe('The commands that the process manager decided in this step.'),
   timers: z
     .array(
       z.object({
@@ -35,9 +38,9 @@ const box = z.object({
         commands: z.array(command),
       }),
     )
-    .describe('Commands that are sent later.'),
-  isEnd: z.boolean().describe('The instance of the process is over.'),
-  isTimer: z.boolean().describe('A timer was due.'),
+    .describe('The timers that this step set, with their commands.'),
+  isEnd: z.boolean().describe('True if the process instance has ended.'),
+  isTimer: z.boolean().describe('True if a timer triggered this step.'),
 })
 
 const story = schemaOf<Story>()(
@@ -48,11 +51,11 @@ const story = schemaOf<Story>()(
       z.object({
         kind: z.enum(['aggregate', 'process']),
         name: z.string(),
-        aggregate: aggregateKey.describe('Or the process and its instance.'),
+        aggregate: aggregateKey.describe('The aggregate, or the process manager and its instance.'),
       }),
     ),
-    boxes: z.array(box).describe('In the order in which things happened.'),
-    notes: z.array(z.string()).describe('What is not told, and why.'),
+    boxes: z.array(box).describe('In causal order: no effect precedes its cause.'),
+    notes: z.array(z.string()).describe('What the story omits, and why.'),
   }),
 )
 
@@ -65,7 +68,7 @@ const found = schemaOf<FoundList>()(
         z.object({
           kind: z.literal('event'),
           aggregate: aggregateKey,
-          event: z.string().describe('Its id.'),
+          event: z.string().describe('The id of the event.'),
         }),
         z.object({
           kind: z.literal('type'),
@@ -77,10 +80,12 @@ const found = schemaOf<FoundList>()(
     ),
     notAsked: z
       .array(aggregateKey)
-      .describe('They may be there: nobody leads their partition who can be reached.'),
+      .describe('Aggregates that may exist, but whose partition has no reachable leader.'),
     lookedBackTo: time()
       .nullable()
-      .describe('Before that, nobody has looked for it as the id of a command or a correlation.'),
+      .describe(
+        'How far back command and correlation ids were searched. Null if the whole history was searched.',
+      ),
   }),
 )
 
@@ -90,9 +95,9 @@ export const storyOperations = {
     group: 'events',
     right: 'events',
     isCheckedByItem: true,
-    summary: 'Aggregates, events and types of events that are called so',
+    summary: 'Searches for aggregates, events and event types',
     description:
-      'An id, or how it begins; the id of an event, a command or a correlation; or a part of a type of event. What the caller may not read is left out.',
+      '`text` is an aggregate id or its prefix; an event, command or correlation id; or part of an event type. Results that the caller may not read are omitted.',
     parameters: [timeoutMs],
     answers: { 200: { json: found } },
     call: { method: 'find', anyMember: true, forCaller: visibleFound },
@@ -102,9 +107,9 @@ export const storyOperations = {
     group: 'events',
     right: 'events',
     isCheckedByItem: true,
-    summary: 'What led to what: events, what processes made of them, and what comes next',
+    summary: 'Returns the causal trace of a business case: its events, process steps and pending work',
     description:
-      '`of` is an aggregate, `order/o-300`, or the id of an event, a command or a correlation. What the caller may not read is left out.',
+      '`of` is an aggregate such as `order/o-300`, or an event, command or correlation id. Steps that the caller may not read are omitted.',
     parameters: [timeoutMs],
     answers: { 200: { json: story } },
     errors: ['ENTITY_NOT_FOUND', 'TIMEOUT'],

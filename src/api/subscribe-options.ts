@@ -17,32 +17,33 @@ export const subscribeOptions: {
   readonly [Name in Exclude<keyof SubscribeOptions, 'signal'>]-?: StreamOption
 } = {
   from: {
-    description: '`start`, `now`, a token, or the id of a message.',
+    description:
+      'Where the stream starts: `start`, `now`, a position token, or the id of a message of the stream.',
     schema: { type: 'string', default: 'start' },
   },
   until: {
-    description: '`now` or a token: the stream ends there. Else it goes on.',
+    description: 'Where the stream ends: `now` or a position token. If omitted, it continues indefinitely.',
     schema: { type: 'string' },
   },
   order: {
     description:
-      '`cluster`: the events of all partitions in one order, the same for every reader. Else each partition has its own.',
+      '`cluster` delivers events in the global order, which is the same for every reader. If omitted, each partition is ordered.',
     schema: { type: 'string', enum: ['cluster'] },
     flag: [
       '--order <order>',
-      'cluster: the events of all aggregates in one order, the same for every reader',
+      'cluster: deliver events in the global order, which is the same for every reader',
     ],
   },
   upcast: {
     description:
-      '`true`: events, and the names in `eventType`, as they are now and not as they are stored, where the aggregate is loaded.',
+      'Upcasts the events of loaded aggregates to their current version and name. `eventType` then takes the current names.',
     schema: { type: 'boolean', default: false },
-    flag: ['--upcast', 'events as the code of the node has them now, in version and name, not as stored'],
+    flag: ['--upcast', 'upcast events to their current version and name, instead of showing them as stored'],
   },
 }
 
 const severalTimes = {
-  description: 'Only of this type. May come several times.',
+  description: 'Selects this type. May be repeated.',
   schema: { type: 'array', items: { type: 'string' } },
 }
 
@@ -51,14 +52,14 @@ export const filterOptions: { readonly [Name in keyof SubscriptionFilter]-?: Str
   aggregateTypes: severalTimes,
   eventTypes: {
     ...severalTimes,
-    flag: ['--event-type <type>', 'only events of this type; several times'],
+    flag: ['--event-type <type>', 'only events of this type (repeatable)'],
   },
   aggregateId: {
-    description: 'Only of the aggregate with this id. `aggregateType` comes once then, and is its type.',
+    description: 'Selects the aggregate with this id. It requires exactly one `aggregateType`.',
     schema: { type: 'string' },
   },
   fromSequence: {
-    description: 'With `aggregateId`: only from this sequence of the aggregate on.',
+    description: 'With `aggregateId`: skips the events before this sequence.',
     schema: { type: 'integer', minimum: 1 },
   },
 }

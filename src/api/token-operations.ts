@@ -8,7 +8,7 @@ import type { OwnAccess, TokenStatus } from './tokens-api.ts'
 const may = z
   .array(z.string())
   .describe(
-    'Rights, such as `execute bank_account/* DepositMoney`, `query balance` or `metrics`. `*`: everything.',
+    'Permissions, such as `execute bank_account/* DepositMoney`, `query balance` or `metrics`. `*` allows everything.',
   )
 
 const fields = { name: z.string(), may, created: time(), expires: time().nullable() }
@@ -22,11 +22,11 @@ const ownAccess = schemaOf<OwnAccess>()(
     name: z
       .string()
       .nullable()
-      .describe('Of the token. Null for a caller without a name, who may do everything.'),
+      .describe('The name of the access token. Null for an unnamed caller, which has every permission.'),
     may,
     verbs: z
       .array(z.enum(Object.keys(verbs) as [Verb, ...Verb[]]))
-      .describe('The rights among them, whatever they are about; with those that others include.'),
+      .describe('The verbs for which the caller has any permission, including implied ones.'),
   }),
 )
 
@@ -35,14 +35,14 @@ export const tokenOperations = {
     id: 'getOwnAccess',
     group: 'tokens',
     right: 'any',
-    summary: 'What the caller may do',
+    summary: 'Returns the permissions of the caller',
     answers: { 200: { json: ownAccess } },
   },
   'GET /v1/tokens': {
     id: 'getTokens',
     group: 'tokens',
     right: '*',
-    summary: 'Who may do what',
+    summary: 'Lists the access tokens with their permissions',
     answers: { 200: { json: named('Tokens', z.array(status)) } },
     call: { method: 'tokens.list' },
   },
@@ -51,14 +51,17 @@ export const tokenOperations = {
     group: 'tokens',
     right: '*',
     audited: ['name', 'may', 'expires'],
-    summary: 'Creates a token with rights, and tells it this once',
+    summary: 'Creates an access token, and returns its secret only this once',
     body: {
       json: named(
         'NewToken',
         z.strictObject({
           name: z.string().min(1),
           may,
-          expires: time().nullable().optional().describe('It is valid until it is revoked when left out.'),
+          expires: time()
+            .nullable()
+            .optional()
+            .describe('If omitted, the token is valid until it is revoked.'),
           timeoutMs,
         }),
       ),
@@ -71,7 +74,7 @@ export const tokenOperations = {
     group: 'tokens',
     right: '*',
     audited: ['may'],
-    summary: 'A token may do more',
+    summary: 'Adds permissions to an access token',
     body: { json: named('MoreRights', z.strictObject({ may, timeoutMs })) },
     answers: { 200: { json: status } },
     errors: ['ENTITY_NOT_FOUND'],
@@ -82,7 +85,7 @@ export const tokenOperations = {
     group: 'tokens',
     right: '*',
     audited: [],
-    summary: 'A token opens nothing any more, on any node',
+    summary: 'Revokes an access token on every node',
     answers: { 200: { json: named('RevokedToken', z.object({ revoked: z.string() })) } },
     errors: ['ENTITY_NOT_FOUND'],
     call: {

@@ -11,21 +11,21 @@ export const hashOfToken = (token: string): string => createHash('sha256').updat
 
 /** A named access token, without its secret. */
 export type TokenStatus = Pick<AccessToken, 'name' | 'may' | 'created'> & {
-  /** ISO 8601. Null: it is valid until it is revoked. */
+  /** The expiry time in ISO 8601, or null if the token is valid until it is revoked. */
   readonly expires: string | null
 }
 
 /** The permissions and expiry of a new access token. */
 export interface NewToken extends ReadOptions {
-  /** `execute bank_account/* DepositMoney`, `query balance`, `metrics`, …: see docs/access.md. Nothing else is allowed. */
+  /** The permissions, such as `execute bank_account/* DepositMoney`, `query balance` or `metrics`. See docs/access.md. */
   readonly may: readonly string[]
   /** ISO 8601, in the future. If null or omitted, the token is valid until it is revoked. */
   readonly expires?: string | null
 }
 
-/** Named tokens of callers of the HTTP API. All members know them, and learn of each change at once. */
+/** Manages the named access tokens of the HTTP API. Changes are replicated to all members. */
 export interface TokensApi {
-  /** Sorted by name, with those that have expired. */
+  /** Lists the access tokens sorted by name, including expired ones. */
   list(options?: ReadOptions): Promise<readonly TokenStatus[]>
   /**
    * Resolves with the secret, which cannot be retrieved again because only its hash is stored. Throws INVALID_ARGUMENT

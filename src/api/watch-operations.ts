@@ -29,7 +29,7 @@ export const watchOperations = {
       { ...timeoutMs, description: 'How many milliseconds to wait for the first answer.' },
       {
         name: 'ticket',
-        description: 'A restricted ticket, in place of the token, which an `EventSource` cannot send.',
+        description: 'A restricted ticket. It replaces the access token, which an `EventSource` cannot send.',
         schema: { type: 'string' },
       },
       {

@@ -36,7 +36,7 @@ export interface ConnectOptions {
   readonly scope?: string
   /** For members: the bytes of the swarm key file, when the mesh has one. */
   readonly secret?: Uint8Array
-  /** How long to try to reach the node. Default 10 000. */
+  /** The timeout for connecting. Defaults to 10,000. */
   readonly timeoutMs?: number
   /** Resolves at once, even if no node is reachable. Each call connects on demand, and retries until its timeout. */
   readonly lazy?: boolean
@@ -66,7 +66,7 @@ export interface Client
   extends Omit<MemberApi, keyof TypedCalls | keyof TypedInspection>,
     TypedCalls,
     TypedInspection {
-  /** As on a node. */
+  /** Works as on a node. */
   readonly consume: NodeApi['consume']
   /** Keeps a read model in your own database, in which each event counts exactly once. As on a node. */
   readonly project: NodeApi['project']
