@@ -9,7 +9,7 @@ import { sqlLimits } from '../../readers/query/sql/sql-limits.ts'
 import type { ResolveAfter } from './resolve-after.ts'
 
 export function createSqlApi(
-  host: Pick<QueryHost, 'ask' | 'readModelOf' | 'mayBeIncomplete'>,
+  host: Pick<QueryHost, 'ask' | 'catchUp' | 'readModelOf' | 'mayBeIncomplete'>,
   resolveAfter: ResolveAfter,
 ): SqlApi {
   const run = createSqlRunner()
@@ -27,6 +27,7 @@ export function createSqlApi(
       }
       // The wait for the position token and for a complete read model counts against the deadline.
       const until = performance.now() + timeoutMs
+      await host.catchUp(name)
       if (after !== undefined || (!partial && host.mayBeIncomplete(name))) {
         const wait = after === undefined ? { timeoutMs } : await resolveAfter(after, { timeoutMs, signal })
         await host.ask(name, 'seen', {}, { kind: 'seen', ...wait, signal, partial })

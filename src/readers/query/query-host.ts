@@ -85,6 +85,11 @@ export interface QueryHost {
   ): Promise<unknown>
   /** Like `ask`, but returns UTF-8 JSON, so that a caller that only forwards a large answer need not parse it. */
   askJson: (...question: Parameters<QueryHost['ask']>) => Promise<Uint8Array>
+  /**
+   * A query that nobody reads handles its events in fewer, larger batches. Call this before reading its file directly,
+   * and await the result, so that it handles the events that it has collected. Throws UNKNOWN_QUERY.
+   */
+  catchUp(name: string): Promise<void> | undefined
   /** Returns a value that changes whenever the query's answers may have changed. Throws UNKNOWN_QUERY. */
   revisionOf(name: string): symbol
   /** Calls the listener when a revision may have changed, or a query is gone. There is at most one listener. */
@@ -305,6 +310,8 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   }
 
   const askJson: QueryHost['askJson'] = async (name, question, parameters, options) => {
+    const caughtUp = closing === undefined ? find(name).catchUp() : undefined
+    if (caughtUp !== undefined) await caughtUp
     if (closing !== undefined) throw new GlynError('SHUTTING_DOWN', 'the node is stopping')
     return await find(name).ask(question, parameters, options)
   }
@@ -332,6 +339,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     },
     ask: async (...question) => decodeJson(await askJson(...question)),
     askJson,
+    catchUp: name => find(name).catchUp(),
     revisionOf: name => find(name).revision(),
     onChange(listener) {
       notifyChanged = listener

@@ -21,6 +21,8 @@ export interface QueryLimits extends ThreadLimits {
    * milliseconds of each other, and each would otherwise cost its own batch.
    */
   readonly paceMs: number
+  /** The interval grows up to this limit while events keep arriving and the query is not asked. */
+  readonly relaxedPaceMsMax: number
   /** How long entries that a query filters out are deferred. Skipping them costs as much as a small batch. */
   readonly passOverMs: number
   /** For each query beyond this number, the interval between the batches of all queries grows by `paceMsPerQuery`. */
@@ -63,6 +65,7 @@ export const queryLimits: QueryLimits = {
   openMsMax: 60_000,
   firstLookMs: 1000,
   paceMs: 10,
+  relaxedPaceMsMax: 100,
   passOverMs: 200,
   unpacedMax: 10,
   paceMsPerQuery: 2,

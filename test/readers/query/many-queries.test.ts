@@ -127,21 +127,23 @@ t.test('one that ends or is closed gives its turn to the next', async t => {
   t.notOk(threads.has('q3'), 'one that was closed while it waited never starts')
 })
 
-for (const [count, batches] of [
-  [2, 50],
-  [60, 6],
+for (const [count, kind, batches] of [
+  [2, 'recently asked', 50],
+  [2, 'unread', 8],
+  [60, 'recently asked', 6],
 ] as const) {
-  t.test(`of 50 events in half a second ${count} queries are told ${batches} times each`, async t => {
+  t.test(`${count} ${kind} queries get 50 events in half a second in ${batches} batches each`, async t => {
     const { clock, queries, threads, heard, open, commit } = createQueries(count)
     for (let number = 1; number <= count; number += 1) open(`q${number}`)
     await clock.advance(1000)
     heard.length = 0
+    if (kind === 'recently asked') for (const query of queries.values()) await query.catchUp()
     for (let number = 1; number <= 50; number += 1) {
       await commit()
       for (const thread of threads.values()) thread.onMessage({ type: 'idle' })
     }
     t.equal(heard.filter(({ type }) => type === 'heads').length, count * batches)
-    if (batches === 50) return
+    if (count === 2) return
 
     heard.length = 0
     const after = new Map([[1, 51]])

@@ -3,10 +3,11 @@
 //
 // Each message costs one read model transaction per partition that advanced. If many queries did that for every commit,
 // they would leave no CPU time for commands. Messages are therefore paced, and ranges that a query filters out are
-// deferred until it has events to handle.
+// deferred until it has events to handle. The pace is relaxed further while nobody reads the query.
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import type { EventSource } from '../query.ts'
 import type { Head, ToRunner } from '../runner-messages.ts'
+import { RelaxedPace } from './relaxed-pace.ts'
 
 export interface HeadsToSendInit {
   readonly source: EventSource
@@ -15,6 +16,10 @@ export interface HeadsToSendInit {
   isWanted(partition: number, range: { readonly afterIndex: number; readonly throughIndex: number }): boolean
   /** The minimum interval between two messages. It is 0 while a request waits for the query to catch up. */
   paceMs(): number
+  /** The longest interval between two messages while no question is asked. */
+  readonly relaxedPaceMsMax: number
+  /** The deadline of `catchUp`. */
+  readonly catchUpMsMax: number
   /** Ranges that the query filters out are sent after this delay, unless another message is sent first. */
   readonly passOverMs: number
   readonly clock: Clock
@@ -26,6 +31,11 @@ export interface HeadsToSend {
   open(): void
   /** Call this when the heads or the pace may have changed. */
   advance(): void
+  /**
+   * Call this before each question. If the relaxed pace has held back heads, this sends them, and returns a promise
+   * that resolves when the runner has processed them, or at the deadline.
+   */
+  catchUp(): Promise<void> | undefined
   /** Records that the runner has processed all heads that it knows. Returns whether it stays idle. */
   becomeIdle(): boolean
   /** Whether the runner reported that it is idle and has received no heads since. */
@@ -34,19 +44,32 @@ export interface HeadsToSend {
   close(): void
 }
 
+/** The wait of the questions that ended a relaxed pace. */
+interface CatchUp extends PromiseWithResolvers<void> {
+  readonly cancelDeadline: Cancel
+  /** Whether the runner has received the heads that were held back. */
+  isSent: boolean
+}
+
 export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
   const { source, mayReadLog, clock, post } = init
   const sent = new Map<number, Head>()
+  const relaxed = new RelaxedPace(clock, init.relaxedPaceMsMax)
+  let catchingUp: CatchUp | undefined
   let isIdle = false
   let isDeferredDue = false
   let sentAtMs = Number.NEGATIVE_INFINITY
   let cancel: Cancel | undefined
   let cancelDeferred: Cancel | undefined
 
-  /** Returns the heads that changed since the last call. `isAll` includes ranges that the query filters out. */
-  const takeChanged = ({ isAll }: { readonly isAll: boolean }): readonly Head[] => {
+  /**
+   * Returns the heads that changed since the last call, and their number of new entries. `isAll` includes ranges that
+   * the query filters out.
+   */
+  const takeChanged = ({ isAll }: { readonly isAll: boolean }): { heads: Head[]; entries: number } => {
     const localLog = mayReadLog ? source.localLog : null
     const heads: Head[] = []
+    let entries = 0
     for (const [partition, index] of source.heads()) {
       const readable = localLog?.readableThrough(partition) ?? 0
       const known = sent.get(partition)
@@ -60,8 +83,15 @@ export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
       const head = { partition, index, readable }
       sent.set(partition, head)
       heads.push(head)
+      entries += Math.max(0, index - (known?.index ?? 0))
     }
-    return heads
+    return { heads, entries }
+  }
+
+  const endCatchUp = (): void => {
+    catchingUp?.cancelDeadline()
+    catchingUp?.resolve()
+    catchingUp = undefined
   }
 
   const sendDeferred = (): void => {
@@ -71,7 +101,9 @@ export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
   }
 
   const send = ({ isForced }: { readonly isForced: boolean }): void => {
-    const waitMs = sentAtMs + init.paceMs() - clock.now()
+    const paceMs = catchingUp === undefined ? init.paceMs() : 0
+    const elapsedMs = clock.now() - sentAtMs
+    const waitMs = paceMs === 0 ? 0 : Math.max(paceMs, relaxed.intervalMs) - elapsedMs
     if (waitMs > 0 && !isForced) {
       // Round up: a timer that fires a fraction of a millisecond early would only set another timer.
       cancel ??= clock.after(Math.ceil(waitMs), () => {
@@ -82,9 +114,14 @@ export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
     }
     cancel?.()
     cancel = undefined
-    const heads = takeChanged({ isAll: isForced || isDeferredDue || init.paceMs() === 0 })
+    const { heads, entries } = takeChanged({ isAll: isForced || isDeferredDue || paceMs === 0 })
     isDeferredDue = false
-    if (heads.length === 0 && !isForced) return
+    if (heads.length === 0 && !isForced) {
+      endCatchUp()
+      return
+    }
+    if (catchingUp !== undefined) catchingUp.isSent = true
+    relaxed.sent(entries, elapsedMs, paceMs)
     isIdle = false
     sentAtMs = clock.now()
     post({ type: 'heads', heads })
@@ -100,8 +137,18 @@ export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
       send({ isForced: true })
     },
     advance,
+    catchUp() {
+      if (relaxed.asked()) {
+        endCatchUp()
+        const cancelDeadline = clock.after(init.catchUpMsMax, endCatchUp)
+        catchingUp = { ...Promise.withResolvers<void>(), cancelDeadline, isSent: false }
+        advance()
+      }
+      return catchingUp?.promise
+    },
     becomeIdle() {
       isIdle = true
+      if (catchingUp?.isSent === true) endCatchUp()
       send({ isForced: false })
       return isIdle
     },
@@ -112,6 +159,7 @@ export function createHeadsToSend(init: HeadsToSendInit): HeadsToSend {
       cancelDeferred?.()
       cancelDeferred = undefined
       isIdle = false
+      endCatchUp()
     },
   }
 }

@@ -66,6 +66,8 @@ export interface QueryLifecycle extends QueryNames {
     parameters: Readonly<Record<string, unknown>>,
     options: AskOptions,
   ): Promise<Uint8Array>
+  /** See {@link QuerySupervisor.catchUp}. */
+  catchUp(): Promise<void> | undefined
   status(): QueryStatus
   /** The revision of the serving version. */
   revision(): symbol
@@ -169,6 +171,10 @@ class Lifecycle implements QueryLifecycle {
   ): Promise<Uint8Array> {
     const version = (isOperation(options.kind) ? this.#blockedBuild() : null) ?? this.#serving
     return version.supervisor.ask(question, parameters, options)
+  }
+
+  catchUp(): Promise<void> | undefined {
+    return this.#serving.supervisor.catchUp()
   }
 
   status(): QueryStatus {

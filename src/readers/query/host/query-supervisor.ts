@@ -80,6 +80,8 @@ export interface QuerySupervisor extends QueryNames {
     parameters: Readonly<Record<string, unknown>>,
     options: AskOptions,
   ): Promise<Uint8Array>
+  /** See {@link HeadsToSend.catchUp}. */
+  catchUp(): Promise<void> | undefined
   status(): VersionStatus
   /** Changes whenever the read model may have changed, and when the runner exits. No two versions share a revision. */
   readonly revision: symbol
@@ -240,6 +242,8 @@ class Supervisor implements QuerySupervisor {
           source.mayHold?.(identity.reads?.filter ?? {}, partition, range)) ??
         true,
       paceMs: () => this.#paceMs(),
+      relaxedPaceMsMax: limits.relaxedPaceMsMax,
+      catchUpMsMax: limits.batchMs,
       passOverMs: limits.passOverMs,
     })
     this.#holds = holds
@@ -264,6 +268,10 @@ class Supervisor implements QuerySupervisor {
     // The question may wait for events whose heads were not sent to the runner yet.
     this.#heads.advance()
     return answer
+  }
+
+  catchUp(): Promise<void> | undefined {
+    return this.#heads.catchUp()
   }
 
   status(): VersionStatus {

@@ -32,9 +32,14 @@ export function spawnInThread(
     const { GLYN_DATA_DIR: _, ...inherited } = process.env as Readonly<Record<string, string | undefined>>
     const env = dataDirectory === null ? inherited : { ...inherited, GLYN_DATA_DIR: dataDirectory }
     const data: QueryThreadData = { kept }
-    return startThread(
+    return startThread<ToRunner, readonly FromRunner[], QueryThreadData>(
       { name: 'glyn-query', entry: 'readers/query/thread/query-worker', plugin, data, env, limits },
-      events,
+      {
+        ...events,
+        onMessage(reports) {
+          for (const report of reports) events.onMessage(report)
+        },
+      },
     )
   }
 }

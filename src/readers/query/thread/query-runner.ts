@@ -40,6 +40,9 @@ export interface RunnerInit {
   readonly connect?: ConnectReadModel | undefined
 }
 
+/** A runner that reads the log file applies batches for this long before it looks for new messages. */
+const turnMs = 1
+
 type Open = Extract<ToRunner, { type: 'open' }>
 
 /**
@@ -242,13 +245,18 @@ class Runner {
   async #pump(): Promise<void> {
     if (this.#isPumping || this.#isClosed || this.#isHeld || this.#model.current === undefined) return
     this.#isPumping = true
+    let turnBeganMs = this.#init.now()
     for (;;) {
       const reach = await this.#nextReach()
       if (this.#isClosed) return
       if (reach === undefined || this.#isHeld) break
       await this.#advance(...reach)
+      const isTurnOver = this.#settings.localLog === null || this.#init.now() - turnBeganMs >= turnMs
       // If no work is left, report `idle` without yielding. Waking the host again costs more than the message.
-      if (this.#partitions.hasWork()) await new Promise<void>(resolve => this.#init.soon(resolve))
+      if (isTurnOver && this.#partitions.hasWork()) {
+        await new Promise<void>(resolve => this.#init.soon(resolve))
+        turnBeganMs = this.#init.now()
+      }
       if (this.#isClosed) return
     }
     this.#isPumping = false

@@ -6,25 +6,35 @@ import { normalizeQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { startQueryRunner } from './query-runner.ts'
+import { createReportBuffer } from './report-buffer.ts'
 
 export interface QueryThreadData {
   /** If set, the thread loads this code instead of the files on disk. */
   readonly kept: KeptCode | null
 }
 
-const thread = insideThread<ToRunner, FromRunner, QueryThreadData>()
+const thread = insideThread<ToRunner, readonly FromRunner[], QueryThreadData>()
 const code = recordParts(thread.data.kept)
 /** A catch-up of at least this many events is followed by a release of memory. */
 const longCatchUpEvents = 10_000
 let handled = 0
 let hasBeenIdle = false
 
+const report = createReportBuffer({
+  post(reports) {
+    const last = reports.at(-1)
+    // The answer's buffer is transferred, not copied.
+    thread.post(reports, last?.type === 'answer' ? [last.json.buffer] : [])
+  },
+  // This runs before any timer or message, so the query's code cannot block the thread first.
+  defer: process.nextTick,
+})
+
 startQueryRunner({
   port: {
     ...thread,
     post(message) {
-      // The answer's buffer is transferred, not copied.
-      thread.post(message, message.type === 'answer' ? [message.json.buffer] : [])
+      report(message)
       if (message.type === 'progress') handled += message.events
       else if (message.type === 'idle') onIdle()
     },
