@@ -1,12 +1,12 @@
-// Event loop delay metrics. The sampler of `prom-client` wakes the process 100 times a second, which costs more than
+// Event loop delay metrics. The sampler of the Prometheus client wakes the process 100 times a second, which costs more than
 // everything else on an idle node.
 import { createHistogram } from 'node:perf_hooks'
-import { Gauge, type Registry } from 'prom-client'
+import { Gauge, type Registry } from '@prometheus-io/client'
 
-/** An interval that disables the sampler of `prom-client`. */
+/** An interval that disables a sampler of the Prometheus client. */
 export const neverMs = 2 ** 31 - 1
 
-/** Reports event loop delay under the metric names of `prom-client`. */
+/** Reports event loop delay under the metric names of the Prometheus client. */
 export function createLoopDelays(registry: Registry): { note(delayMs: number): void; publish(): void } {
   const seen = createHistogram()
   const values: Readonly<Record<string, () => number>> = {

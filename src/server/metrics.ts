@@ -1,6 +1,7 @@
 // Prometheus metrics of the process, of its HTTP calls and of its node.
+
+import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from '@prometheus-io/client'
 import type { FastifyInstance } from 'fastify'
-import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
 import type { CommandCounts } from '../api/inspection.ts'
 import type { NodeApi, NodeStatus, ProblemKind } from '../api/node-api.ts'
 import { isGlynError } from '../core/errors.ts'
@@ -25,7 +26,14 @@ export interface Metrics {
 export function createMetrics(findNode: () => NodeApi | null): Metrics {
   const registry = new Registry()
   const registers = [registry]
-  collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: neverMs })
+  collectDefaultMetrics({
+    register: registry,
+    eventLoopMonitoringPrecision: neverMs,
+    eventLoopUtilizationTimeout: neverMs,
+  })
+  // Sampling these would wake an idle node ten times a second.
+  for (const kind of ['histogram', 'summary'])
+    registry.removeSingleMetric(`nodejs_eventloop_utilization_${kind}`)
   const loopDelays = createLoopDelays(registry)
   const commands = new Counter({
     name: 'glyn_commands_total',
@@ -429,7 +437,7 @@ function timingsOf(timings: ReturnType<NodeApi['timings']>): string {
   ].join('\n')
 }
 
-/** Formats a pre-aggregated histogram, which `prom-client` cannot import. */
+/** Formats a pre-aggregated histogram, which the Prometheus client cannot import. */
 function durationsOf(
   name: string,
   help: string,

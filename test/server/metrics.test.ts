@@ -161,3 +161,14 @@ t.test('of a server', async t => {
   while (seconds < 0.2 && performance.now() < deadlineMs) seconds = Math.max(seconds, await longest())
   t.ok(seconds >= 0.2, `${seconds} s`)
 })
+
+t.test('the Prometheus client starts no sampler that would wake an idle node', async t => {
+  const intervals = t.capture(globalThis, 'setInterval', setInterval)
+  const metrics = createMetrics(() => null)
+  t.teardown(() => metrics.close())
+  t.strictSame(
+    intervals().filter(({ args }) => Number(args[1]) < 3_600_000),
+    [],
+  )
+  t.notMatch((await metrics.expose()).text, /nodejs_eventloop_utilization/)
+})
