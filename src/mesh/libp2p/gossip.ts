@@ -7,6 +7,7 @@ import { GlynError } from '../../core/errors.ts'
 import { type Mesh, meshNames, type TopicHandler } from '../mesh.ts'
 import { checkGossipSize } from '../size-checks.ts'
 import type { Libp2pNode } from './libp2p-node.ts'
+import { internalsOf } from './patches/internals.ts'
 
 export interface Gossip extends Pick<Mesh, 'publish' | 'subscribe' | 'subscribers'> {
   start(): void
@@ -53,7 +54,12 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
   const { pubsub } = libp2p.services
   const handlers = new Map<string, TopicHandler>()
   const alive = meshNames.topic(scope, aliveTopic)
-  const internals = pubsub as unknown as Internals
+  const internals = internalsOf<Internals>('the service of @libp2p/gossipsub', pubsub, {
+    streamsInbound: 'object',
+    streamsOutbound: 'object',
+    onPeerConnected: 'function',
+    onPeerDisconnected: 'function',
+  })
   const { streamsInbound, streamsOutbound } = internals
   let isStarted = false
 

@@ -17,6 +17,7 @@ import { createLibp2pNode, type Libp2pNode, reachableAddresses } from './libp2p-
 import { createLinks } from './links.ts'
 import { createMemberDialer, type RedialInit, withPeerId } from './member-dialer.ts'
 import { putWithoutSearch } from './patches/dht.ts'
+import { preparePatches } from './patches/prepare-patches.ts'
 import { createReachCheck } from './reach-check.ts'
 import { parseSwarmKey } from './swarm-key.ts'
 
@@ -52,10 +53,20 @@ export interface Libp2pMesh extends Mesh {
   counters(): { readonly framesDropped: number; readonly hangUps: number }
   /** Exposed for tests that inject faults below the mesh. */
   readonly libp2p: Libp2pNode
+  /** Whether the gossip streams to and from the peer are open. */
+  isGossipHealthy(peerId: string): boolean
 }
 
-/** Creates the mesh without starting it. Throws INVALID_CONFIGURATION for an invalid address or secret. */
+/**
+ * Creates the mesh without starting it. Throws INVALID_CONFIGURATION for an invalid address or secret, or if our patches
+ * do not fit the installed libp2p.
+ */
 export async function createLibp2pMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
+  await preparePatches(assembleMesh, init.clock, init.log ?? silentLog)
+  return await assembleMesh(init)
+}
+
+async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
   const { privateKey, scope, listen, announce = [], clock, mode = 'node', log = silentLog } = init
   for (const address of [...listen, ...announce]) parseListenAddress(address)
   const peerId = peerIdFromPrivateKey(privateKey).toString()
@@ -176,6 +187,7 @@ export async function createLibp2pMesh(init: Libp2pMeshInit): Promise<Libp2pMesh
   return {
     peerId,
     libp2p,
+    isGossipHealthy: gossip.isHealthy,
     counters: () => ({ framesDropped, hangUps }),
     addresses: () => (phase === 'running' ? reachableAddresses(libp2p) : []),
     start: async () => {

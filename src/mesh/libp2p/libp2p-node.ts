@@ -6,19 +6,18 @@ import type {
   ConnectionGater,
   ConnectionProtector,
   Libp2p,
-  MessageStream,
   MultiaddrConnection,
   PrivateKey,
   ServiceMap,
 } from '@libp2p/interface'
 import { type KadDHT, type KadDHTInit, kadDHT, passthroughMapper } from '@libp2p/kad-dht'
-import { mdns } from '@libp2p/mdns'
 import { type Ping, ping } from '@libp2p/ping'
 import { preSharedKey } from '@libp2p/pnet'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { InvariantError } from '../../core/assert.ts'
 import { meshNames } from '../mesh.ts'
+import { internalsOf } from './patches/internals.ts'
 import { patchedNoise } from './patches/noise.ts'
 import { directStreams } from './patches/streams.ts'
 import { tcpInWholeWrites } from './patches/tcp.ts'
@@ -52,11 +51,14 @@ const mebibyte = 1024 * 1024
 const noBytes = new Uint8Array()
 
 /** Creates the node without starting it. */
-export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
+export async function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
   const { privateKey, scope, mode, listen, announce, secrets, mdnsServiceTag, gater } = init
   steadyTimeouts()
   directStreams()
-  return createLibp2p<MeshServices>({
+  // Few nodes use mDNS, so it is loaded on demand.
+  const peerDiscovery =
+    mdnsServiceTag === undefined ? [] : [(await import('@libp2p/mdns')).mdns({ serviceTag: mdnsServiceTag })]
+  return await createLibp2p<MeshServices>({
     start: false,
     privateKey,
     addresses: { listen: mode === 'client' ? [] : [...listen], announce: [...announce] },
@@ -69,7 +71,7 @@ export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
       }),
     ],
     ...(secrets.length === 0 ? {} : { connectionProtector: privateNetwork(secrets) }),
-    ...(mdnsServiceTag === undefined ? {} : { peerDiscovery: [mdns({ serviceTag: mdnsServiceTag })] }),
+    peerDiscovery,
     connectionGater: gater,
     // The defaults allow five new connections per second from one host, and ten pending ones. That would refuse a whole
     // cluster that starts on one machine or behind one router.
@@ -135,13 +137,9 @@ export function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode> {
 }
 
 /** Internals of a libp2p node: all its listen addresses, whether or not other peers have confirmed them. */
-interface NodeInternals {
-  readonly components: {
-    readonly addressManager: {
-      getAddressesWithMetadata(): readonly { readonly multiaddr: Multiaddr; readonly verified: boolean }[]
-      confirmObservedAddr(address: Multiaddr): void
-    }
-  }
+interface AddressManager {
+  getAddressesWithMetadata(): readonly { readonly multiaddr: Multiaddr; readonly verified: boolean }[]
+  confirmObservedAddr(address: Multiaddr): void
 }
 
 /**
@@ -150,7 +148,16 @@ interface NodeInternals {
  * outside peers that dial back.
  */
 export function reachableAddresses(node: Libp2pNode): readonly string[] {
-  const { addressManager } = (node as unknown as NodeInternals).components
+  const { components } = internalsOf<{ readonly components: { readonly addressManager: unknown } }>(
+    'a node of libp2p',
+    node,
+    { components: 'object' },
+  )
+  const addressManager = internalsOf<AddressManager>(
+    'the address manager of libp2p',
+    components.addressManager,
+    { getAddressesWithMetadata: 'function', confirmObservedAddr: 'function' },
+  )
   for (const { multiaddr, verified } of addressManager.getAddressesWithMetadata())
     if (!verified) addressManager.confirmObservedAddr(multiaddr)
   return node.getMultiaddrs().map(String)
@@ -159,10 +166,13 @@ export function reachableAddresses(node: Libp2pNode): readonly string[] {
 // The following code patches the pre-shared key stream, because @libp2p/pnet 3.0.27 crashes under load.
 
 /** The members of the protected stream that the patch uses. */
-interface BoxStream extends MessageStream {
-  maxMessageSize?: number
-  inboundXor?: { finalize(): void }
-  outboundXor?: { finalize(): void }
+interface BoxStream {
+  readonly inboundXor: unknown
+  readonly outboundXor: unknown
+}
+
+interface Cipher {
+  finalize(): void
 }
 
 /** The cipher's memory is shared by the process and grows by the size of a write, so writes must be small. */
@@ -201,8 +211,14 @@ function privateNetwork(
         if (protector === undefined) throw new InvariantError(`there is no secret ${index}`)
         const startedAt = performance.now()
         const stream = await protector.protect(connection, options)
-        const box = stream as MultiaddrConnection & BoxStream
-        box.maxMessageSize = writeBytesMax
+        const box = internalsOf<BoxStream>('a stream of @libp2p/pnet', stream, {
+          inboundXor: 'object',
+          outboundXor: 'object',
+        })
+        const ciphers = [box.inboundXor, box.outboundXor].map(cipher =>
+          internalsOf<Cipher>('a cipher of @libp2p/pnet', cipher, { finalize: 'function' }),
+        )
+        Object.assign(stream, { maxMessageSize: writeBytesMax })
         const mayBeWrong = connection.direction === 'outbound' && protectors.length > 1
         const silence = mayBeWrong
           ? setTimeout(() => stream.abort(new Error('no answer: it may have another secret')), silenceMsMax)
@@ -210,8 +226,7 @@ function privateNetwork(
         connection.addEventListener('message', () => clearTimeout(silence), { once: true })
         stream.addEventListener('close', () => {
           clearTimeout(silence)
-          finalize(box.inboundXor)
-          finalize(box.outboundXor)
+          for (const cipher of ciphers) finalize(cipher)
           if (!mayBeWrong) return
           const isShort = performance.now() - startedAt < handshakeMsMax
           secretIndexes.set(address, isShort ? (index + 1) % protectors.length : index)
@@ -222,9 +237,9 @@ function privateNetwork(
   }
 }
 
-function finalize(cipher: { finalize(): void } | undefined): void {
+function finalize(cipher: Cipher): void {
   try {
-    cipher?.finalize()
+    cipher.finalize()
   } catch {
     // The slot was already freed.
   }

@@ -1,6 +1,7 @@
 // Patches the DHT to put records directly on the members, if its search would only return all of them anyway.
 import type { FinalPeerEvent, KadDHT } from '@libp2p/kad-dht'
 import { peerIdFromString } from '@libp2p/peer-id'
+import { internalsOf } from './internals.ts'
 
 /** Members of kad-dht's classes that its public interface omits. */
 interface DhtInternals {
@@ -20,8 +21,18 @@ interface PeerRouting {
  * record.
  */
 export function putWithoutSearch(dht: KadDHT, connectedMembers: () => readonly string[]): void {
-  const { contentFetching, routingTable } = dht as unknown as DhtInternals
-  const searching = contentFetching.peerRouting
+  const { contentFetching, routingTable } = internalsOf<DhtInternals>('the DHT of @libp2p/kad-dht', dht, {
+    contentFetching: 'object',
+    routingTable: 'object',
+  })
+  internalsOf('the routing table of @libp2p/kad-dht', routingTable, { kBucketSize: 'number' })
+  const searching = internalsOf<PeerRouting>(
+    'the record lookup of @libp2p/kad-dht',
+    contentFetching.peerRouting,
+    {
+      getClosestPeers: 'function',
+    },
+  )
   const getClosestPeers: PeerRouting['getClosestPeers'] = (key, options) => {
     const members = connectedMembers()
     if (members.length === 0 || members.length > routingTable.kBucketSize)

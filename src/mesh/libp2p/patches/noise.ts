@@ -2,6 +2,7 @@
 // unchanged.
 import { noise } from '@libp2p/noise'
 import { noiseCipher } from '../noise-cipher.ts'
+import { internalsOf } from './internals.ts'
 
 type CreateNoise = ReturnType<typeof noise>
 
@@ -27,7 +28,11 @@ export function patchedNoise(): CreateNoise {
       const secure = encrypter[side].bind(encrypter)
       encrypter[side] = async (stream, options) => {
         const secured = await secure(stream, options)
-        const { decoder } = secured.connection as unknown as { readonly decoder: MessageDecoder }
+        const decoder = internalsOf<MessageDecoder>(
+          'the decoder of @libp2p/noise',
+          Reflect.get(secured.connection, 'decoder'),
+          { lengthDecoder: 'function', maxDataLength: 'number' },
+        )
         const decode = decoder.lengthDecoder
         decoder.lengthDecoder = bytes =>
           bytes.byteLength < lengthBytes ? decoder.maxDataLength : decode(bytes)

@@ -1,6 +1,7 @@
 // Patches libp2p streams to pass data on directly if nothing is buffered.
 import { StreamMessageEvent } from '@libp2p/interface'
 import { AbstractMessageStream } from '@libp2p/utils'
+import { internalsOf } from './internals.ts'
 
 /** The part of Uint8ArrayList that the patch uses. */
 interface ByteList {
@@ -35,19 +36,41 @@ interface StreamInternals extends EventTarget {
   checkWriteBufferLength(): void
 }
 
-let isPatched = false
+const patched = new WeakSet<object>()
 
 /**
- * Patches all streams in this process to buffer only if data is already waiting.
+ * Patches all streams of one copy of `@libp2p/utils` to buffer only if data is already waiting.
  *
- * A frame passes through four streams on each side: its channel's, yamux, noise and TCP. In each, `@libp2p/utils` 7.4.1
+ * A frame passes through four streams on each side: its channel's, yamux, noise and TCP. In each, version 7.4.6
  * buffers it, takes it out as a list of chunks, copies that list, and dispatches events that have no listener. Together
  * with the small-message path of noise-cipher.ts, the patch saves a measured 10 % of the CPU time of three nodes.
  */
-export function directStreams(): void {
-  if (isPatched) return
-  isPatched = true
-  const streams = AbstractMessageStream.prototype as unknown as StreamInternals
+export function directStreams(utils = { AbstractMessageStream }): void {
+  const streams = utils.AbstractMessageStream.prototype as unknown as StreamInternals
+  if (patched.has(streams)) return
+  // Only an instance has the fields. Subclasses supply `sendData`, and `maxMessageSize` is optional.
+  const sample: unknown = Reflect.construct(utils.AbstractMessageStream, [
+    { log: () => {}, maxMessageSize: 1 },
+  ])
+  internalsOf<Omit<StreamInternals, keyof EventTarget | 'sendData'>>('a stream of @libp2p/utils', sample, {
+    readStatus: 'string',
+    writeStatus: 'string',
+    remoteWriteStatus: 'string',
+    maxMessageSize: 'number',
+    readBuffer: 'object',
+    writeBuffer: 'object',
+    writableNeedsDrain: 'boolean',
+    sendingData: 'boolean',
+    listenerCount: 'function',
+    send: 'function',
+    onData: 'function',
+    safeDispatchEvent: 'function',
+    abort: 'function',
+    processSendQueue: 'function',
+    dispatchReadBuffer: 'function',
+    checkWriteBufferLength: 'function',
+  })
+  patched.add(streams)
   const { send, onData, safeDispatchEvent } = streams
 
   streams.send = function (data) {

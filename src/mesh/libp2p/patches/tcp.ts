@@ -2,6 +2,7 @@
 import type { Socket } from 'node:net'
 import type { MultiaddrConnection, Upgrader } from '@libp2p/interface'
 import { tcp } from '@libp2p/tcp'
+import { internalsOf } from './internals.ts'
 
 /** The internals of a TCP connection. */
 interface ConnectionInternals {
@@ -13,7 +14,7 @@ interface ConnectionInternals {
 }
 
 /**
- * `@libp2p/tcp` 11.0.28 writes each chunk of a list separately, and an encrypted frame has three or four chunks. One
+ * `@libp2p/tcp` 11.0.30 writes each chunk of a list separately, and an encrypted frame has three or four chunks. One
  * frame would cost that many system calls, packets and reads on the other side.
  */
 export function tcpInWholeWrites(): ReturnType<typeof tcp> {
@@ -33,14 +34,19 @@ export function tcpInWholeWrites(): ReturnType<typeof tcp> {
 /** Patches each connection in the upgrader, which receives it before anything is written. */
 const withWholeWrites = (upgrader: Upgrader): Upgrader => ({
   createInboundAbortSignal: signal => upgrader.createInboundAbortSignal(signal),
-  upgradeInbound: (connection, options) => upgrader.upgradeInbound(inWholeWrites(connection), options),
-  upgradeOutbound: (connection, options) => upgrader.upgradeOutbound(inWholeWrites(connection), options),
+  upgradeInbound: async (connection, options) =>
+    await upgrader.upgradeInbound(inWholeWrites(connection), options),
+  upgradeOutbound: async (connection, options) =>
+    await upgrader.upgradeOutbound(inWholeWrites(connection), options),
   getConnectionEncrypters: () => upgrader.getConnectionEncrypters(),
   getStreamMuxers: () => upgrader.getStreamMuxers(),
 })
 
 function inWholeWrites(connection: MultiaddrConnection): MultiaddrConnection {
-  const internals = connection as unknown as ConnectionInternals
+  const internals = internalsOf<ConnectionInternals>('a connection of @libp2p/tcp', connection, {
+    socket: 'object',
+    sendData: 'function',
+  })
   internals.sendData = data => ({
     sentBytes: data.byteLength,
     canSendMore: internals.socket.write(data.subarray()),

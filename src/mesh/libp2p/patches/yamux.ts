@@ -2,6 +2,7 @@
 // batched, and a connection is pinged only if nothing arrives.
 import type { MessageStream, StreamMuxer, StreamMuxerFactory } from '@libp2p/interface'
 import { yamux } from '@libp2p/yamux'
+import { internalsOf } from './internals.ts'
 
 interface FrameHeader {
   readonly type: number
@@ -27,6 +28,25 @@ interface StreamInternals {
   readonly maxStreamWindowSize: number
   /** The number of bytes that the peer may send beyond those received. */
   recvWindow: number
+}
+
+const internalsOfMuxer = (muxer: StreamMuxer): MuxerInternals =>
+  internalsOf<MuxerInternals>('the muxer of @libp2p/yamux', muxer, {
+    sendFrame: 'function',
+    closeStream: 'function',
+    onData: 'function',
+    ping: 'function',
+    getRTT: 'function',
+    streams: 'object',
+  })
+
+/** Throws unless the stream has the members that the patch uses to widen its window. */
+export function checkYamuxStream(stream: unknown): void {
+  internalsOf<StreamInternals>('a stream of @libp2p/yamux', stream, {
+    streamId: 'number',
+    maxStreamWindowSize: 'number',
+    recvWindow: 'number',
+  })
 }
 
 /** A `Window Update` of the yamux specification without a flag, which does not open, acknowledge or close a stream. */
@@ -65,8 +85,8 @@ export function patchedYamux(
     const createStreamMuxer = factory.createStreamMuxer.bind(factory)
     factory.createStreamMuxer = connection => {
       const muxer = createStreamMuxer(connection)
+      const internals = internalsOfMuxer(muxer)
       endWhenSilent(connection, muxer, checkIntervalMs)
-      const internals = muxer as unknown as MuxerInternals
       const sendFrame = internals.sendFrame.bind(muxer)
       const closeStream = internals.closeStream.bind(muxer)
       /** For each stream, the window bytes that were not yet announced to the peer. */
@@ -128,7 +148,7 @@ const idleChecksToClose = 7
  * idle nodes.
  */
 function endWhenSilent(connection: MessageStream, muxer: StreamMuxer, checkIntervalMs: number): void {
-  const internals = muxer as unknown as MuxerInternals
+  const internals = internalsOfMuxer(muxer)
   const onData = internals.onData.bind(muxer)
   let idleChecks = 0
   internals.onData = data => {
