@@ -23,7 +23,7 @@ let known: Tracing | undefined
 /** Returns undefined until an SDK is registered. The API has about forty files, so it is loaded only then. */
 function findTracing(): Tracing | undefined {
   if (known !== undefined || !(registry in globalThis)) return known
-  // This must be the application's copy. A bundled one might be too new for the application's SDK.
+  // The version range in package.json is wide, so that this resolves to the copy that the application's SDK uses.
   api ??= createRequire(import.meta.url)('@opentelemetry/api') as typeof Api
   const provider = api.trace.getTracerProvider()
   const isIdle =

@@ -150,7 +150,7 @@ t.test('the packed tarball works in an empty directory', async t => {
     t.equal(stdout.trim(), version)
   })
 
-  await t.test('its JavaScript has each module once, and the licences of all packages in it', async t => {
+  await t.test('its JavaScript has each module once, and no code of other packages', async t => {
     const dist = join(installed, 'dist')
     const files = readdirSync(dist, { recursive: true, encoding: 'utf8' }).filter(name =>
       name.endsWith('.js'),
@@ -158,9 +158,12 @@ t.test('the packed tarball works in an empty directory', async t => {
     const having = (text: string) =>
       files.filter(name => readFileSync(join(dist, name), 'utf8').includes(text))
     t.equal(having('GlynError = class extends Error').length, 1, 'a plugin throws what its node knows')
-    const licences = readFileSync(join(dist, 'LICENSES.txt'), 'utf8')
-    for (const name of ['fastify', 'libp2p', 'zod']) t.match(licences, new RegExp(`^${name} \\d`, 'm'))
-    t.notMatch(licences, /^(better-sqlite3|pg) \d/m)
+    // esbuild starts each module with a comment that names its file.
+    t.ok(having('\n// src/').length > 0)
+    t.strictSame(
+      files.filter(name => /^\/\/ \S*node_modules\//m.test(readFileSync(join(dist, name), 'utf8'))),
+      [],
+    )
   })
 
   await t.test('the library is imported by its name', async t => {

@@ -108,7 +108,7 @@ try {
   const commit = (await run(root, path, 'git', 'rev-parse', 'HEAD')).stdout.trim()
   const sources = { tarball, git: `${repositoryUrl}#${commit}` }
   const rows: string[] = []
-  for (const version of ['22', '24'].filter(one => isWanted(flags.node, one))) {
+  for (const version of ['22', '24', '26'].filter(one => isWanted(flags.node, one))) {
     const home = join(tools, `node-${version}`)
     mkdirSync(home)
     writeFileSync(join(home, 'package.json'), '{ "allowScripts": { "node": true } }')

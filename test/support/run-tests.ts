@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { buildPackage } from './build-package.ts'
+import { buildQuickPackage } from './build-package.ts'
 import { bundlePackages } from './bundle-packages.ts'
 import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.ts'
 import { bundles } from './test-process.ts'
@@ -22,7 +22,7 @@ if (/@tapjs\/(typescript|mock)"/.test(readFileSync(generated, 'utf8'))) {
 }
 
 const built = join(checkout, '.tap/package')
-buildPackage(built)
+await buildQuickPackage(built)
 await bundlePackages(fileURLToPath(bundles))
 
 const testProcess = `--import=${new URL('./test-process.ts', import.meta.url)}`
