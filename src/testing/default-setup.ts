@@ -179,7 +179,7 @@ async function workWith(counters: readonly string[], client: SimulatedClient): P
     const answer = (await client.query('totals', 'total', { id })) as { readonly events: number }
     client.expect(
       answer.events >= seen,
-      `query totals answered with ${answer.events} events of counter/${id} to a client that had been told of ${seen}`,
+      `query totals answered with ${answer.events} events of counter/${id} to a client that had already seen ${seen}`,
     )
   }
 }

@@ -172,7 +172,7 @@ export function givenActivity(
       await call(begin(found.event), { type: 'rejected', rejection })
     },
     thenSent(expected) {
-      const about = { what: `what ${name} sends`, from: self.thenSent }
+      const about = { what: `the list of commands that ${name} sends`, from: self.thenSent }
       compare(pages.flat().map(shown), [expected].flat().map(shown), about)
     },
     thenPages(commandsPerPage) {

@@ -121,7 +121,7 @@ export function givenEvents<Definition extends AnyQuery>(
     async thenAnswer(question, parameters, expected) {
       const found = await ask(question, parameters)
       compare(found, expected ?? null, {
-        what: `what ${normal.name} answers to ${question}`,
+        what: `the answer of ${normal.name} to ${question}`,
         from: self.thenAnswer,
       })
     },
@@ -131,9 +131,9 @@ export function givenEvents<Definition extends AnyQuery>(
         .map(({ events: own }) => own)
       const first = await tablesAfter(normal, model => handleAll(normal, model, [envelopes]))
       const ways: Readonly<Record<string, (model: ReadModel) => Promise<void>>> = {
-        'built again from the first event': model => handleAll(normal, model, [envelopes]),
-        'told one command at a time': model => handleAll(normal, model, entries),
-        'told each command again after a crash': model => handleTwice(normal, model, entries),
+        'rebuilt from the first event': model => handleAll(normal, model, [envelopes]),
+        'with one command delivered at a time': model => handleAll(normal, model, entries),
+        'with each command redelivered after a crash': model => handleTwice(normal, model, entries),
       }
       for (const [way, handle] of Object.entries(ways)) {
         compare(await tablesAfter(normal, handle), first, {
@@ -199,7 +199,7 @@ async function handleTwice(
       transaction: {
         ...model.transaction,
         commit() {
-          throw new Error('the machine is gone')
+          throw new Error('simulated crash')
         },
       },
     }

@@ -76,7 +76,10 @@ export function givenHandler(
     },
     whenRedelivered: () => deliver(toEnvelopes(known).slice(history.length)),
     thenHandled(eventTypes) {
-      compare(handled, eventTypes, { what: `what ${normal.name} has handled`, from: self.thenHandled })
+      compare(handled, eventTypes, {
+        what: `the list of events that ${normal.name} has handled`,
+        from: self.thenHandled,
+      })
     },
   }
   return self

@@ -140,10 +140,13 @@ function createGiven<Process extends AnyProcess>(
     then(expected) {
       if (typeof expected === 'function')
         throw new TypeError(
-          'givenProcess(…) is no promise and is not awaited; say what follows: .then(send(…))',
+          'givenProcess(…) is not a promise, so do not await it; assert the commands with .then(send(…))',
         )
       const found = scenario.sent.slice(scenario.sentBefore).map(({ send }) => shown(send))
-      compare(found, [expected].flat().map(shown), { what: `what ${process.name} sends`, from: self.then })
+      compare(found, [expected].flat().map(shown), {
+        what: `the list of commands that ${process.name} sends`,
+        from: self.then,
+      })
       return self
     },
     thenState(instance, expected) {
@@ -222,7 +225,7 @@ function runStep(process: AnyProcess, scenario: Scenario, instance: string, comm
     throw new GlynError('AGGREGATE_FAILED', text, { cause })
   }
   compare(eventsIn(ask(onCopies)), eventsIn(decided), {
-    what: `${process.name} is not pure: ${describeCommand(command)}, asked again,`,
+    what: `${process.name} is not pure: the second result of ${describeCommand(command)}`,
     from: runStep,
   })
   const [reacted] = eventsIn(decided)

@@ -216,10 +216,10 @@ function createWhen<Definition extends AnyAggregate>(
     then(expected) {
       if (typeof expected === 'function') {
         throw new TypeError(
-          'given(…).when(…) is no promise and is not awaited; say what follows: .then(events)',
+          'given(…).when(…) is not a promise, so do not await it; assert the outcome with .then(events)',
         )
       }
-      const options = { what: `what follows from ${command.type}`, from: when.then }
+      const options = { what: `the outcome of ${command.type}`, from: when.then }
       if (isRejection(expected)) compare(shown(result), rejectionOf(expected), options)
       else
         compare(
@@ -235,7 +235,7 @@ function createWhen<Definition extends AnyAggregate>(
       compare(
         found,
         [expected].flat().map(event => eventOf(other, event as DomainEvent)),
-        { what: `what follows from ${command.type} in ${other.type}/${id}`, from: when.thenIn },
+        { what: `the outcome of ${command.type} in ${other.type}/${id}`, from: when.thenIn },
       )
       return when
     },
@@ -306,7 +306,7 @@ function runCommand(
   if (first.type === 'failed' && second.type !== 'failed')
     return { type: 'failed', error: changesState(first.error) }
   compare(shown(second), shown(first), {
-    what: `handle is not pure: the same state and the same ${command.type}, asked again,`,
+    what: `handle is not pure: the second outcome of ${command.type} with the same state`,
     from: runCommand,
   })
   return first
@@ -323,7 +323,7 @@ function findOther(
   const known = [definition, ...[...others.values()].map(other => other.definition)]
   const other = named ?? known.find(one => one.type === type)
   if (other !== undefined) return memberAfter(other, [])
-  const text = `${aggregateName({ type, id })} is not known here; say given(…).and(${type}, '${id}'), with the definition of ${type}`
+  const text = `${aggregateName({ type, id })} is unknown in this test; add it with given(…).and(${type}, '${id}'), passing the definition of ${type}`
   throw new GlynError('AGGREGATE_FAILED', text)
 }
 
@@ -348,7 +348,7 @@ function applyGiven(aggregate: AnyAggregate, state: unknown, event: Required<Dom
 const changesState = (error: GlynError): GlynError =>
   new GlynError(
     'AGGREGATE_FAILED',
-    `${error.message}. It changes the state that it is given; allowed: to return another one`,
+    `${error.message}. The code mutates the state; return a new state instead`,
     { cause: error.cause },
   )
 
@@ -396,7 +396,7 @@ const isRejection = (expected: object): expected is Rejection =>
 
 function fail(error: GlynError, from: From): never {
   throw new AssertionError({
-    message: `it failed: ${error.code}: ${error.message}`,
+    message: `the command failed: ${error.code}: ${error.message}`,
     actual: error.code,
     operator: 'fail',
     stackStartFn: from,

@@ -236,7 +236,7 @@ async function runRestored(
   restored: TakenBackup,
 ): Promise<Pick<SimulateReport, 'ok' | 'violation' | 'story' | 'traceHash' | 'activities'>> {
   const { plan, onLine } = init
-  onLine?.('another cluster begins with the last backup')
+  onLine?.('a new cluster is restored from the last backup')
   const nodes = Math.min(3, plan.nodes)
   const { ok, violation, story, traceHash, activities } = await runSimulation({
     ...init,
@@ -301,7 +301,7 @@ function checkOptions(options: SimulateOptions): void {
     if (options.archive !== undefined && options[name] === true)
       refuse(name, true, 'false, together with archive')
   if (options.aggregates !== undefined && options.workload === undefined)
-    refuse('workload', 'missing', 'a function, because the one that comes along is for aggregates that do')
+    refuse('workload', 'missing', 'a function, because the built-in workload needs the built-in aggregates')
 }
 
 function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {

@@ -78,10 +78,10 @@ t.test('a store that ignores the expected sequence is told how to correct that',
   )
   const { stderr, status } = run(folder, ['one.ts'])
   const wanted = `✗ an append that expects another sequence than the last is a conflict, and writes nothing
-  done:     append at expectedSequence 2 to an aggregate at 3 (too low: the sequence 3 exists)
-  expected: number 0 is {"type":"conflict","sequence":3}
-  came:     number 0 is {"type":"appended","index":2}
-  to do:    compare expectedSequence with the last sequence in the same transaction that writes; when they differ, write nothing and return the last sequence
+  action:   append at expectedSequence 2 to an aggregate at 3 (too low: the sequence 3 exists)
+  expected: item 0 is {"type":"conflict","sequence":3}
+  actual:   item 0 is {"type":"appended","index":2}
+  fix:      compare expectedSequence with the last sequence in the same transaction that writes; when they differ, write nothing and return the last sequence
 `
   t.ok(stderr.includes(wanted), stderr.slice(0, 3000))
   t.equal(status, 1)

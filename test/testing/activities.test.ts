@@ -57,7 +57,10 @@ t.test('givenActivity collects the commands, and repeats a call with the same ke
   given.thenSent([])
   await given.whenRetried()
   given.thenSent([record('a'), record('b')])
-  t.throws(() => given.thenSent(record('a')), /what charge sends is not what was expected/)
+  t.throws(
+    () => given.thenSent(record('a')),
+    /the list of commands that charge sends is not what was expected/,
+  )
   await t.rejects(given.whenRetried(), /no call of charge has failed/)
   await given.whenRedelivered()
   const [a, b] = ['charge:order/a/2', 'charge:order/b/1']

@@ -82,8 +82,8 @@ export const brokenStores: readonly BrokenStore[] = [
   },
   {
     mistake: 'the last cluster that claims the store has it',
-    claim: /belongs to the first cluster/,
-    says: /write it only where there is none/,
+    claim: /belongs permanently to the first cluster/,
+    says: /write it atomically only if there is none/,
     make: (_store, memory) => ({
       async cluster(claim) {
         memory.cluster = claim ?? memory.cluster
@@ -93,8 +93,8 @@ export const brokenStores: readonly BrokenStore[] = [
   },
   {
     mistake: 'of many claims at once each is told that it has won',
-    claim: /belongs to the first cluster/,
-    says: /in one step/,
+    claim: /belongs permanently to the first cluster/,
+    says: /write it atomically/,
     make: (_store, memory) => ({
       async cluster(claim) {
         const found = memory.cluster
@@ -106,8 +106,8 @@ export const brokenStores: readonly BrokenStore[] = [
   },
   {
     mistake: 'the claim is forgotten with the store object',
-    claim: /belongs to the first cluster/,
-    says: /keep the id with the data/,
+    claim: /belongs permanently to the first cluster/,
+    says: /store the cluster id with the data/,
     make() {
       let cluster: string | null = null
       return {
@@ -127,7 +127,7 @@ export const brokenStores: readonly BrokenStore[] = [
   {
     mistake: 'close() does not come back',
     claim: /a new store is empty/,
-    says: /one that does not end/,
+    says: /a call that did not complete/,
     make: () => ({ close: () => new Promise(() => {}) }),
   },
   {
@@ -185,7 +185,7 @@ export const brokenStores: readonly BrokenStore[] = [
   {
     mistake: 'a duplicate comes without its events',
     claim: /a command id that the aggregate has already/,
-    says: /number 0 is/,
+    says: /item 0 is/,
     make: mapResults(result => (result.type === 'duplicate' ? { type: 'duplicate', events: [] } : result)),
   },
   {
@@ -226,7 +226,7 @@ export const brokenStores: readonly BrokenStore[] = [
   {
     mistake: 'one refused append takes the rest of its call with it',
     claim: /in one call some are appended and others refused/,
-    says: /takes none of the others with it/,
+    says: /must not affect the others/,
     make: store => ({
       async append(appends, options) {
         const results: AppendResult[] = []
@@ -263,7 +263,7 @@ export const brokenStores: readonly BrokenStore[] = [
   },
   {
     mistake: 'an atomic call is checked first and then written one by one',
-    claim: /atomic calls that cross each other/,
+    claim: /overlapping atomic calls/,
     says: /all appends of an atomic call are written, or none|atomic calls at once/,
     make: store => ({
       async append(appends, options = {}) {
@@ -280,7 +280,7 @@ export const brokenStores: readonly BrokenStore[] = [
   {
     mistake: 'an append does not see those before it in its call',
     claim: /are made in their order, each on top of the one before/,
-    says: /judge each append by what those before it in the call have written/,
+    says: /check each append against what the earlier appends of the call have written/,
     make: store => ({
       async append(appends, options) {
         const ids = appends.map(({ aggregate }) => aggregate.id)
@@ -299,7 +299,7 @@ export const brokenStores: readonly BrokenStore[] = [
   {
     mistake: 'a command id that was written by the same call is a conflict',
     claim: /a command id twice in one call/,
-    says: /an append sees those before it in its call: also their command ids/,
+    says: /an append must see the earlier appends of its call, including their command ids/,
     make: store => ({
       async append(appends, options) {
         const results = await store.append(appends, options)
@@ -328,7 +328,7 @@ export const brokenStores: readonly BrokenStore[] = [
   },
   {
     mistake: 'appends at once to other partitions get an index of all',
-    claim: /appends to different partitions at once keep apart/,
+    claim: /concurrent appends to different partitions are independent/,
     says: /each partition counts its own indexes from 1/,
     make: store => ({
       async readLog(partition, { afterIndex, limit }) {
@@ -339,8 +339,8 @@ export const brokenStores: readonly BrokenStore[] = [
   },
   {
     mistake: 'what is no UTF-8 is replaced',
-    claim: /a text that cannot be kept is refused/,
-    says: /check texts before you write them/,
+    claim: /a string that cannot be stored is refused/,
+    says: /validate strings before you write them/,
     make: store => ({
       append: (appends, options) =>
         store.append(
@@ -357,14 +357,14 @@ export const brokenStores: readonly BrokenStore[] = [
   },
   {
     mistake: 'times have 32 bits',
-    claim: /big events, many events and far times/,
+    claim: /big events, many events and extreme times/,
     says: /53 bits and a sign/,
     make: mapEvents(event => (event.timeMs > 4e12 ? { ...event, timeMs: event.timeMs | 0 } : event)),
   },
   {
     mistake: 'what open() makes is made twice',
     claim: /many that open at once/,
-    says: /must be created once/,
+    says: /must create the schema only once/,
     make: (store, memory) => ({
       async open(binding) {
         const isNew = memory.binding === null
@@ -382,7 +382,7 @@ export const brokenStores: readonly BrokenStore[] = [
   {
     mistake: 'a refused append uses up an index',
     claim: /a refused append uses up no index/,
-    says: /leaves holes/,
+    says: /leaves gaps/,
     make: (store, memory) => ({
       async append(appends, options) {
         const results = await store.append(appends, options)
@@ -423,7 +423,7 @@ export const brokenStores: readonly BrokenStore[] = [
   {
     mistake: 'readLog cuts entries at the limit',
     claim: /readLog gives whole entries/,
-    says: /never a part of one/,
+    says: /must never be split/,
     make: store => ({
       readLog: async (partition, range) => (await store.readLog(partition, range)).slice(0, range.limit),
     }),
@@ -440,7 +440,7 @@ export const brokenStores: readonly BrokenStore[] = [
   {
     mistake: 'with a filter, an answer does not say how far it has looked',
     claim: /readLog with a filter/,
-    says: /ends with the last entry that was looked at/,
+    says: /must end with the last entry that was scanned/,
     make: store => ({
       readLog: async (partition, { filter = {}, ...range }) =>
         (await store.readLog(partition, range)).filter(event => passesStored(filter, event)),
@@ -494,7 +494,7 @@ export const brokenStores: readonly BrokenStore[] = [
   {
     mistake: 'times are kept in seconds',
     claim: /events get the sequences/,
-    says: /every other field is the one that was given/,
+    says: /every other field must be returned unchanged/,
     make: mapEvents(event => ({ ...event, timeMs: Math.floor(event.timeMs / 1000) * 1000 })),
   },
   {
@@ -555,7 +555,7 @@ export const brokenStores: readonly BrokenStore[] = [
   },
   {
     mistake: 'nonsense is written',
-    claim: /what makes no sense is refused/,
+    claim: /an invalid append is refused/,
     says: /check the whole call before you write any of it/,
     make: store => ({
       append: (appends, options) =>

@@ -27,7 +27,7 @@ t.test('events, a question, and its answer', async t => {
   const wrong = given.thenAnswer('get', { id: 'ann' }, { id: 'ann', amount: 71, status: 'open' })
   await t.rejects(wrong, AssertionError)
   await t.rejects(wrong, {
-    message: /^what balance answers to get is not .*\n[\s\S]*\+ +amount: 70[\s\S]*- +amount: 71/,
+    message: /^the answer of balance to get is not .*\n[\s\S]*\+ +amount: 70[\s\S]*- +amount: 71/,
   })
   await t.rejects(given.answer('worst' as 'total', {}), {
     code: 'UNKNOWN_QUESTION',
@@ -49,7 +49,7 @@ t.test('what a query keeps outside of its read model is found', async t => {
   })
   await t.rejects(givenEvents(forgetful, history).thenRedeliveryChangesNothing(), {
     name: 'AssertionError',
-    message: /^the read model of forgetful, built again from the first event, is not what was expected/,
+    message: /^the read model of forgetful, rebuilt from the first event, is not what was expected/,
   })
   let isCalled = false
   const once = defineQuery({
@@ -82,7 +82,7 @@ t.test('what is remembered beside the transaction is found', async t => {
     },
   })
   await t.rejects(givenEvents(remembering, history).thenRedeliveryChangesNothing(), {
-    message: /^the read model of remembering, told each command again after a crash, is not/,
+    message: /^the read model of remembering, with each command redelivered after a crash, is not/,
   })
 })
 
@@ -93,7 +93,7 @@ t.test('a handler that depends on how events are cut is found', async t => {
     handle: (_id, _told, { db }) => void db.prepare('insert into calls values (1)').run(),
   })
   await t.rejects(givenEvents(counting, history).thenRedeliveryChangesNothing(), {
-    message: /^the read model of counting, told one command at a time, is not/,
+    message: /^the read model of counting, with one command delivered at a time, is not/,
   })
 })
 

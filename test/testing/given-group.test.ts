@@ -97,24 +97,24 @@ t.test('what cannot be done in a group is an error that says so', async t => {
   fails(
     course,
     enrol('ann', ['course-8/seat-1']),
-    /seat\/course-8\/seat-1 is in another group than course\/course-7/,
+    /seat\/course-8\/seat-1 is not in the group of course\/course-7/,
   )
   fails(
     course,
     enrol('ann', [one], 'silent'),
-    /handle\(Enrol\) changes seat\/course-7\/seat-1 and yields no event of its own/,
+    /handle\(Enrol\) changes seat\/course-7\/seat-1 but returns no event of its own/,
   )
   const many = Array.from({ length: 101 }, (_, n) => `course-7/seat-${n}`)
   fails(
     course,
     enrol('ann', many),
-    /one command may use 100 other aggregates, and seat\/course-7\/seat-100 is one more/,
+    /one command may use at most 100 other aggregates, and seat\/course-7\/seat-100 exceeds that limit/,
   )
   const { grouped: _, ...alone } = course
   fails(
     alone as typeof course,
     enrol('ann', [one]),
-    /`group` is for types that are declared with `grouped: true`/,
+    /`group` requires an aggregate that is declared with `grouped: true`/,
   )
   const self = defineAggregate({
     type: 'self',
@@ -128,12 +128,12 @@ t.test('what cannot be done in a group is an error that says so', async t => {
   })
   const ask = (type: string, id: string) =>
     given(self).when({ type: 'Ask', data: { type, id } }, { id: 'a' }).then([])
-  t.throws(() => ask('self', 'a'), { message: /self\/a is the one that decides/ })
+  t.throws(() => ask('self', 'a'), { message: /self\/a is the aggregate that handles this command/ })
   t.throws(() => ask('self', 'a/1'), {
-    message: /an aggregate that is asked by another one changes only itself/,
+    message: /an aggregate that it calls may change only itself/,
   })
   t.throws(() => ask('seat', 'a/1'), {
-    message: /seat\/a\/1 is not known here; say given\(…\)\.and\(seat, 'a\/1'\)/,
+    message: /seat\/a\/1 is unknown in this test; add it with given\(…\)\.and\(seat, 'a\/1'\)/,
   })
   t.throws(() => defineAggregate({ ...seat, grouped: 'yes' as unknown as boolean }), {
     message: 'aggregate: grouped is "yes"; allowed: true or false',

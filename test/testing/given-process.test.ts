@@ -124,7 +124,7 @@ t.test('what is not so is said, with the difference', async t => {
   }
   t.match(
     said(() => lent.then(remind)),
-    /^what reminders sends is not what was expected:[\s\S]*- +to: 'member\/ann'/,
+    /^the list of commands that reminders sends is not what was expected:[\s\S]*- +to: 'member\/ann'/,
   )
   t.match(
     said(() => lent.after('28d').then([])),
@@ -138,7 +138,7 @@ t.test('what is not so is said, with the difference', async t => {
     said(() => lent.thenEnded('c-1')),
     /ended: false/,
   )
-  await t.rejects(async () => await (lent as unknown as Promise<void>), { message: /is no promise/ })
+  await t.rejects(async () => await (lent as unknown as Promise<void>), { message: /is not a promise/ })
   t.throws(() => lent.after('28 days'), { message: /delay is "28 days"; allowed/ })
 })
 
@@ -148,7 +148,7 @@ t.test('code that is not pure, or throws, is found', async t => {
   let calls = 0
   const counting = process(() => ({ state: { seen: ++calls } }))
   t.throws(() => givenProcess(counting, happened('Lent')), {
-    message: /^p is not pure: react to copy\/c-1\/1/,
+    message: /^p is not pure: the second result of react to copy\/c-1\/1/,
   })
   const changing = process(state => {
     state.seen += 1
@@ -193,7 +193,7 @@ t.test('a handler is called as on a node, and may not do a thing twice', async t
   await t.rejects(given.when(reminded('', 'c-3')), { message: 'which copy?' })
   given.thenHandled([])
   t.throws(() => given.thenHandled(['Reminded']), {
-    message: /^what mail has handled is not what was expected/,
+    message: /^the list of events that mail has handled is not what was expected/,
   })
 })
 

@@ -72,7 +72,7 @@ t.test('what is not so is said, with the difference', async t => {
   }
   const when = given(bankAccount, [opened]).when(deposit(5))
   const wrong = said(() => when.then(paid(5, 6)))
-  t.match(wrong, /^what follows from DepositMoney is not what was expected:\n/)
+  t.match(wrong, /^the outcome of DepositMoney is not what was expected:\n/)
   t.match(wrong, /\+ +balance: 5\n- +balance: 6/)
   t.equal(wrong.split('+ actual - expected').length, 2, 'once')
   t.match(
@@ -109,7 +109,7 @@ t.test('what is not so is said, with the difference', async t => {
   )
   t.match(
     said(() => without.thenState({ status: 'open', balance: 0 })),
-    /it failed: INVALID_COMMAND/,
+    /the command failed: INVALID_COMMAND/,
   )
   try {
     when.then(paid(5, 6))
@@ -121,7 +121,7 @@ t.test('what is not so is said, with the difference', async t => {
     t.match(error, { actual: [{ data: { balance: 5 } }], expected: [{ data: { balance: 6 } }] })
   }
   // The compiler refuses `await` here, and so does JavaScript.
-  await t.rejects(Promise.resolve(when as unknown), { name: 'TypeError', message: /is no promise/ })
+  await t.rejects(Promise.resolve(when as unknown), { name: 'TypeError', message: /is not a promise/ })
 })
 
 const counter = defineAggregate({
@@ -220,7 +220,7 @@ t.test('what other aggregates hold cannot be taken', async t => {
     message: /claims is \["email"\]/,
   })
   t.throws(() => defineAggregate({ ...guest, grouped: true }), {
-    message: /none together with `grouped: true`/,
+    message: /no claims together with `grouped: true`/,
   })
 })
 

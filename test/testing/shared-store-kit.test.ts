@@ -22,7 +22,7 @@ t.test('every mistake is found, by a claim that says what to do', async t => {
       }
       t.not(found.length, 0, 'a claim does not hold')
       t.match(found.join('\n'), says)
-      t.match(found.join('\n'), /^✗ .*\n( +done: .*\n +expected: .*\n)? *came: .*/, 'in its form')
+      t.match(found.join('\n'), /^✗ .*\n( +action: .*\n +expected: .*\n)? *actual: .*/, 'in its form')
     })
   }
 })
@@ -39,7 +39,7 @@ t.test('all claims that do not hold are listed in one error', async t => {
     error => error as Error,
   )
   t.match(error?.message, /^2 of \d+ claims do not hold:\n\n✗ an atomic call of which one is refused/)
-  t.match(error?.message, /✗ atomic calls that cross each other/)
+  t.match(error?.message, /✗ overlapping atomic calls/)
 })
 
 t.test('a store without a mistake passes', async t => {

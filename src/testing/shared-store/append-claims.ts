@@ -32,7 +32,7 @@ export const appendClaims: readonly SharedStoreClaim[] = [
         did: 'append 2 events, then 3 at expectedSequence 2, then readStream from 1',
         expected: rows,
         came: plainRows(await store.readStream(key('a'), { fromSequence: 1, limit: 10 })),
-        advice: 'sequence is expectedSequence + 1 + offset; every other field is the one that was given',
+        advice: 'sequence is expectedSequence + 1 + offset; every other field must be returned unchanged',
       })
     },
   },
@@ -73,7 +73,7 @@ export const appendClaims: readonly SharedStoreClaim[] = [
         did: 'the same, then aggregates()',
         expected: ['a'],
         came: (await store.aggregates({ limit: 10 })).map(({ id }) => id),
-        advice: 'a refused append leaves no trace of its aggregate',
+        advice: 'a refused append must leave no trace of its aggregate',
       })
       const again = await store.append([appendTo('a', 3, 'x2')])
       expectEqual({
@@ -95,7 +95,7 @@ export const appendClaims: readonly SharedStoreClaim[] = [
         expected: before + 1,
         came: await mustAppend(store, appendTo('a', 1, 'c3')),
         advice:
-          'take the index when the append is known to be written; a database sequence that is not given back leaves holes',
+          'assign the index only when the append is certain to be written; a database sequence is not rolled back, and leaves gaps',
       })
     },
   },
@@ -107,7 +107,7 @@ export const appendClaims: readonly SharedStoreClaim[] = [
       const rows = rowsOf(first, await mustAppend(store, first))
       await mustAppend(store, appendTo('a', 2, 'c2'))
       const advice =
-        'look the command id up in the history of this aggregate, in the transaction that writes; what is found is returned as { type: "duplicate", events }'
+        'look the command id up in the history of this aggregate, in the transaction that writes; if it is found, return { type: "duplicate", events }'
       for (const [did, append] of [
         ['append again what was appended, same command id', first],
         ['append with a known command id at the right sequence', appendTo('a', 3, 'c1', { events: 5 })],
@@ -133,13 +133,13 @@ export const appendClaims: readonly SharedStoreClaim[] = [
         did: 'append with a command id that another aggregate has',
         expected: ['appended'],
         came: (await store.append([appendTo('b', 0, 'c1')])).map(({ type }) => type),
-        advice: 'command ids are unique per aggregate (type and id), not over all',
+        advice: 'command ids are unique per aggregate (type and id), not globally',
       })
       expectEqual({
         did: 'append with a command id that an aggregate of the same id and another type has',
         expected: ['appended'],
         came: (await store.append([appendTo('a', 0, 'c1', { type: 'customer' })])).map(({ type }) => type),
-        advice: 'command ids are unique per aggregate (type and id), not over all',
+        advice: 'command ids are unique per aggregate (type and id), not globally',
       })
     },
   },
@@ -157,7 +157,7 @@ export const appendClaims: readonly SharedStoreClaim[] = [
           { type: 'duplicate', events: rowsOf(append, 1) },
         ],
         came: results,
-        advice: 'an append sees those before it in its call: also their command ids',
+        advice: 'an append must see the earlier appends of its call, including their command ids',
       })
     },
   },
@@ -186,19 +186,19 @@ export const appendClaims: readonly SharedStoreClaim[] = [
         ],
         came: results,
         advice:
-          'judge each append by what those before it in the call have written; each is atomic by itself',
+          'check each append against what the earlier appends of the call have written; each append is atomic',
       })
       const written = appends.filter((_, number) => results[number]?.type === 'appended')
       expectEqual({
         did: 'the same, then readStream',
         expected: written.flatMap((append, index) => rowsOf(append, index + 1)),
         came: plainRows(await store.readStream(key('a'), { fromSequence: 1, limit: 100 })),
-        advice: 'what was answered is what was written',
+        advice: 'the results must match what was written',
       })
     },
   },
   {
-    name: 'in one call some are appended and others refused, each by itself, results in order',
+    name: 'in one call some are appended and others refused, independently, with results in order',
     async check({ open }) {
       const store = await open()
       const old = appendTo('old', 0, 'c1')
@@ -210,14 +210,14 @@ export const appendClaims: readonly SharedStoreClaim[] = [
       })
       const results = plainResults(await store.append(appends))
       expectEqual({
-        did: 'one call with 60 appends over all partitions: by turns a good one, a conflict, a duplicate',
+        did: 'one call with 60 appends over all partitions: alternately a valid one, a conflict, a duplicate',
         expected: appends.map((_, number) => {
           if (number % 3 === 1) return { type: 'conflict', sequence: 1 }
           if (number % 3 === 2) return { type: 'duplicate', events: rowsOf(old, index) }
           return { type: 'appended' }
         }),
         came: results.map(result => (result.type === 'appended' ? { type: result.type } : result)),
-        advice: 'a refused append takes none of the others with it, and results[n] belongs to appends[n]',
+        advice: 'a refused append must not affect the others, and results[n] belongs to appends[n]',
       })
       expectEqual({
         did: 'the same, then sequences() of the good ones',
@@ -225,7 +225,7 @@ export const appendClaims: readonly SharedStoreClaim[] = [
         came: [
           ...(await store.sequences(Array.from({ length: 20 }, (_, number) => key(`new-${number * 3}`)))),
         ],
-        advice: 'what was answered is what was written',
+        advice: 'the results must match what was written',
       })
     },
   },
@@ -237,7 +237,7 @@ export const appendClaims: readonly SharedStoreClaim[] = [
         did: 'append([])',
         expected: [],
         came: [...(await store.append([]))],
-        advice: 'no appends, no results, no error',
+        advice: 'an empty call must return no results and no error',
       })
       const appends = Array.from({ length: 1500 }, (_, number) =>
         appendTo(`a${number % 500}`, Math.floor(number / 500), `c${number}`),
@@ -263,7 +263,7 @@ export const appendClaims: readonly SharedStoreClaim[] = [
           did: `the same, then readLog(${partition}) to its end`,
           expected: rows,
           came: await readWhole(store, partition, 100),
-          advice: 'what was answered is what was written, in that order',
+          advice: 'the results must match what was written, in that order',
         })
       }
     },

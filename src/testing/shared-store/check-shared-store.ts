@@ -98,7 +98,7 @@ function indented(error: unknown): string {
   const text =
     error instanceof BrokenClaim
       ? error.message
-      : `came:     the error ${inShort(error)}${error instanceof Error ? `\n${error.stack}` : ''}\nto do:    no call of this claim may fail: look where the error comes from`
+      : `actual:   the error ${inShort(error)}${error instanceof Error ? `\n${error.stack}` : ''}\nfix:      no call of this claim may fail; find the source of the error`
   return text.replaceAll(/^/gm, '  ')
 }
 
@@ -108,9 +108,9 @@ async function inTime<T>(timeoutMs: number, work: Promise<T>): Promise<T> {
     reject(
       new BrokenClaim({
         did: 'every call of this claim',
-        expected: `that they end within ${timeoutMs} ms`,
-        came: 'one that does not end',
-        advice: 'look for a promise that nobody settles, and for calls that wait for each other',
+        expected: `completion within ${timeoutMs} ms`,
+        came: 'a call that did not complete',
+        advice: 'look for a promise that never settles, and for calls that wait for each other',
       }),
     )
   }, timeoutMs)

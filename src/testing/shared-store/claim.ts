@@ -42,7 +42,7 @@ export class BrokenClaim extends Error {
 
   constructor(finding: Finding) {
     super(
-      `done:     ${finding.did}\nexpected: ${finding.expected}\ncame:     ${finding.came}\nto do:    ${finding.advice}`,
+      `action:   ${finding.did}\nexpected: ${finding.expected}\nactual:   ${finding.came}\nfix:      ${finding.advice}`,
     )
     this.finding = finding
   }
@@ -87,15 +87,15 @@ function differenceOf(expected: unknown, came: unknown): { expected: string; cam
       const at = expected.findIndex((value, index) => !isDeepStrictEqual(came[index], value))
       const position = at === -1 ? expected.length : at
       return {
-        expected: `${expected.length} of them; number ${position} is ${inShort(expected[position])}`,
-        came: `${came.length} of them; number ${position} is ${inShort(came[position])}`,
+        expected: `${expected.length} items; item ${position} is ${inShort(expected[position])}`,
+        came: `${came.length} items; item ${position} is ${inShort(came[position])}`,
       }
     }
     const at = expected.findIndex((value, index) => !isDeepStrictEqual(came[index], value))
     const inner = differenceOf(expected[at], came[at])
     return {
-      expected: `number ${at} is ${inner.expected}`,
-      came: `number ${at} is ${inner.came}`,
+      expected: `item ${at} is ${inner.expected}`,
+      came: `item ${at} is ${inner.came}`,
     }
   }
   return { expected: inShort(expected), came: inShort(came) }
@@ -231,7 +231,6 @@ export async function mustAppend(store: SharedStore, append: Append): Promise<nu
     did: `append ${append.events.length} events to ${aggregateName({ type, id })}, which is at expectedSequence ${append.expectedSequence}, with the new command id ${append.commandId}`,
     expected: '{"type":"appended","index":…}',
     came: inShort(result),
-    advice:
-      'an append that expects the sequence its aggregate is at, with a command id that is new to it, is written',
+    advice: 'an append with the current sequence of its aggregate and a new command id must be written',
   })
 }

@@ -48,7 +48,7 @@ export const concurrencyClaims: readonly SharedStoreClaim[] = [
         did: 'the same, then readStream',
         expected: Array.from({ length: 20 }, (_, number) => number + 1),
         came: events.map(({ sequence }) => sequence),
-        advice: 'sequences have no gap and no double, whoever writes',
+        advice: 'sequences must have no gaps and no duplicates, even with several writers',
       })
     },
   },
@@ -136,7 +136,7 @@ export const concurrencyClaims: readonly SharedStoreClaim[] = [
       })
       for (const [reader, seen] of followed.entries()) {
         expectEqual({
-          did: `${did}; what reader ${reader} saw, beside what is there in the end`,
+          did: `${did}; what reader ${reader} saw, compared with the final log`,
           expected: whole,
           came: seen,
           advice:
@@ -148,12 +148,12 @@ export const concurrencyClaims: readonly SharedStoreClaim[] = [
         did: `${did}, then heads()`,
         expected: writers * rounds * 2,
         came: (await at(stores, 0).heads()).get(partition),
-        advice: 'heads() tells the last index of each partition',
+        advice: 'heads() must return the last index of each partition',
       })
     },
   },
   {
-    name: 'appends to different partitions at once keep apart',
+    name: 'concurrent appends to different partitions are independent',
     async check({ open }) {
       const stores = [await open(), await open()]
       const partitions = Array.from({ length: binding.partitions }, (_, number) => number + 1)

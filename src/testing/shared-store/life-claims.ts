@@ -61,7 +61,7 @@ export const lifeClaims: readonly SharedStoreClaim[] = [
     },
   },
   {
-    name: 'a store belongs to the first cluster that claims it, for ever',
+    name: 'a store belongs permanently to the first cluster that claims it',
     async check({ open }) {
       const store = await open()
       const expectResult = async (
@@ -74,7 +74,7 @@ export const lifeClaims: readonly SharedStoreClaim[] = [
           expected,
           came: await call(),
           advice:
-            'keep the id with the data: write it only where there is none, in one step, and answer with the one that is there then; null when there is none',
+            'store the cluster id with the data: write it atomically only if there is none, and return the stored id, or null if there is none',
         })
       await expectResult('cluster() of a store that nobody has claimed', null, () => store.cluster())
       const ids = Array.from({ length: 6 }, (_, number) => `cluster-${number}`)
@@ -105,10 +105,10 @@ export const lifeClaims: readonly SharedStoreClaim[] = [
         stores.map((store, number) => store.append([appendTo('a', 0, `c${number}`)])),
       )
       expectEqual({
-        did: 'six store objects that open an empty place at once, each then appends at expectedSequence 0',
+        did: 'six store objects that open an empty data set concurrently, each then appends at expectedSequence 0',
         expected: 1,
         came: results.filter(([result]) => result?.type === 'appended').length,
-        advice: 'what open() creates must be created once, whoever comes first; the others wait or use it',
+        advice: 'open() must create the schema only once; concurrent callers wait for it or use it',
       })
     },
   },
@@ -125,7 +125,7 @@ export const lifeClaims: readonly SharedStoreClaim[] = [
         did: 'append 3 events with one store object, readStream with another that was open before',
         expected: rowsOf(append, index),
         came: await read(reader),
-        advice: 'an append that was acknowledged is seen by everybody at once: no cache may hide it',
+        advice: 'an acknowledged append must be visible to every store object at once: no cache may hide it',
       })
       await store.close()
       await reader.close()
@@ -138,7 +138,7 @@ export const lifeClaims: readonly SharedStoreClaim[] = [
     },
   },
   {
-    name: 'close is idempotent, waits for what is under way, and refuses what comes later',
+    name: 'close is idempotent, waits for pending calls, and refuses later calls',
     async check({ open }) {
       const store = await open()
       const other = await open()
@@ -151,7 +151,7 @@ export const lifeClaims: readonly SharedStoreClaim[] = [
       await Promise.all(running)
       await store.close()
       expectEqual({
-        did: '20 appends under way, then close() twice at once and once more',
+        did: '20 pending appends, then close() twice at once and once more',
         expected: Array.from({ length: 20 }, () => 'appended'),
         came: results,
         advice:
@@ -177,7 +177,7 @@ export const lifeClaims: readonly SharedStoreClaim[] = [
         did: 'close() of one store object, then append() with another on the same data',
         expected: [{ type: 'appended' }],
         came: plainResults(await other.append([appendTo('b', 0, 'c')])).map(({ type }) => ({ type })),
-        advice: 'each node closes its own store object; others go on',
+        advice: 'each node closes its own store object; the others must keep working',
       })
     },
   },
@@ -188,8 +188,8 @@ export const lifeClaims: readonly SharedStoreClaim[] = [
       const isFine = typeof location === 'string' && location !== '' && !/:[^/@]*@/.test(location)
       expectEqual({
         did: 'read location',
-        expected: 'a text that is not empty and has no `user:password@`',
-        came: isFine ? 'a text that is not empty and has no `user:password@`' : location,
+        expected: 'a string that is not empty and has no `user:password@`',
+        came: isFine ? 'a string that is not empty and has no `user:password@`' : location,
         advice: 'location is shown in logs and errors: host, port and database, without the password',
       })
     },

@@ -43,23 +43,23 @@ export const readClaims: readonly SharedStoreClaim[] = [
       ] as const) {
         const rows = await store.readLog(1, { afterIndex, limit })
         expectEqual({
-          did: `readLog(1, { afterIndex: ${afterIndex}, limit: ${limit} }) of entries with 1, 2, 3, 1 and 4 events; told as index.offset`,
+          did: `readLog(1, { afterIndex: ${afterIndex}, limit: ${limit} }) of entries with 1, 2, 3, 1 and 4 events; shown as index.offset`,
           expected,
           came: rows.map(row => `${row.index}.${row.offset}`).join(' '),
           advice:
-            'an entry is all events of one append: never a part of one; stop before the limit would be passed, but give the first entry in any case',
+            'an entry is all events of one append, and must never be split; stop before the limit is exceeded, but always return the first entry',
         })
       }
       expectEqual({
         did: 'readLog of a partition without entries',
         expected: [],
         came: [...(await store.readLog(2, { afterIndex: 0, limit: 10 }))],
-        advice: 'partitions are apart',
+        advice: 'partitions are independent',
       })
     },
   },
   {
-    name: 'readLog with a filter leaves out only what does not pass, and says how far it has looked',
+    name: 'readLog with a filter leaves out only what does not pass, and reports how far it has scanned',
     async check({ open }) {
       const store = await open()
       const [account = ''] = idsIn(1, 1)
@@ -93,7 +93,8 @@ export const readClaims: readonly SharedStoreClaim[] = [
             did: `${did}; the last index`,
             expected: all.at(-1)?.index,
             came: afterIndex,
-            advice: 'an answer ends with the last entry that was looked at, whether it passes or not',
+            advice:
+              'a result must end with the last entry that was scanned, whether or not it passes the filter',
           })
           expectEqual({
             did: `${did}; the events that pass`,
@@ -141,7 +142,7 @@ export const readClaims: readonly SharedStoreClaim[] = [
     },
   },
   {
-    name: 'sequences, readCommand, heads and statistics tell what is there',
+    name: 'sequences, readCommand, heads and statistics report the stored data',
     async check({ open }) {
       const store = await open()
       const [one = '', two = ''] = idsIn(1, 2)
@@ -163,7 +164,7 @@ export const readClaims: readonly SharedStoreClaim[] = [
         did: 'sequences([])',
         expected: [],
         came: [...(await store.sequences([]))],
-        advice: 'nothing asked, nothing told',
+        advice: 'an empty request must return an empty list',
       })
       expectEqual({
         did: `${did}; readCommand() of the command with 3 events`,
@@ -212,7 +213,7 @@ export const readClaims: readonly SharedStoreClaim[] = [
         did: 'latestSnapshot() of an aggregate that has none',
         expected: undefined,
         came: await store.latestSnapshot(key('a')),
-        advice: 'none is undefined, not null',
+        advice: 'return undefined, not null, if there is no snapshot',
       })
       const rebuilt = snapshot(30, { definition: 'v2', state: '{"text":"\\u0000 😀 \u2028"}' })
       const ofB = snapshot(2, { aggregate: key('b') })

@@ -112,13 +112,13 @@ export const textClaims: readonly SharedStoreClaim[] = [
     },
   },
   {
-    name: 'a text that cannot be kept is refused with INVALID_ARGUMENT, or kept, but never altered',
+    name: 'a string that cannot be stored is refused with INVALID_ARGUMENT, or stored, but never altered',
     async check({ open }) {
       const store = await open()
       for (const [number, [did, data]] of (
         [
           ['the character NUL', '"\u0000"'],
-          ['half a character (a lone surrogate)', '"\ud800"'],
+          ['a lone surrogate', '"\ud800"'],
         ] as const
       ).entries()) {
         const append = appendTo(`a${number}`, 0, 'c', { data })
@@ -132,16 +132,16 @@ export const textClaims: readonly SharedStoreClaim[] = [
         const [row] = await store.readStream(append.aggregate, { fromSequence: 1, limit: 1 })
         if (row?.data === data) continue
         throw new BrokenClaim({
-          did: `append an event whose data contains ${did} itself, which is no JSON`,
+          did: `append an event whose data contains ${did} itself, which is not JSON`,
           expected: 'INVALID_ARGUMENT, or the same text when it is read',
           came: `${inShort(results)}, and the data read is ${inShort(row?.data)}`,
-          advice: 'check texts before you write them; checkAppends() of glyn-node does it',
+          advice: 'validate strings before you write them; checkAppends() of glyn-node does it',
         })
       }
     },
   },
   {
-    name: 'what makes no sense is refused, and leaves nothing behind',
+    name: 'an invalid append is refused, and leaves nothing behind',
     async check({ open }) {
       const store = await open()
       const good = appendTo('good', 0, 'c1')
@@ -173,7 +173,7 @@ export const textClaims: readonly SharedStoreClaim[] = [
     },
   },
   {
-    name: 'big events, many events and far times are kept',
+    name: 'big events, many events and extreme times are stored',
     async check({ open }) {
       const store = await open()
       const megabyte = appendTo('big', 0, 'c1', { data: `"${'x€😀'.repeat(116_000)}"` })

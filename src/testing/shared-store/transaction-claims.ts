@@ -31,7 +31,7 @@ export const transactionClaims: readonly SharedStoreClaim[] = [
         did: 'the same, then sequences()',
         expected: [3, 1, 1],
         came: [...(await store.sequences([key('a0'), key('a1'), key('a19')]))],
-        advice: 'what was answered is what was written',
+        advice: 'the results must match what was written',
       })
     },
   },
@@ -86,19 +86,19 @@ export const transactionClaims: readonly SharedStoreClaim[] = [
         did: 'after four atomic calls that were rolled back, append to the same partition',
         expected: before + 1,
         came: await mustAppend(store, onTop),
-        advice: 'what is rolled back gives its indexes back',
+        advice: 'a rollback must release its indexes',
       })
       const again = await store.append(good, { isAtomic: true })
       expectEqual({
         did: 'then append the good ones of those calls',
         expected: good.map(() => 'appended'),
         came: again.map(({ type }) => type),
-        advice: 'what is rolled back leaves no command id and no sequence behind',
+        advice: 'a rollback must leave no command id and no sequence behind',
       })
     },
   },
   {
-    name: 'atomic calls that cross each other neither wait for ever nor tear',
+    name: 'overlapping atomic calls neither deadlock nor commit partially',
     async check({ open }) {
       const stores = [await open(), await open()]
       const ids = Array.from({ length: 12 }, (_, number) => `a${number}`)
@@ -137,7 +137,7 @@ export const transactionClaims: readonly SharedStoreClaim[] = [
     name: 'a call whose signal is aborted rejects with its reason',
     async check({ open }) {
       const store = await open()
-      const reason = new GlynError('TIMEOUT', 'given up by the kit')
+      const reason = new GlynError('TIMEOUT', 'aborted by the conformance suite')
       await expectError({
         did: 'append with a signal that is aborted already',
         code: 'TIMEOUT',
@@ -148,7 +148,7 @@ export const transactionClaims: readonly SharedStoreClaim[] = [
         did: 'the same, then sequences()',
         expected: [0],
         came: [...(await store.sequences([key('a')]))],
-        advice: 'what is given up before it begins is not written',
+        advice: 'a call that is aborted before it begins must write nothing',
       })
       const controller = new AbortController()
       const running = store.append([appendTo('b', 0, 'c1', { events: 3 })], { signal: controller.signal })
@@ -159,10 +159,10 @@ export const transactionClaims: readonly SharedStoreClaim[] = [
       await store.append([appendTo('c', 0, 'c1')])
       const [sequence = -1] = await store.sequences([key('b')])
       expectEqual({
-        did: 'append of 3 events whose signal is aborted under way, then sequences()',
+        did: 'append of 3 events whose signal is aborted during the call, then sequences()',
         expected: 'sequence 0 or 3',
         came: sequence === 0 || sequence === 3 ? 'sequence 0 or 3' : `sequence ${sequence}`,
-        advice: 'what is given up under way is written wholly, or not at all',
+        advice: 'a call that is aborted midway must be written completely or not at all',
       })
     },
   },

@@ -86,7 +86,7 @@ export function createCauseWatch(init: {
         cause => !ordered.has(cause) && (committedMs.get(cause) ?? 0) > list.fromMs,
       )
       if (early !== undefined)
-        violated(`readers of all events in one order get ${id} before ${early}, which it follows from`, event)
+        violated(`readers of the global order get ${id} before its cause ${early}`, event)
     }
   }
 

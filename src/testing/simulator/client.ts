@@ -172,7 +172,7 @@ export function createClient(init: ClientInit): ClientHandle {
         } catch (error) {
           if (isPermanent(error)) throw error
           if (!isTransient(error)) {
-            init.violated(`${what} failed for good: ${String(error)}`, {})
+            init.violated(`${what} failed permanently: ${String(error)}`, {})
             throw error
           }
           if (attempts >= attemptsMax)
@@ -309,7 +309,7 @@ function describeOutcome(outcome: Outcome): string {
   if (outcome.type === 'rejected') return `rejected: ${outcome.code}`
   const { events, sequence, position, replayed } = outcome
   if (events.length === 0) return `accepted without events at sequence ${sequence}`
-  return `accepted as sequence ${sequence} in entry ${position.index}${replayed ? ', once more' : ''}`
+  return `accepted as sequence ${sequence} in entry ${position.index}${replayed ? ', replayed' : ''}`
 }
 
 /** Permanent refusals are outcomes too, which the ledger checks. */

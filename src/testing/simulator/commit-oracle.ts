@@ -176,12 +176,12 @@ export class CommitOracle {
       const known = log[entry.index - 1]
       if (known !== undefined) {
         if (!isKnownHash(entry.hash) || sameBytes(known.entry.hash, entry.hash)) continue
-        const text = `entry ${entry.index} was committed in term ${known.entry.term}, and ${source.by} was told that another one of term ${entry.term} is`
+        const text = `entry ${entry.index} was committed in term ${known.entry.term}, and ${source.by} reports another entry of term ${entry.term} as committed`
         this.#init.violated(text, { partition })
         return
       }
       if (entry.index !== log.length + 1) {
-        const text = `${source.by} was told that ${entry.index} is committed before anyone was told of ${log.length + 1}`
+        const text = `${source.by} reports entry ${entry.index} as committed before any replica reported entry ${log.length + 1}`
         this.#init.violated(text, { partition })
         return
       }
@@ -226,7 +226,7 @@ export class CommitOracle {
       definition === undefined ||
       !(isOwn || isTombstone || commandId.startsWith(removeIdPrefix) || this.#init.wasAsked(key, commandId))
     ) {
-      this.#init.violated(`entry ${index} holds command ${commandId} of ${name}, which nobody sent`, about)
+      this.#init.violated(`entry ${index} holds command ${commandId} of ${name}, which no client sent`, about)
       return
     }
     const history = this.#aggregates.get(name) ?? newHistory(key, partition, definition)

@@ -46,7 +46,7 @@ export function findMisplacement(
   const state = first.parts.state()
   for (const [peerId, node] of state.nodes) {
     if (node.state !== 'removed' && node.isMissing === true)
-      return { text: `${peerId} is still taken for missing`, about: {} }
+      return { text: `${peerId} is still marked as missing`, about: {} }
     if (node.state === 'draining') return { text: `${peerId} is still leaving`, about: {} }
   }
   for (const peerId of init.gone) {
@@ -56,7 +56,10 @@ export function findMisplacement(
   }
   const [unplanned] = Object.keys(placementChanges(state))
   if (unplanned !== undefined)
-    return { text: `partition ${unplanned} is not planned anew`, about: { partition: Number(unplanned) } }
+    return {
+      text: `partition ${unplanned} has no new placement yet`,
+      about: { partition: Number(unplanned) },
+    }
   for (let partition = controllerPartition; partition <= partitions; partition += 1) {
     const found = inspectReplicas(nodes, state, partition)
     if (typeof found === 'string') return { text: found, about: { partition } }
@@ -110,7 +113,7 @@ function inspectReplicas(
   partition: number,
 ): { readonly leader: RaftStatus; readonly statuses: ReadonlyMap<string, RaftStatus> } | string {
   const wanted = wantedOf(state, partition)
-  if (wanted === undefined) return 'nobody knows who should hold it'
+  if (wanted === undefined) return 'it has no assigned replicas'
   const statuses = new Map<string, RaftStatus>()
   for (const { peerId, parts } of nodes) {
     const status = parts?.engine.status(partition)
@@ -253,7 +256,7 @@ function findStoreDifference(
     const expected = JSON.parse(JSON.stringify(states[snapshot.sequence] ?? null)) as unknown
     const state = decryptSnapshot(snapshot)
     if (state === undefined || !isDeepStrictEqual(JSON.parse(state), expected)) {
-      const text = `${peerId} holds a snapshot of ${aggregateName(key)} at ${snapshot.sequence} that its events do not make: ${state}`
+      const text = `${peerId} holds a snapshot of ${aggregateName(key)} at ${snapshot.sequence} that differs from a replay: ${state}`
       return { text, about }
     }
   }

@@ -62,7 +62,7 @@ export function createCutWatch(init: {
     if (tookMs < (leadership.count - 2) * paceMsMin)
       report(`${leadership.count} cuts were written in ${Math.round(tookMs)} ms`)
     // A cut may repeat an earlier one whose outcome was unknown.
-    if (leadership.idle > 2) report(`cuts are written through entry ${index}, though nothing else happens`)
+    if (leadership.idle > 2) report(`cuts are written through entry ${index}, though the cluster is idle`)
   }
 
   function checkLive({ index }: StoredEvent, reaches: readonly Reach[]): void {
@@ -99,7 +99,7 @@ export function createCutWatch(init: {
       list = cut.aggregateId
       reached = new Map([...reached, ...reaches, [cutsPartition, cut.index]])
       if (!hasBegun) return
-      if (!init.isAskedFor) report(`entry ${cut.index} is a cut, though nobody has asked for the order`)
+      if (!init.isAskedFor) report(`entry ${cut.index} is a cut, though no reader uses the global order`)
       const older = init.olderMember()
       if (older !== undefined) report(`entry ${cut.index} is a cut, which ${older} does not understand`)
       checkCommitted(`the cut in entry ${cut.index}`, reaches)
@@ -112,7 +112,7 @@ export function createCutWatch(init: {
     },
     activate(id) {
       isAsked = true
-      if (id === list) checkCommitted('the list of cuts that goes on', reached)
+      if (id === list) checkCommitted('the continued list of cuts', reached)
     },
     reachOf: partition => (list === undefined ? undefined : (reached.get(partition) ?? 0)),
   }

@@ -149,7 +149,7 @@ export function watchQuery(query: AnyQuery, init: EventWatchInit & { readonly on
       for (const event of events) {
         const early = dueInOrder === undefined ? null : takeInOrder(db, event, { ...init, due: dueInOrder() })
         if (early !== null)
-          init.violated(`query ${query.name} on ${on} is not in the order of the cluster: ${early}`, {
+          init.violated(`query ${query.name} on ${on} violates the global order: ${early}`, {
             partition: event.position.partition,
           })
         const { partition } = event.position

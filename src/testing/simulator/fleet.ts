@@ -115,7 +115,7 @@ export function createFleet(init: {
         isStaleDirectory({ peerId, store: copy }, { peerId: witness, store: disk.durable }),
       )
       if (others.length < 2 || !isKnown) return false
-      trace.record(`${peerId} comes back with an older copy of its disk`)
+      trace.record(`${peerId} restarts with a stale copy of its disk`)
       node.crash()
       lost.add(node)
       const olderCopy = { content: copy, knownTo: new Set(others.map(other => other.peerId)) }

@@ -63,7 +63,7 @@ export function createGrowth(init: {
     for (let left = count; left > 0; left -= 1) {
       const [node] = staying.splice(dice.integer(0, staying.length - 1), 1)
       if (node === undefined) return
-      trace.record(`${node.peerId} is told to leave`)
+      trace.record(`${node.peerId} is asked to leave`)
       call(node, 'it cannot leave', ({ api }) => api.leave())
     }
   }
@@ -71,7 +71,7 @@ export function createGrowth(init: {
   function changeReplicas(replicas: number): void {
     const [node] = holders()
     if (node === undefined) return
-    trace.record(`partitions shall have ${replicas} replicas`)
+    trace.record(`the replicas setting is changed to ${replicas}`)
     call(node, 'the replicas cannot be changed', ({ api }) => api.changeSettings({ replicas }))
   }
 

@@ -120,7 +120,7 @@ export function createHealthWatch(init: {
         .every(one => one.peerId !== other.peerId || lasts(one, 'down') > reportMsMax)
       if (isDown && !isReported)
         violated(
-          `${node.peerId} does not say that ${other.peerId} is down, but: ${problems.map(({ what }) => what).join('; ')}`,
+          `${node.peerId} does not report that ${other.peerId} is down, but: ${problems.map(({ what }) => what).join('; ')}`,
         )
       const linkedMs = time.now() - (linked.get(`${node.peerId} ${other.peerId}`) ?? time.now())
       if (linkedMs > quietMsMax && mentions(problems, ['members'], other.peerId))

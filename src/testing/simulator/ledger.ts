@@ -186,7 +186,7 @@ export class Ledger {
     const fate = own === undefined ? 'it is not committed' : `it has led to event ${own.sequence}`
     this.#violated(
       aggregate,
-      `command ${commandId} of ${aggregateName(aggregate)} was answered with ${code}, which is not so: ${fate}`,
+      `command ${commandId} of ${aggregateName(aggregate)} was answered with ${code}, which is wrong: ${fate}`,
     )
   }
 
@@ -221,7 +221,7 @@ export class Ledger {
     }
     const expected = history?.states[sequence] ?? this.#init.aggregates.get(aggregate.type)?.emptyState
     if (!isDeepStrictEqual(plain(state), plain(expected)) && !this.#init.oracle.mayBeForgotten(aggregate)) {
-      const text = `${name} was read as ${JSON.stringify(state)} at sequence ${sequence}; its events make ${JSON.stringify(expected)}`
+      const text = `${name} was read as ${JSON.stringify(state)} at sequence ${sequence}; a replay gives ${JSON.stringify(expected)}`
       this.#violated(aggregate, text)
       return
     }
@@ -272,7 +272,7 @@ export class Ledger {
     if (asked.wasCommitted) {
       this.#violated(
         aggregate,
-        `command ${commandId} of ${aggregateName(aggregate)} has events, and a retry was told of none`,
+        `command ${commandId} of ${aggregateName(aggregate)} has events, and a retry returned none`,
       )
     }
     this.#makeFinal(envelope, 'without events')
@@ -329,7 +329,7 @@ export class Ledger {
     const at = { definition, key, state, sequence: history?.events.length ?? 0, isTaken: () => true }
     const sent = [...(this.#sent.get(key)?.commands ?? [])].map(text => JSON.parse(text) as ToDecide)
     if (sent.some(command => this.#decidesSo(at, command, decided => isKeptAs(kept, decided)))) return
-    const text = `entry ${index} keeps ${kept.type} (${kept.data}) of command ${commandId} of ${aggregateName(aggregate)}; the state before it does not decide so`
+    const text = `entry ${index} keeps ${kept.type} (${kept.data}) of command ${commandId} of ${aggregateName(aggregate)}; the state before it does not lead to that outcome`
     this.#violated(aggregate, text)
   }
 
@@ -358,7 +358,7 @@ export class Ledger {
       const at = { definition, key, state: states[sequence], sequence, isTaken }
       if (this.#decidesSo(at, toDecide(envelope), fits)) return
     }
-    const text = `command ${envelope.commandId} of ${aggregateName(aggregate)}, asked of ${asked.of}, was answered: ${how}; no state from sequence ${asked.seen} to ${states.length - 1} decides so`
+    const text = `command ${envelope.commandId} of ${aggregateName(aggregate)}, asked of ${asked.of}, was answered: ${how}; no state from sequence ${asked.seen} to ${states.length - 1} leads to that outcome`
     this.#violated(aggregate, text)
   }
 

@@ -202,7 +202,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
       const [node] = init.nodes().filter(one => !leaders().includes(one))
       if (node === undefined) return
       const links = others(node).map(other => [node, other] as const)
-      trace.record(`${node.peerId} is left behind`)
+      trace.record(`${node.peerId} is made to lag`)
       for (const [a, b] of links) network.cut(a.peerId, b.peerId)
       later(dice.between(300, 3000), () => {
         healLinks(links)
@@ -230,7 +230,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     'late-requests'() {
       network.requestDelayMsMax = dice.pick([1000, 10_000])
       trace.record(
-        `connections of clients are lost, what is on them comes up to ${network.requestDelayMsMax} ms late`,
+        `client connections are lost, and their requests arrive up to ${network.requestDelayMsMax} ms late`,
       )
       later(dice.between(500, 5000), () => {
         network.requestDelayMsMax = 0
@@ -240,7 +240,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
       network.gossipLoss = dice.pick([0.1, 0.5, 1])
       network.gossipDelayMsMax = dice.pick([0, 50, 2000])
       trace.record(
-        `gossip: ${network.gossipLoss * 100} % are lost, the rest comes up to ${network.gossipDelayMsMax} ms late`,
+        `gossip: ${network.gossipLoss * 100} % are lost, and the rest arrives up to ${network.gossipDelayMsMax} ms late`,
       )
       later(dice.between(500, 5000), () => {
         network.gossipLoss = 0
@@ -263,7 +263,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
     'failing-disk': () => breakDisk('fails'),
     'full-disk': () => breakDisk('full'),
     plugin() {
-      trace.record('plugins throw now and then')
+      trace.record('application code throws at random')
       init.setPluginsThrow(dice.pick([0.05, 0.3]))
       later(dice.between(500, 4000), () => init.setPluginsThrow(0))
     },
@@ -276,7 +276,7 @@ export function createNemesis(init: NemesisInit): Nemesis {
       if (hasDeparted) return
       hasDeparted = true
       const node = victim()
-      trace.record(`${node.peerId} is told to leave`)
+      trace.record(`${node.peerId} is asked to leave`)
       node
         .call(({ api }) => api.leave())
         .catch((error: unknown) => trace.record(`${node.peerId} leaves later or never: ${String(error)}`))

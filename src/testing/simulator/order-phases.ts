@@ -96,14 +96,14 @@ export function createOrderPhases(init: {
     await pass(cutMsMax)
     for (const [partition, index] of ends)
       if ((cuts.reachOf(partition) ?? 0) < index)
-        violated(`no cut reaches ${partition}:${index} while partition ${stalled} stands still`)
+        violated(`no cut reaches ${partition}:${index} while partition ${stalled} is stalled`)
     await pass(readMsMax)
     const ordered = init.queriesOf('').filter(hasGlobalOrder)
     for (const { peerId, running } of fleet.ready())
       for (const { name, state, positions } of running?.queries.status() ?? []) {
         const isBlocked = ends.some(([partition, index]) => (positions[partition] ?? 0) < index)
         if (isBlocked && state === 'running' && ordered.some(query => query.name === name))
-          violated(`query ${name} on ${peerId} waits for partition ${stalled}, which stands still`)
+          violated(`query ${name} on ${peerId} waits for partition ${stalled}, which is stalled`)
       }
   }
 
@@ -184,7 +184,7 @@ export function createOrderPhases(init: {
       await waitUntil('all partitions are led', () => (partitions.every(isLed) ? null : 'one is not'))
       if (isViolated()) return
       const stalled = dice.pick(partitions)
-      trace.record('its replicas do not hear each other', { partition: stalled })
+      trace.record('its replicas cannot reach each other', { partition: stalled })
       init.network.silent.add(stalled)
       // An idle leader does not notice the fault, hence the deadline.
       const untilMs = time.now() + noticedMsMax
@@ -195,17 +195,17 @@ export function createOrderPhases(init: {
       await pass(visitMs)
       await (stalled === cutsPartition ? checkHandlersProgress() : checkCutsProgress(stalled))
       init.network.silent.delete(stalled)
-      trace.record('its replicas hear each other again', { partition: stalled })
+      trace.record('its replicas reach each other again', { partition: stalled })
     },
 
     rebuild: () => rebuild(hasGlobalOrder, digestOf),
     rebuildRows: names => rebuild(({ name }) => names.includes(name), rowsOf),
 
     checkRefusesToken: from =>
-      perform('to go on at a place from before the restore', async ({ api }) => {
+      perform('resuming at a position from before the restore', async ({ api }) => {
         try {
           await api.subscribe({ from, until: 'now', order: 'cluster' })[Symbol.asyncIterator]().next()
-          violated(`the place ${from} is taken, which is of the order before the restore`)
+          violated(`the position ${from} is accepted, although it belongs to the order before the restore`)
         } catch (error) {
           if (!hasCode(error, 'INVALID_ARGUMENT')) throw error
         }

@@ -90,7 +90,7 @@ export function createPhases(init: {
       eventsAtInstant = time.now() === atMs ? eventsAtInstant + 1 : 0
       atMs = time.now()
       if (eventsAtInstant > eventsAtOnceMax)
-        violated(`time stands still: ${eventsAtInstant} events and no end`)
+        violated(`virtual time is stalled: ${eventsAtInstant} events ran at one instant`)
       return isViolated() || isReached()
     })
   }
@@ -151,7 +151,7 @@ export function createPhases(init: {
       for (const step of plan.growth) {
         if (isViolated()) return
         growth.begin(step)
-        const what = `the cluster comes to ${step.nodes} nodes`
+        const what = `the cluster reaches ${step.nodes} nodes`
         await converge(growthMsMax, what, growth.findUnknownChange, findMisplacement)
       }
     },
@@ -167,7 +167,7 @@ export function createPhases(init: {
       if (slow === undefined) return
       const waitUntil = (withinMs: number, what: string, isDone: () => string | null): Promise<void> =>
         converge(withinMs, what, isDone, () => null)
-      await waitUntil(placedMsMax, 'leaderships get to their places', slow.findMissingLeadership)
+      await waitUntil(placedMsMax, 'leaderships move to their preferred nodes', slow.findMissingLeadership)
       slow.slowDown()
       await waitUntil(othersLeadMsMax, 'others lead while a disk is slow', slow.findProblem)
       for (const untilMs = time.now() + staysMs; time.now() < untilMs && !isViolated(); ) {
@@ -179,7 +179,7 @@ export function createPhases(init: {
       slow.repair()
       await waitUntil(
         leadsAgainMsMax,
-        'a node whose disk is good again leads again',
+        'a node whose disk has recovered leads again',
         slow.findMissingLeadership,
       )
     },
@@ -207,7 +207,7 @@ export function createPhases(init: {
       })
       await runUntil(() => isDone)
       if (!isViolated())
-        await converge(convergenceMsMax, 'nobody says that something is parked', () =>
+        await converge(convergenceMsMax, 'no node reports parked events', () =>
           health.findWrongReport({ mayBeParked: false }),
         )
     },

@@ -43,7 +43,7 @@ export function startProber(init: ProberInit): void {
         (error: unknown) => {
           if (isGlynError(error) && (error.retryable || hasCode(error, 'SHUTTING_DOWN', 'MEMBER_REMOVED')))
             return
-          init.violated(`a read of ${aggregateName(key)} failed for good: ${String(error)}`)
+          init.violated(`a read of ${aggregateName(key)} failed permanently: ${String(error)}`)
         },
       )
   }

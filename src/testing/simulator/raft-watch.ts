@@ -79,7 +79,7 @@ export class RaftWatch {
       const canonical = this.#init.oracle.log(partition)[truncateFrom - 1]
       const hash = durable.log(partition).hash(truncateFrom)
       if (canonical === undefined || hash === undefined || !sameBytes(canonical.entry.hash, hash)) continue
-      const text = `${peerId} cuts off its log from ${truncateFrom}, an entry that is committed`
+      const text = `${peerId} truncates its log from ${truncateFrom}, an entry that is committed`
       this.#init.violated(text, { partition })
     }
   }
@@ -136,7 +136,7 @@ export class RaftWatch {
     }
     const end = entries.at(-1)
     if (end !== undefined && (end.kind === 'command' ? isWithNext(end.payload) : isWithinRun(end))) {
-      const text = `the log of ${peerId} ends at ${end.index}, within what one command has changed together`
+      const text = `the log of ${peerId} ends at ${end.index}, in the middle of a multi-aggregate command`
       this.#init.violated(text, about)
     }
     const last = this.#lastIndexes.get(key) ?? 0
@@ -182,7 +182,7 @@ export class RaftWatch {
   sent({ peerId, storageId, durable, isOldFor }: WatchedReplica, to: string, frame: Uint8Array): void {
     for (const { partition, message } of decodeRaftFrame(frame, { fromPeer: peerId, toPeer: to }).messages) {
       if (isOldFor?.has(to) && isVoteOrAck(message)) {
-        const text = `${peerId} promises ${to} something (${message.type}), on an older copy of its disk`
+        const text = `${peerId} sends ${to} a binding message (${message.type}) from a stale copy of its disk`
         this.#init.violated(text, { partition })
       }
       const key = `${partition}/${storageId}`
@@ -279,13 +279,13 @@ export class RaftWatch {
         this.#init.trace.note(range.to)
         if (range.from !== committedIndex + 1) {
           this.#init.violated(
-            `${peerId} was told that ${range.from} to ${range.to} are committed after ${committedIndex}`,
+            `${peerId} reports ${range.from} to ${range.to} as committed after ${committedIndex}`,
             { partition },
           )
         }
         committedIndex = range.to
         if (replica.durable.log(partition).term(range.to) === undefined) {
-          this.#init.violated(`${peerId} was told that ${range.to} is committed, which is not on its disk`, {
+          this.#init.violated(`${peerId} reports ${range.to} as committed, but it is not on its disk`, {
             partition,
           })
         }
@@ -360,7 +360,7 @@ export class RaftWatch {
     const { voters } = status.configuration
     const count = voters.filter(voter => voter === id || granted?.has(voter) === true).length
     if (count >= majorityOf(voters.length)) return
-    const text = `${replica.peerId} stands in term ${term} though only ${count} of ${voters.length} voters would vote for it`
+    const text = `${replica.peerId} campaigns in term ${term} though only ${count} of ${voters.length} voters would vote for it`
     this.#init.violated(text, { partition })
   }
 
@@ -371,7 +371,7 @@ export class RaftWatch {
         : `${peerId} was elected in term ${term} (${reason})`
       this.#init.trace.record(text, { partition })
     } else if (role === 'candidate')
-      this.#init.trace.record(`${peerId} stands in term ${term} (${reason})`, { partition })
+      this.#init.trace.record(`${peerId} campaigns in term ${term} (${reason})`, { partition })
     else this.#init.trace.note(term)
   }
 }

@@ -219,7 +219,7 @@ export class ReactionWatch {
       for (const { name } of this.#init.processes) {
         const undelivered = this.#undelivered.get(`${name} ${event}`)
         if (undelivered !== undefined && !this.#hasEnded(name, undelivered.instance))
-          return `process ${name} was not told of ${event}`
+          return `process ${name} did not receive ${event}`
       }
     }
     return null
@@ -228,7 +228,7 @@ export class ReactionWatch {
   /** Describes the first unfinished reaction, or returns null. */
   missing(): string | null {
     for (const [key, { process, instance }] of this.#undelivered) {
-      if (!this.#hasEnded(process, instance)) return `process ${process} was not told of an event: ${key}`
+      if (!this.#hasEnded(process, instance)) return `process ${process} did not receive an event: ${key}`
     }
     for (const [id, command] of this.#decided) {
       const { outcome, isRejectionDelivered, isListed, process, instance, sequence } = command
@@ -236,7 +236,7 @@ export class ReactionWatch {
         return `command ${id} of process ${process} has no outcome`
       if (outcome !== 'rejected') continue
       if (!isRejectionDelivered && !this.#hasEnded(process, instance, sequence))
-        return `process ${process} was not told that command ${id} is rejected`
+        return `process ${process} did not receive the rejection of command ${id}`
       const definition = this.#init.processes.find(({ name }) => name === process)
       if (definition?.rejected === undefined && !isListed)
         return `command ${id} of process ${process} is rejected, and not on its list`
@@ -323,22 +323,22 @@ export class ReactionWatch {
       return
     }
     if (first !== undefined && next === undefined)
-      report(`${instance} was told of a ${input.type}, though one that was put aside comes first`)
+      report(`${instance} received a ${input.type}, though a parked input comes first`)
     if (next === null || next === undefined) this.#waiting.delete(key)
     else if (next.type === 'event')
       this.#waiting.set(key, { process, instance, step: next.step, event: next })
     if (input.type === 'none') return
     if (input.type === 'event') {
       const deliveryKey = `${process} ${input.id}`
-      if (this.#delivered.has(deliveryKey)) report(`it was told twice of ${input.id}`)
-      if (!this.#committed.has(input.id)) report(`it was told of ${input.id}, which is not committed`)
+      if (this.#delivered.has(deliveryKey)) report(`it received ${input.id} twice`)
+      if (!this.#committed.has(input.id)) report(`it received ${input.id}, which is not committed`)
       this.#delivered.add(deliveryKey)
       this.#undelivered.delete(deliveryKey)
     } else if (input.type === 'rejection') {
       const decided = this.#decided.get(input.commandId)
       if (decided === undefined || !this.#isRejected(decided))
-        report(`it was told that ${input.commandId} is rejected, which is ${decided?.outcome}`)
-      else if (decided.isRejectionDelivered) report(`it was told twice that ${input.commandId} is rejected`)
+        report(`it received a rejection of ${input.commandId}, whose outcome is ${decided?.outcome}`)
+      else if (decided.isRejectionDelivered) report(`it received the rejection of ${input.commandId} twice`)
       else decided.isRejectionDelivered = true
     } else {
       const open = this.#timers.get(timerOf(process, instance, input.name))

@@ -46,15 +46,15 @@ export async function runRemovalPhases(init: {
       return isDone() ?? ends.findOverdueRemoval()
     })
 
-  await awaitRemovals('what is due is removed')
+  await awaitRemovals('the events that are due are removed')
   if (isViolated()) return
 
   if (dice.chance(0.5)) {
     const old = dice.pick(fleet.ready().filter(({ role }) => role === 'full'))
     const next = fleet.addNode('full')
-    trace.record(`${next.peerId} takes the place of ${old.peerId}`)
+    trace.record(`${next.peerId} replaces ${old.peerId}`)
     fleet.start(next)
-    await awaitRemovals('a new machine has what is left')
+    await awaitRemovals('a new machine has the remaining events')
     if (isViolated()) return
     // The node exits once it has left, which may fail this call.
     old.call(({ api }) => api.leave()).catch(error => old.isGone || client.reportError(error))

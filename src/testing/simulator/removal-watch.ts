@@ -107,7 +107,7 @@ export function createRemovalWatch(init: {
 
   function whyTooEarly(since: StoredEvent, reason: Reason): string | null {
     const keepMs = keepMsOf(since.aggregateType, reason)
-    if (Number.isNaN(keepMs)) return 'they are to stay for ever, or a query needs them'
+    if (Number.isNaN(keepMs)) return 'they must be kept permanently, or a query needs them'
     const keptMs = now() - (committedMs.get(since) ?? 0)
     // Ages are rounded to whole milliseconds.
     if (init.isRestored(since) || keptMs * (1 + init.clockDriftMax) + 1 >= keepMs) return null
@@ -160,7 +160,7 @@ export function createRemovalWatch(init: {
         return reason !== undefined && isAwaited(reason)
       })
     if (isDue && events.every(row => findBlockingTimer(row) === null))
-      return `the time of events of ${aggregateName(key)} is over, and they are not released`
+      return `the retention period of ${aggregateName(key)} is over, and its events are not released`
     const range = { partition, fromSequence: 1, throughIndex: init.oracle().log(partition).length, limit: 1 }
     const keeping = (through === 0 ? [] : init.nodes()).find(
       ({ parts, disk }) =>
@@ -196,7 +196,7 @@ export function createRemovalWatch(init: {
       const [tombstone] = rows
       if (tombstone === undefined || reasonOf(tombstone) !== 'ended' || init.isRestored(tombstone)) return
       const end = endOf(history, tombstone.sequence - 1)
-      const why = end === undefined ? 'its last command is no end' : whyTooEarly(end, 'ended')
+      const why = end === undefined ? 'its last command does not end it' : whyTooEarly(end, 'ended')
       report(history, `${aggregateName(history.key)} is ended`, why)
     },
     released({ history, by, rows, tombstone }) {
@@ -204,7 +204,7 @@ export function createRemovalWatch(init: {
       const what = `events of ${aggregateName(history.key)} are released`
       const reason = tombstone && reasonOf(tombstone)
       if (tombstone === undefined || reason === undefined)
-        return report(history, what, 'no word follows them')
+        return report(history, what, 'no tombstone follows them')
       if (reason === 'carried') report(history, what, whyTooEarly(tombstone, reason))
       for (const row of rows) report(history, what, findBlocker(row, committedMs.get(tombstone) ?? 0))
     },

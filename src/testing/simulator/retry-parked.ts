@@ -35,12 +35,12 @@ export async function retryParked(init: {
       const { handled, failed, counts } = outcome
       if (handled > 0) init.record(`${peerId} handles ${handled} parked entries of query ${name} again`)
       if (failed.length + counts.failed + counts.held === 0) return
-      const why = failed[0]?.message ?? 'nobody knows why'
+      const why = failed[0]?.message ?? 'the reason is unknown'
       init.violated(
         `query ${name} on ${peerId} keeps ${counts.failed} + ${counts.held} parked entries: ${why}`,
       )
     } catch (error) {
-      init.violated(`query ${name} on ${peerId} cannot handle again what is parked: ${String(error)}`)
+      init.violated(`query ${name} on ${peerId} cannot retry its parked entries: ${String(error)}`)
     }
   }
   await Promise.all(init.nodes.flatMap(node => parking.map(query => retry(node, query))))

@@ -342,7 +342,7 @@ export function createSimulatedNode(
       hasCode(error, 'STORE_FULL', 'EVENT_STORE_ERROR') ||
       (olderCopy !== undefined && hasCode(error, 'STORE_OUTDATED'))
     if (!isExpected) world.violated(`${peerId} stopped because of a broken invariant: ${error.message}`)
-    trace.record(`${peerId} ${cause === 'removed' ? 'ends' : 'stops by itself'}: ${error.message}`)
+    trace.record(`${peerId} ${cause === 'removed' ? 'exits' : 'stops unexpectedly'}: ${error.message}`)
     isGone = cause === 'removed'
     failure = error.message
     state = 'stopping'
@@ -382,7 +382,7 @@ export function createSimulatedNode(
         wallTimeMs: () => wallTimeMs + clockOffMs,
         onUncaught(error) {
           const why = error instanceof Error ? (error.stack ?? error.message) : String(error)
-          world.violated(`${peerId} ended by an error that nobody caught: ${why}`)
+          world.violated(`${peerId} crashed with an uncaught error: ${why}`)
         },
       })
       process = own
@@ -413,19 +413,19 @@ export function createSimulatedNode(
     },
     pause() {
       if (process?.state !== 'running') return
-      trace.record(`${peerId} stands still`)
+      trace.record(`${peerId} is paused`)
       process.pause()
     },
     resume() {
       if (process?.state !== 'paused') return
-      trace.record(`${peerId} goes on`)
+      trace.record(`${peerId} resumes`)
       process.resume()
     },
     stop() {
       const own = process
       const api = running?.api
       if (own?.state !== 'running' || state !== 'ready' || api === undefined) return
-      trace.record(`${peerId} is told to stop`)
+      trace.record(`${peerId} is asked to stop`)
       state = 'stopping'
       api.close().then(
         () => {

@@ -484,7 +484,7 @@ export async function runSimulation(
     if (!isViolated()) trace.record('everything is healed')
     await converge(
       convergenceMsMax,
-      'the healed cluster becomes whole',
+      'the healed cluster converges',
       () => (working === 0 ? null : `${working} clients wait for an answer`),
       findUnhealthy,
     )
@@ -513,7 +513,7 @@ export async function runSimulation(
     if (!isViolated()) await orderPhases.rebuildRows(init.agreeing)
     // Removals and the checkpoints of consumers may have been committed meanwhile.
     if ((ends.hasRules || plan.consumers || plan.projections) && !isViolated())
-      await converge(convergenceMsMax, 'the cluster stays whole', () => null)
+      await converge(convergenceMsMax, 'the cluster stays converged', () => null)
     if (!isViolated()) {
       const differs = findDifference(converging())
       if (differs !== null) violated(differs.text, differs.about)

@@ -63,10 +63,10 @@ export function chooseSlowDisk(init: {
       const led = partitions.filter(leads)
       if (led.length > 0) return `${peerId} leads partition ${led.join(', ')}`
       const isReported = init.reports(node, 'disk-speed')
-      return isReported ? null : `${peerId} does not say that its disk is slow`
+      return isReported ? null : `${peerId} does not report that its disk is slow`
     },
     repair() {
-      trace.record(`the disk of ${peerId} is good again`)
+      trace.record(`the disk of ${peerId} has recovered`)
       const { syncMsMin: best, syncMsMax: worst } = healthyDisk
       disk.health = { ...disk.health, syncMsMin: best, syncMsMax: worst }
     },

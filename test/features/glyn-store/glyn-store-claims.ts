@@ -3,11 +3,11 @@ import { sharedStoreClaims } from '../../../src/testing/index.ts'
 
 /** A glynStore is not closed, its node is, and whose cluster has claimed it; and what goes through leaders is read back as JSON, and ordered by them. */
 const notOfNodes = [
-  'a store belongs to the first cluster that claims it, for ever',
-  'close is idempotent, waits for what is under way, and refuses what comes later',
+  'a store belongs permanently to the first cluster that claims it',
+  'close is idempotent, waits for pending calls, and refuses later calls',
   'one call may hold many appends over all partitions, and none',
   'data and metadata come back as the same text, character for character',
-  'big events, many events and far times are kept',
+  'big events, many events and extreme times are stored',
 ]
 
 /** Indexes are those of the replicated log, transactions are of one partition, and nobody else keeps snapshots. */
@@ -19,11 +19,11 @@ const notReplicated = [
   'appends of one call for one aggregate are made in their order, each on top of the one before',
   'an atomic call whose appends are all good is written',
   'an atomic call of which one is refused writes nothing, and says which and why',
-  'atomic calls that cross each other neither wait for ever nor tear',
+  'overlapping atomic calls neither deadlock nor commit partially',
   'a reader that follows a partition while many append misses nothing and sees one order',
-  'appends to different partitions at once keep apart',
+  'concurrent appends to different partitions are independent',
   'readLog gives whole entries, at least one, at most about the limit',
-  'sequences, readCommand, heads and statistics tell what is there',
+  'sequences, readCommand, heads and statistics report the stored data',
   'of snapshots the one with the highest sequence is kept, of equals the last',
 ]
 
