@@ -58,18 +58,18 @@ function checkEvent({ type, version, data }: RecordedEvent, where: string): Reco
       where,
       'event type',
       type,
-      `a text of 1 to ${limits.nameBytesMax} bytes without U+0000 and half characters`,
+      `a string of 1 to ${limits.nameBytesMax} bytes without U+0000 or lone surrogates`,
     )
   if (!(Number.isSafeInteger(version) && version >= 1))
     refuseField(where, 'version', version, 'a whole number from 1')
-  if (typeof data !== 'string' || !isJson(data)) refuseField(where, 'data', data, 'a text that is JSON')
+  if (typeof data !== 'string' || !isJson(data)) refuseField(where, 'data', data, 'a string that holds JSON')
   // This cluster would not have the key, and every reader of the partition would wait for it.
   if (parseSealed(data) !== undefined)
     refuseField(
       where,
       'data',
       JSON.parse(data),
-      `data that are not encrypted: ${sealedField} is kept for glyn-node`,
+      `unencrypted data, because the field ${sealedField} is reserved for glyn-node`,
     )
   const bytes = Buffer.byteLength(data)
   if (bytes > limits.dataBytesMax) tooLarge(where, `${bytes} bytes of data`, `${limits.dataBytesMax}`)
@@ -86,7 +86,7 @@ const isEventType = (type: unknown): boolean =>
 function checkMetadataText(metadata: string, where: string): void {
   if (metadata === '{}') return
   if (typeof metadata !== 'string' || !isJson(metadata))
-    refuseField(where, 'metadata', metadata, 'a flat object of texts as JSON text')
+    refuseField(where, 'metadata', metadata, 'a flat object of strings, as a JSON string')
   checkAt(where, () => void checkMetadata(JSON.parse(metadata)))
 }
 

@@ -30,14 +30,14 @@ export function checkSharedSettings(settings: unknown): Partial<SharedSettings> 
   if (entries.length === 0)
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `no setting is given; allowed: ${Object.keys(allowed).join(', ')}`,
+      `no setting was specified; allowed: ${Object.keys(allowed).join(', ')}`,
     )
   for (const [name, value] of entries) {
     const [what, isValid] = allowed[name] ?? []
     if (what === undefined || isValid === undefined)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${name} is no setting that can be changed; allowed: ${Object.keys(allowed).join(', ')}`,
+        `${name} is not a setting that can be changed; allowed: ${Object.keys(allowed).join(', ')}`,
       )
     if (!Number.isSafeInteger(value) || !isValid(value))
       throw new GlynError('INVALID_ARGUMENT', `${name} is ${showValue(value)}; allowed: ${what}`)
@@ -56,7 +56,7 @@ export function checkMetadata(metadata: unknown): Metadata {
   const refuse = (what: string): never => {
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `metadata ${what}; allowed: up to ${limits.metadataEntriesMax} texts by name`,
+      `metadata ${what}; allowed: up to ${limits.metadataEntriesMax} named strings`,
     )
   }
   if (typeof metadata !== 'object' || metadata === null || Array.isArray(metadata)) {
@@ -86,7 +86,7 @@ export function checkRetry({
   if (!retry || commandId !== undefined) return retry
   throw new GlynError(
     'INVALID_ARGUMENT',
-    'retry is true and commandId is missing; allowed: with the commandId of the attempt that had no answer',
+    'retry is true, but commandId is missing; pass the commandId of the attempt that got no response',
   )
 }
 
@@ -100,7 +100,7 @@ export function checkSelection(selection: unknown, allowed: string): ParkedSelec
   const found = JSON.stringify(selection) ?? 'nothing'
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `what to retry or drop is chosen by ${found}; allowed: { all: true }, or { of: ${allowed} }`,
+    `the selection to retry or drop is ${found}; allowed: { all: true }, or { of: ${allowed} }`,
   )
 }
 

@@ -15,7 +15,7 @@ export function checkOptionNames(call: string, options: object | undefined, name
     if (Object.hasOwn(names, name)) continue
     const meant = findMisspelt(name, Object.keys(names))
     if (meant !== null)
-      throw new GlynError('INVALID_ARGUMENT', `${name} is no option of ${call}; did you mean ${meant}?`, {
+      throw new GlynError('INVALID_ARGUMENT', `${name} is not an option of ${call}; did you mean ${meant}?`, {
         details: { didYouMean: meant },
       })
   }

@@ -65,7 +65,7 @@ export function hintOfLostQuotes(text: string): string {
   const beginning = text.slice(0, 200)
   const isLost = /^\s*'?[[{]/.test(beginning) && !beginning.includes('"') && /[\p{L}_]/u.test(beginning)
   return isLost
-    ? '. If you typed quotes, the shell has taken them: PowerShell 5 and cmd.exe want \\" for each within an argument, or take --data @file.json'
+    ? '. The shell may have removed your quotes: in PowerShell 5 and cmd.exe, write each quote within an argument as \\", or use --data @file.json'
     : ''
 }
 

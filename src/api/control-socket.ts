@@ -107,13 +107,13 @@ async function refuseIfTaken(shown: string): Promise<void> {
     if (!found.isSocket() && (await pipeAt(shown)) === null) {
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${shown} is not a socket; move it away, the node wants its place`,
+        `${shown} is not a socket; move it away, because the node needs this path for its control socket`,
       )
     }
     if (await isListening(path)) {
       throw new GlynError(
         'ALREADY_RUNNING',
-        `another process answers at ${shown}; stop it or use another --data-dir`,
+        `another process is listening at ${shown}; stop it or use another --data-dir`,
       )
     }
   } finally {

@@ -15,7 +15,7 @@ export function decodeText(bytes: Buffer, where: string): string {
   const shown = JSON.stringify(text.slice(bad, bad + shownCharactersMax))
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${where}: ${shown} is not UTF-8; allowed: UTF-8, so save the file as that (it may be UTF-16, or of a code page of Windows)`,
+    `${where}: ${shown} is not UTF-8; save the file as UTF-8 (it may be in UTF-16 or a Windows code page)`,
   )
 }
 
@@ -36,7 +36,7 @@ const otherKinds = [
 /** Returns a diagnosis and advice if the bytes start like a known binary format, and otherwise undefined. */
 export function otherKindOf(bytes: Buffer): string | undefined {
   const kind = otherKinds.find(({ begin }) => bytes.toString('latin1', 0, begin.length) === begin)
-  return kind === undefined ? undefined : `it is ${kind.name}; allowed: text, so ${kind.advice}`
+  return kind === undefined ? undefined : `it is ${kind.name}, not text; ${kind.advice}`
 }
 
 /** {@link decodeText} of a whole file, which may be UTF-16. */

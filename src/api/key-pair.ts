@@ -18,11 +18,11 @@ export function toKeyPair(input: KeyPair): KeyPair {
   const chain = cert.match(certificate) ?? []
   if (chain.length === 0) throw new Error(`the certificate ${describePem(cert)}`)
   if (/ENCRYPTED/.test(key))
-    throw new Error('the key has a passphrase; take it off with `openssl pkey -in <key> -out <new key>`')
+    throw new Error('the key has a passphrase; remove it with `openssl pkey -in <key> -out <new key>`')
   if (!/PRIVATE KEY-----/.test(key)) throw new Error(`the key ${describePem(key)}`)
   const own = createPrivateKey(key)
   const leaf = chain.find(one => new X509Certificate(one).checkPrivateKey(own))
-  if (leaf === undefined) throw new Error('the key is not that of the certificate (key values mismatch)')
+  if (leaf === undefined) throw new Error('the key does not match the certificate (key values mismatch)')
   if (leaf === chain[0]) return { cert, key }
   const ordered = [leaf]
   for (let last: string | undefined = leaf; last !== undefined; ) {
@@ -36,5 +36,5 @@ export function toKeyPair(input: KeyPair): KeyPair {
 function describePem(text: string): string {
   const [, found] = /-----BEGIN ([A-Z0-9 ]+)-----/.exec(text) ?? []
   if (found === undefined) return `begins with ${JSON.stringify(text.slice(0, 30))}, which is not PEM`
-  return `is ${/PRIVATE KEY/.test(found) ? 'a key' : `a ${found.toLowerCase()}`}: the files may be exchanged`
+  return `is ${/PRIVATE KEY/.test(found) ? 'a key' : `a ${found.toLowerCase()}`}: the files may be swapped`
 }

@@ -78,7 +78,8 @@ function* toLines(bytes: Buffer, before: number): Generator<string[]> {
 /** Like {@link readLineGroups}, for a node's response. Throws UNAVAILABLE if the response ends within a line. */
 export async function* readAnswerLines(source: AsyncIterable<Uint8Array | string>): AsyncGenerator<string[]> {
   const rest = yield* readEndedLines(source, answerBytesMax)
-  if (rest.bytes.length > 0) throw new GlynError('UNAVAILABLE', 'the answer was cut in the middle of a line')
+  if (rest.bytes.length > 0)
+    throw new GlynError('UNAVAILABLE', 'the response was truncated in the middle of a line')
 }
 
 /** Strips a carriage return and a byte order mark. */

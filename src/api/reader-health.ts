@@ -11,7 +11,7 @@ export const entriesBehindMax = 10_000
 export const secondsBehindMax = 300
 
 export const describeReaderLag = (lagSeconds: number, lag: number): string =>
-  `${formatDuration(lagSeconds * 1000)} behind in one partition or more, ${lag === 1 ? 'an entry' : `${lag} entries`} in all`
+  `${formatDuration(lagSeconds * 1000)} behind in at least one partition, ${lag === 1 ? '1 entry' : `${lag} entries`} in total`
 
 /** A reader keeps its last error after it has recovered. One that still waits has failed more recently than this. */
 const recentErrorMs = 60_000

@@ -118,7 +118,7 @@ export const pendingTimers = ({ boxes }: Story): readonly StoryTimer[] =>
     .toSorted((a, b) => a.due.localeCompare(b.due))
 
 /** Describes the effect of a timer without commands. */
-export const askedAgain = 'its process is asked again'
+export const askedAgain = 'the process manager runs again'
 
 /** Summarises the latest event and what is pending. `clock` formats a time for the reader. */
 export function summarizeStory(story: Story, clock: (time: string) => string): readonly string[] {
@@ -133,18 +133,19 @@ export function summarizeStory(story: Story, clock: (time: string) => string): r
     ...(last === undefined
       ? []
       : [
-          `Last, ${clock(last.time)}: ${last.title}${last.reason === null ? '' : `, refused: ${last.reason}`}.`,
+          `Last activity at ${clock(last.time)}: ${last.title}${last.reason === null ? '' : `, refused: ${last.reason}`}.`,
         ]),
     ...pendingTimers(story).map(
       ({ name, due, commands }) =>
-        `It waits${name.startsWith('#') ? '' : ` for ${name}`}: at ${clock(due)}, ${
-          commands.map(one => `${one.command} goes to ${aggregateName(one.aggregate)}`).join(' and ') ||
+        `Waiting${name.startsWith('#') ? '' : ` for ${name}`}: at ${clock(due)}, ${
+          commands.map(one => `${one.command} is sent to ${aggregateName(one.aggregate)}`).join(' and ') ||
           askedAgain
         }.`,
     ),
-    ...waiting.map(one => `${one.command} to ${aggregateName(one.aggregate)} has no answer yet.`),
+    ...waiting.map(one => `${one.command} to ${aggregateName(one.aggregate)} has no outcome yet.`),
     ...refused.map(
-      one => `${aggregateName(one.aggregate)} refused ${one.command}: ${one.reason ?? 'without a reason'}.`,
+      one =>
+        `${aggregateName(one.aggregate)} refused ${one.command}: ${one.reason ?? 'no reason was recorded'}.`,
     ),
   ]
 }
@@ -178,7 +179,10 @@ export function visibleStory(story: Story, maySee: (aggregate: AggregateKey) => 
   const hidden = story.boxes.length - boxes.length
   if (hidden === 0) return { ...story, boxes }
   const used = [...new Set(boxes.map(({ lane }) => lane))].toSorted((a, b) => a - b)
-  const notes = [...story.notes, `${hidden} of its steps are about aggregates whose events you may not read.`]
+  const notes = [
+    ...story.notes,
+    `Hidden steps: ${hidden}. They concern aggregates whose events you may not read.`,
+  ]
   return {
     ...story,
     lanes: story.lanes.filter((_, index) => used.includes(index)),

@@ -47,6 +47,6 @@ export function confirm(options: NodeOptions): Readonly<Record<string, true>> {
 export function checkConfirmed(options: NodeOptions, answer: object, node: string): void {
   const missing = Object.keys(confirm(options)).find(name => !Object.hasOwn(answer, name))
   if (missing === undefined) return
-  const text = `${node} runs an older glyn-node, whose subscriptions do not know ${missing}; upgrade it`
+  const text = `${node} runs an older glyn-node, whose subscriptions do not support ${missing}; upgrade it`
   throw new GlynError('INVALID_ARGUMENT', text)
 }

@@ -8,7 +8,7 @@ export interface WatchOptions {
    * the effects of those commands.
    */
   readonly after?: string
-  /** How long to wait for the first answer. Default 10 000. */
+  /** How long to wait for the first answer. Defaults to 10,000. */
   readonly timeoutMs?: number
   /** Ends the watch without an error. */
   readonly signal?: AbortSignal

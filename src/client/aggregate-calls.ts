@@ -85,5 +85,5 @@ async function readEnvelopes(body: HttpBody, name: string): Promise<EventEnvelop
     }
   }
   if (!body.hasEndMark) return events
-  throw new GlynError('UNAVAILABLE', `the answer of ${name} was cut after ${events.length} events`)
+  throw new GlynError('UNAVAILABLE', `the response of ${name} was truncated after ${events.length} events`)
 }

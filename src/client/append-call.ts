@@ -61,7 +61,7 @@ export async function sendAppends(
   if (error !== undefined) throw error
   return results.map(result => {
     if (result !== undefined) return result
-    throw new GlynError('UNAVAILABLE', `${calls.name} ended before every append had its answer`)
+    throw new GlynError('UNAVAILABLE', `${calls.name} ended the response before every append had a result`)
   })
 }
 

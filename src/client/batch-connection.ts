@@ -94,7 +94,7 @@ export function openBatchConnection(calls: HttpCalls): BatchConnection {
       if (keys.some(key => waiting.has(key)))
         throw new GlynError(
           'UNAVAILABLE',
-          `${calls.name} ended the batch before every command had its answer`,
+          `${calls.name} ended the batch before every command had an outcome`,
         )
     } catch (error) {
       isReachable = false

@@ -235,13 +235,13 @@ async function checkMember(target: string): Promise<Kind> {
 
 function refuseOptions(targets: readonly string[], { type }: Kind, options: ConnectOptions): void {
   const refuse = (option: string, allowed: string): never => {
-    throw new GlynError('INVALID_ARGUMENT', `${option} is given; allowed: only with ${allowed}`)
+    throw new GlynError('INVALID_ARGUMENT', `the option ${option} applies only to ${allowed}`)
   }
   if (type !== 'url' && options.token !== undefined) refuse('token', 'an address that begins with http')
   if (options.tls !== undefined && !(type === 'url' && targets.every(target => /^https:/i.test(target))))
     refuse('tls', 'an address that begins with https')
   if (type !== 'peer' && options.scope !== undefined)
-    refuse('scope', 'members of the cluster, as node-1:4001')
+    refuse('scope', 'members of the cluster, such as node-1:4001')
   if (type !== 'peer' && options.secret !== undefined)
-    refuse('secret', 'members of the cluster, as node-1:4001')
+    refuse('secret', 'members of the cluster, such as node-1:4001')
 }

@@ -37,7 +37,7 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
   },
 ): Promise<void> {
   if (typeof handle !== 'function')
-    throw new GlynError('INVALID_ARGUMENT', `consume: what handles events of ${name} is no function`)
+    throw new GlynError('INVALID_ARGUMENT', `consume: the handler for consumer ${name} is not a function`)
   const { signal = new AbortController().signal, onError = () => {}, max } = options
   const handler = {
     name,

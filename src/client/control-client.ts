@@ -113,7 +113,7 @@ export function createControlClient(target: HttpTarget): ControlClient {
         end: 'left',
         onProgress: ({ event: _, ...progress }: LeaveProgress & { readonly event: string }) =>
           onProgress?.(progress),
-        cutOff: 'it had left; it goes on when it is started again',
+        cutOff: 'it had left the cluster; it continues to leave when it is restarted',
       })
     },
     openBatch: () => openBatchConnection(calls),
@@ -186,7 +186,7 @@ async function followProgress<Progress>(
     signal?.throwIfAborted()
     throw calls.explain(error)
   }
-  throw new GlynError('UNAVAILABLE', `${calls.name} ended before ${call.cutOff}`)
+  throw new GlynError('UNAVAILABLE', `${calls.name} closed the connection before ${call.cutOff}`)
 }
 
 /** A node reports progress about once a second while it replays an aggregate. */
@@ -204,7 +204,7 @@ async function rebuildSnapshots(
     signal,
     end: 'rebuilt',
     onProgress: ({ done, total, current }: SnapshotRebuildProgress) => onProgress?.({ done, total, current }),
-    cutOff: 'all snapshots were made again; ask again',
+    cutOff: 'all snapshots were rebuilt; run the rebuild again',
   })
   const { event: _, ...summary } = end as SnapshotRebuildSummary & { readonly event: string }
   return summary

@@ -118,7 +118,7 @@ function usableTls(tls: ClientTls): ClientTls {
     return usable
   } catch (cause) {
     const why = messageOf(cause)
-    const text = `the certificate of this client cannot be used: ${why}; allowed: a certificate with its own key, both in PEM`
+    const text = `the client certificate cannot be used: ${why}; pass a certificate and its matching key, both in PEM`
     throw new GlynError('INVALID_CONFIGURATION', text, { cause })
   }
 }
@@ -184,7 +184,7 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     const isSocket = target.socketPath !== undefined
     const found = explainFailure(error, name, isSocket)
     if (hasAnswered || isSocket || !origin.startsWith('http:') || !hasCode(found, 'UNAVAILABLE')) return found
-    const text = `${found.message}; if it speaks TLS, its address begins with https://`
+    const text = `${found.message}; if the node uses TLS, use an https:// address`
     return new GlynError('UNAVAILABLE', text, { cause: error })
   }
 
@@ -297,7 +297,7 @@ function explainFailure(error: unknown, name: string, isSocket: boolean): unknow
   const message = messageOf(error)
   if (notThere.includes(code) || code === 'UND_ERR_CONNECT_TIMEOUT') {
     const hint = isSocket
-      ? 'start one with `glyn-node start`, or name its folder with --data-dir'
+      ? 'start one with `glyn-node start`, or pass its data directory with --data-dir'
       : 'is the node running with --http?'
     return new GlynError('NODE_NOT_RUNNING', `no node answers at ${name} (${code}); ${hint}`, {
       cause: error,
@@ -309,7 +309,7 @@ function explainFailure(error: unknown, name: string, isSocket: boolean): unknow
     return new GlynError('UNAUTHORIZED', `${name} belongs to another user (${code})`, { cause: error })
   }
   if (tooMany.includes(code)) {
-    const text = `${name} could not be connected to, because too many connections are open or waiting (${code})`
+    const text = `cannot connect to ${name}, because too many connections are open or waiting (${code})`
     return new GlynError('OVERLOADED', text, { cause: error })
   }
   // A server that dies during a response causes a parser error in undici.
@@ -333,10 +333,10 @@ const unknownAuthority = [
 /** Returns a diagnosis and advice for a TLS handshake error, or undefined for other errors. */
 function explainTls(code: string, message: string, name: string): string | undefined {
   if (unknownAuthority.includes(code))
-    return `the certificate of ${name} is from an authority that this machine does not know (${code}); start the program with NODE_EXTRA_CA_CERTS=<file with the authority's certificate>`
+    return `the certificate of ${name} was issued by a CA that this machine does not trust (${code}); start the program with NODE_EXTRA_CA_CERTS=<file with the CA certificate>`
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID' || code.startsWith('CERT_'))
     return `the certificate of ${name} is not valid: ${message}`
   if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'ERR_SSL_PACKET_LENGTH_TOO_LONG')
-    return `${name} does not speak TLS; its address begins with http://`
+    return `${name} does not use TLS; use an http:// address`
   return undefined
 }

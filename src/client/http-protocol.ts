@@ -23,16 +23,12 @@ export function parseAnswer(text: string, status: number, name: string): unknown
     if (status === 413)
       throw new GlynError(
         'MESSAGE_TOO_LARGE',
-        `a proxy at ${name} refuses requests of this size (HTTP 413); it has to allow 3 MiB, with nginx by client_max_body_size`,
+        `a proxy at ${name} refuses requests of this size (HTTP 413); raise its limit to 3 MiB (client_max_body_size in nginx)`,
         { cause },
       )
-    throw new GlynError(
-      'UNAVAILABLE',
-      `${name} answered with something else than JSON: ${text.slice(0, 80)}`,
-      {
-        cause,
-      },
-    )
+    throw new GlynError('UNAVAILABLE', `${name} sent a response that is not JSON: ${text.slice(0, 80)}`, {
+      cause,
+    })
   }
 }
 
@@ -41,7 +37,7 @@ export function toCallError(answer: unknown, status: number, name: string): Glyn
   if (typeof error?.code === 'string' && typeof error.message === 'string') return fromErrorBody(error)
   return new GlynError(
     'UNAVAILABLE',
-    `${name} answered with HTTP ${status} and no explanation: is it a glyn-node?`,
+    `${name} answered with HTTP ${status} and no error body; check that it is a glyn-node`,
   )
 }
 
@@ -77,5 +73,5 @@ export async function* readResponseLines(body: AsyncIterable<Uint8Array>): Async
     if (lines.length > 0) yield lines.map(line => (line.endsWith('\r') ? line.slice(0, -1) : line))
   }
   if (rest + decoder.decode() !== '')
-    throw new GlynError('UNAVAILABLE', 'the answer was cut in the middle of a line')
+    throw new GlynError('UNAVAILABLE', 'the response was truncated in the middle of a line')
 }

@@ -82,7 +82,7 @@ export function createPeerCalls(init: {
       )
     } catch (error) {
       if (!isUnknownThere(error)) throw error
-      const text = `${call.method}: the members that were asked run an older glyn-node, which has no answer`
+      const text = `${call.method}: the members that were asked run an older glyn-node, which does not support this call; upgrade them`
       throw new GlynError('INVALID_ARGUMENT', text, { cause: error })
     }
   }, askAnother)

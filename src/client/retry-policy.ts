@@ -100,7 +100,7 @@ async function hedging<Result>(
     )
     if (answered !== undefined) return answered.result
     signal?.throwIfAborted()
-    options.onRetry?.(new GlynError('TIMEOUT', `no answer came within ${Math.round(patienceMs)} ms`))
+    options.onRetry?.(new GlynError('TIMEOUT', `no response arrived within ${Math.round(patienceMs)} ms`))
     options.onSilence(beganMs)
     if (options.isCommand === true) {
       endAll()

@@ -119,7 +119,8 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
           nodes = found.nodes
           for (const { peerId, addresses } of nodes) addressesOf.set(peerId, addresses)
         },
-        (error: unknown) => log.debug({ peerId: known, error: String(error) }, 'client: no news of members'),
+        (error: unknown) =>
+          log.debug({ peerId: known, error: String(error) }, 'client: could not refresh the member list'),
       )
       return learning
     }
@@ -245,7 +246,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
         partition,
         timeoutMs: Math.max(1, Math.ceil(deadline - clock.now())),
         signal,
-        here: () => Promise.reject(new GlynError('NOT_LEADER', 'a client leads nothing')),
+        here: () => Promise.reject(new GlynError('NOT_LEADER', 'a client does not lead any partition')),
         async there(peerId, attempt) {
           const isAlone = !members().some(other => other !== peerId && mesh.isConnected(other))
           await reach.to(peerId).catch((error: unknown) => {

@@ -446,11 +446,7 @@ export function checkAggregate(value: unknown): asserts value is AnyAggregate {
   if (typeof type !== 'string' || !namePattern.test(type)) {
     refuse('type', type, 'letters, digits, _ . -, starting with a letter, at most 128')
   } else if (isSystemType(type)) {
-    refuse(
-      'type',
-      type,
-      `a name that does not begin with ${systemPrefix}, which is kept for glyn-node itself`,
-    )
+    refuse('type', type, `a name that does not begin with ${systemPrefix}, which is reserved for glyn-node`)
   }
   if (!('emptyState' in value)) refuse('emptyState', undefined, 'the state before any event')
   checkSynchronous({ handle, apply, subject, forgotten, claims }, (field, found, allowed) =>
@@ -463,13 +459,17 @@ export function checkAggregate(value: unknown): asserts value is AnyAggregate {
   if (forgotten !== undefined && typeof forgotten !== 'function')
     refuse('forgotten', forgotten, 'a function (state, eventType) => state')
   if (claims !== undefined && typeof claims !== 'function')
-    refuse('claims', claims, 'a function (state, aggregateId) => a list of texts')
+    refuse('claims', claims, 'a function (state, aggregateId) => a list of strings')
   if (claims !== undefined && grouped === true)
-    refuse('claims', claims, 'none together with `grouped: true`; give them to a type of its own')
+    refuse(
+      'claims',
+      claims,
+      'no claims together with `grouped: true`; move them to a separate aggregate type',
+    )
   if (claimsOnce !== undefined && typeof claimsOnce !== 'boolean')
     refuse('claimsOnce', claimsOnce, 'true or false')
   if (claimsOnce === true && claims === undefined)
-    refuse('claims', claims, 'a function (state, aggregateId) => a list of texts, because of `claimsOnce`')
+    refuse('claims', claims, 'a function (state, aggregateId) => a list of strings, because of `claimsOnce`')
   if (snapshotEvery !== undefined && !(Number.isInteger(snapshotEvery) && (snapshotEvery as number) > 0)) {
     throw new GlynError(
       'NON_POSITIVE_ARGUMENT',
@@ -478,7 +478,7 @@ export function checkAggregate(value: unknown): asserts value is AnyAggregate {
   }
   if (grouped !== undefined && typeof grouped !== 'boolean') refuse('grouped', grouped, 'true or false')
   if (commands !== undefined && (typeof commands !== 'object' || commands === null))
-    refuse('commands', commands, 'an object by type')
+    refuse('commands', commands, 'an object of schemas by command type')
   for (const check of [checkEventSchemas, checkChains, checkRetentions])
     check(value, (field, found, allowed) => refuse(`${String(type)}: ${field}`, found, allowed))
 }

@@ -33,7 +33,7 @@ export function checkSynchronous(
   refuse: (field: string, found: unknown, allowed: string) => never,
 ): void {
   for (const [field, value] of Object.entries(fields))
-    if (isAsync(value)) refuse(field, value, 'a synchronous one, which returns its result and no promise')
+    if (isAsync(value)) refuse(field, value, 'a synchronous function, which does not return a promise')
 }
 
 /** Validates the `eventSchemas` field of an aggregate definition. */

@@ -55,12 +55,12 @@ function listedClaims({ type, claims }: Claiming, state: unknown, aggregateId: s
   } catch (cause) {
     return fail(`threw: ${messageOf(cause)}`, cause)
   }
-  if (isPromise(found)) return fail('returned a promise; allowed: a list of texts, at once')
-  if (!Array.isArray(found)) return fail(`returned ${showValue(found, 80)}; allowed: a list of texts`)
-  if (found.length > claimsMax) return fail(`returned ${found.length} texts; allowed: ${claimsMax}`)
+  if (isPromise(found)) return fail('returned a promise; allowed: a list of strings, returned synchronously')
+  if (!Array.isArray(found)) return fail(`returned ${showValue(found, 80)}; allowed: a list of strings`)
+  if (found.length > claimsMax) return fail(`returned ${found.length} strings; allowed: ${claimsMax}`)
   for (const claim of found as readonly unknown[]) {
     if (typeof claim !== 'string' || claim === '' || claim.length > lengthMax)
-      fail(`returned ${showValue(claim, 80)} in its list; allowed: texts of 1 to ${lengthMax} characters`)
+      fail(`returned ${showValue(claim, 80)} in its list; allowed: strings of 1 to ${lengthMax} characters`)
   }
   return found as readonly string[]
 }

@@ -26,8 +26,8 @@ export type DecidedInGroup =
 
 /** The group for types that are not grouped. Every call throws. */
 export const noGroup: AggregateGroup = {
-  state: () => refuse('`group` is for types that are declared with `grouped: true`'),
-  execute: () => refuse('`group` is for types that are declared with `grouped: true`'),
+  state: () => refuse('`group` requires an aggregate that is declared with `grouped: true`'),
+  execute: () => refuse('`group` requires an aggregate that is declared with `grouped: true`'),
 }
 
 /**
@@ -66,13 +66,13 @@ export function decideInGroup(
     const name = `${aggregate.type}/${otherId}`
     if (groupOf(otherId) !== groupOf(id))
       refuse(
-        `${name} is in another group than ${definition.type}/${id}; allowed: the id ${groupOf(id)}, and those that begin with ${groupOf(id)}/`,
+        `${name} is not in the group of ${definition.type}/${id}; allowed: the id ${groupOf(id)}, and those that begin with ${groupOf(id)}/`,
       )
     const known = others.get(name)
     if (known !== undefined) return known
     if (others.size >= limits.aggregatesPerCommandMax)
       refuse(
-        `one command may use ${limits.aggregatesPerCommandMax} other aggregates, and ${name} is one more`,
+        `one command may use at most ${limits.aggregatesPerCommandMax} other aggregates, and ${name} exceeds that limit`,
       )
     const found = find(aggregate, typeof target === 'string' ? undefined : (target as AnyAggregate))
     if (found === undefined) {
@@ -94,13 +94,16 @@ export function decideInGroup(
         '',
         own => own,
       ) as never,
-    execute: () => refuse('an aggregate that is asked by another one changes only itself'),
+    execute: () =>
+      refuse('group.execute cannot be nested: an aggregate that it calls may change only itself'),
   }
   const group: AggregateGroup = {
     ...readOnlyGroup,
     execute(target, otherId, innerCommand) {
       if (isAddressed(target, otherId))
-        refuse(`${definition.type}/${id} is the one that decides; allowed: others of its group`)
+        refuse(
+          `${definition.type}/${id} is the aggregate that handles this command; allowed: other aggregates of its group`,
+        )
       const other = take(target, otherId)
       const { type, data } = innerCommand as { readonly type: string; readonly data?: unknown }
       const sequence = other.sequence + other.events.length
@@ -134,7 +137,7 @@ export function decideInGroup(
   if (changed.length > 0 && decided.events.length === 0) {
     const names = changed.map(({ aggregate }) => aggregateName(aggregate)).join(', ')
     refuse(
-      `${definition.type}: handle(${command.type}) changes ${names} and yields no event of its own; allowed: with one, which keeps the id of the command`,
+      `${definition.type}: handle(${command.type}) changes ${names} but returns no event of its own; return at least one, because it records the command id`,
     )
   }
   // An aggregate may have received several commands, so check their events together.

@@ -99,7 +99,7 @@ export function checkCarried(
   const what = `${aggregate.type}: ${carried.type} is in carry.events, so the events of its command`
   // One more event is needed for the tombstone of the earlier ones.
   if (events.length >= limits.eventsPerCommandMax)
-    throw new GlynError('MESSAGE_TOO_LARGE', `${what} have to be fewer than ${limits.eventsPerCommandMax}`)
+    throw new GlynError('MESSAGE_TOO_LARGE', `${what} must be fewer than ${limits.eventsPerCommandMax}`)
   const alone = events.reduce(
     (before, { type, version, data }) =>
       applyNew(aggregate, before, { type, version, data: JSON.parse(data) as unknown }),
@@ -109,7 +109,7 @@ export function checkCarried(
   if (found === null) return
   throw new GlynError(
     'AGGREGATE_FAILED',
-    `${what} have to make the whole state from emptyState; ${found.path} would be ${showValue(found.other)} instead of ${showValue(found.one)}. Put it into the event, and let apply set it`,
+    `${what} must rebuild the whole state from emptyState; ${found.path} would be ${showValue(found.other)} instead of ${showValue(found.one)}. Put it into the event, and let apply set it`,
   )
 }
 
@@ -249,7 +249,7 @@ function record(
   if (read === undefined) return refuse(`${type} with data that is not JSON`)
   const text = JSON.stringify(read)
   if (isLikeSealed(text))
-    return refuse(`${type} with the data ${sealedField}, a name that is kept for glyn-node`)
+    return refuse(`${type} with the field ${sealedField}, which is reserved for glyn-node`)
   if (text.length * 3 > limits.dataBytesMax && bytesOf(text) > limits.dataBytesMax) {
     throw new GlynError(
       'MESSAGE_TOO_LARGE',
@@ -257,7 +257,7 @@ function record(
     )
   }
   const issues = eventIssues(aggregate, { type, version, data: read })
-  if (issues !== null) return refuse(`${type} with data that its schema refuses: ${issues}`)
+  if (issues !== null) return refuse(`${type} with data that does not match its schema: ${issues}`)
   return { recorded: { type, version, data: text }, data: read }
 }
 

@@ -108,6 +108,6 @@ function parseOpenEntry(text: string, cursor: string): PositionInEntry & { reado
   }
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `the place in the stream is ${JSON.stringify(cursor)}; allowed: start, now, a token, or the id of an event of the stream`,
+    `the stream position is ${JSON.stringify(cursor)}; allowed: start, now, a token, or the id of an event of the stream`,
   )
 }

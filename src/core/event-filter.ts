@@ -74,7 +74,7 @@ export function withNamedFilter<Reader extends object>(
   if (types.length === 0 || !types.every(type => typeof type === 'string') || 'aggregateTypes' in others) {
     const found = showValue(aggregates, 80)
     const allowed =
-      'a list of one aggregate at least, as defineAggregate returns it, and no aggregateTypes beside it'
+      'a list of at least one result of defineAggregate, without aggregateTypes in the same filter'
     throw new GlynError('INVALID_ARGUMENT', `filter.aggregates is ${found}; allowed: ${allowed}`)
   }
   return { ...reader, filter: { aggregateTypes: types, ...others } }
@@ -164,10 +164,13 @@ const isListOfNames = (value: unknown): boolean =>
 
 /** The validator of each field, and a description of its allowed values. */
 const fields = new Map<string, readonly [isAllowed: (value: unknown) => boolean, allowed: string]>([
-  ['aggregateTypes', [isListOfNames, 'a list of one name at least']],
-  ['eventTypes', [isListOfNames, 'a list of one name at least']],
+  ['aggregateTypes', [isListOfNames, 'a list of at least one name']],
+  ['eventTypes', [isListOfNames, 'a list of at least one name']],
   ['aggregateId', [value => typeof value === 'string' && value !== '', 'the id of one aggregate']],
-  ['fromSequence', [value => Number.isSafeInteger(value) && Number(value) > 0, 'a whole number from 1 on']],
+  [
+    'fromSequence',
+    [value => Number.isSafeInteger(value) && Number(value) > 0, 'a whole number of 1 or more'],
+  ],
 ])
 
 /** Throws INVALID_ARGUMENT that names the field. */
@@ -183,7 +186,7 @@ export function checkEventFilter(filter: SubscriptionFilter): void {
   }
   const { aggregateTypes, aggregateId, fromSequence } = filter
   if (aggregateId !== undefined && aggregateTypes?.length !== 1)
-    refuse(`aggregateId is ${JSON.stringify(aggregateId)}`, 'together with one aggregate type, which it has')
+    refuse(`aggregateId is ${JSON.stringify(aggregateId)}`, 'only together with exactly one aggregate type')
   if (fromSequence !== undefined && aggregateId === undefined)
-    refuse(`fromSequence is ${fromSequence}`, 'together with the id of one aggregate')
+    refuse(`fromSequence is ${fromSequence}`, 'only together with aggregateId')
 }

@@ -17,7 +17,7 @@ import { systemPrefix } from './system-types.ts'
 
 /** The error message for a request for the global order on a shared store. */
 export const noOrder =
-  "`order: 'cluster'` needs a local store: a shared one gives events no order between partitions; allowed here: no `order`"
+  "`order: 'cluster'` needs a local store: a shared store does not order events across partitions; remove `order`"
 
 /** The partition whose log holds the cuts. */
 export const cutsPartition = 1

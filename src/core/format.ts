@@ -24,7 +24,7 @@ export function showValue(value: unknown, charactersMax = 120): string {
     return (JSON.stringify(value) ?? String(value)).slice(0, charactersMax)
   } catch {
     // The value is a bigint or has a circular reference.
-    return (typeof value === 'object' ? 'an object that is no JSON' : String(value)).slice(0, charactersMax)
+    return (typeof value === 'object' ? 'an object that is not JSON' : String(value)).slice(0, charactersMax)
   }
 }
 

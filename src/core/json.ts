@@ -23,7 +23,7 @@ export function toJson(value: unknown, name: string): unknown {
     return convert(value, name, null)
   } catch (cause) {
     if (!(cause instanceof RangeError)) throw cause
-    throw new NotJson(`${name} holds itself, or is nested too deeply; allowed: JSON`, { cause })
+    throw new NotJson(`${name} has a circular reference, or is nested too deeply; allowed: JSON`, { cause })
   }
 }
 
@@ -208,7 +208,7 @@ function refuseRounded(value: unknown, where: string, path: string): void {
     const shown = source.length > 40 ? `${source.slice(0, 40)}…` : source
     throw new NotJson(
       `${where}${path === '' ? '' : `: ${path}`} is ${shown}, which JavaScript rounds to ${Number(source)}; ` +
-        `allowed: whole numbers up to ${Number.MAX_SAFE_INTEGER}, and longer ones as a text: "${shown}"`,
+        `allowed: whole numbers up to ${Number.MAX_SAFE_INTEGER}, and larger ones as a string: "${shown}"`,
     )
   }
   for (const [key, part] of Array.isArray(value) ? value.entries() : Object.entries(value))

@@ -40,8 +40,8 @@ export function releaseTooOld(
 ): GlynError {
   return new GlynError(
     'STORE_FORMAT',
-    `${who} runs a release that reads level ${understood}, and the cluster has written level ${level} since all of its members were ` +
-      'upgraded: start it with the release of the other members, or a newer one. Its data directory stays as it is',
+    `${who} runs a release that reads level ${understood}, but the cluster has written level ${level} since all of its members were ` +
+      'upgraded: start it with the release of the other members, or a newer one. Its data directory is unchanged',
     { details: { level, understood } },
   )
 }

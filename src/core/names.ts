@@ -24,11 +24,14 @@ export function checkName(field: string, value: unknown): asserts value is strin
     !unstorable.test(value)
   if (isFine) return
   if (typeof value === 'number')
-    throw new GlynError('INVALID_ARGUMENT', `${field} is ${value}, a number; allowed: a text, as "${value}"`)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `${field} is ${value}, a number; allowed: a string, such as "${value}"`,
+    )
   const shown = showValue(value, 80)
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${field} is ${shown}; allowed: a text of 1 to ${limits.nameBytesMax} bytes without control characters, half characters (lone surrogates) or a byte order mark`,
+    `${field} is ${shown}; allowed: a string of 1 to ${limits.nameBytesMax} bytes without control characters, lone surrogates or a byte order mark`,
   )
 }
 

@@ -20,7 +20,7 @@ const remedies = new Map([
   ['file', 'use z.base64()'],
 ])
 
-/** A lazy schema can create new schemas without end, so the search has a limit. */
+/** A lazy schema can create new schemas indefinitely, so the search has a limit. */
 const schemasMax = 10_000
 const depthMax = 32
 

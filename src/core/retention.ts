@@ -31,10 +31,10 @@ export function checkRetentions(
     const { events, keepFor, ...others } = rule as Record<string, unknown>
     for (const other of Object.keys(others)) refuse(`${field}, a key`, other, 'events, keepFor')
     if (!Array.isArray(events) || events.length === 0)
-      refuse(`${field}.events`, events, 'a list of one type of events at least')
+      refuse(`${field}.events`, events, 'a list of at least one event type')
     for (const type of events as readonly unknown[]) {
       if (typeof type !== 'string' || isOwnEvent(type) || known?.includes(type) === false)
-        refuse(`${field}.events, one`, type, known?.join(', ') ?? 'a type of its own events')
+        refuse(`${field}.events, one`, type, known?.join(', ') ?? 'an event type of this aggregate')
       if (taken.has(type)) refuse(`${field}.events, one`, type, 'each type once, in ends or in carry')
       taken.add(type)
     }

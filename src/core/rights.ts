@@ -117,7 +117,7 @@ function refuse(text: string): never {
   )
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `the right is ${JSON.stringify(text)}; allowed: ${allowed.join(', ')}, or ${everything} for everything`,
+    `the permission is ${JSON.stringify(text)}; allowed: ${allowed.join(', ')}, or ${everything} for everything`,
   )
 }
 

@@ -54,7 +54,7 @@ export function startStallDetector(clock: Clock, onBeat?: (lateMs: number) => vo
       if (now - endedAtMs > backlogMs || lastedMs < timeoutMs) return
       throw new GlynError(
         'TIMEOUT',
-        `this node stood still for ${Math.round(lastedMs)} ms, and the request may take ${timeoutMs} ms: it was not begun`,
+        `this node was stalled for ${Math.round(lastedMs)} ms, and the timeout of the request is ${timeoutMs} ms, so it was not started`,
       )
     },
     stop: () => cancel(),

@@ -23,7 +23,7 @@ export function subjectsOf(
       const found = new Set((parts.length === 0 ? [event] : parts).flatMap(part => subjectOf(part)))
       if (found.size < 2) return [...found][0]
       throw new Error(
-        `its parts are about ${[...found].join(' and ')}; allowed: one subject, because they rest under one key`,
+        `its parts are about ${[...found].join(' and ')}; allowed: one subject, because they are encrypted with one key`,
       )
     } catch (cause) {
       const why = messageOf(cause)
@@ -34,7 +34,8 @@ export function subjectsOf(
   function subjectOf(event: Required<DomainEvent>): string | readonly [] {
     const subject: unknown = aggregate.subject?.(event, aggregateId)
     if (subject === undefined) return []
-    if (isPromise(subject)) throw new Error('it returned a promise; allowed: a text, at once')
+    if (isPromise(subject))
+      throw new Error('it returned a promise; allowed: a string, returned synchronously')
     checkName('it', subject)
     return subject
   }

@@ -105,7 +105,7 @@ export function parseToken(token: string): Positions {
 const noToken = (token: string): GlynError =>
   new GlynError(
     'INVALID_ARGUMENT',
-    `token is ${JSON.stringify(token)}; allowed: <partition>:<index>, several with commas, as a command returned it, or the text that a stream of events gave`,
+    `token is ${JSON.stringify(token)}; allowed: <partition>:<index>, or several with commas, as returned by a command or an event stream`,
   )
 
 const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'

@@ -17,15 +17,15 @@ const lists = ['aggregateTypes', 'eventTypes', 'aggregateIds'] as const
  */
 export function checkUnless(value: unknown, id?: string): { readonly unless?: Unless } {
   if (value === undefined) return {}
-  const allowed = `an object with after and, if wanted, ${lists.join(', ')}`
+  const allowed = `an object with after and, optionally, ${lists.join(', ')}`
   if (typeof value !== 'object' || value === null || Array.isArray(value)) refuse('', value, allowed)
   const { after, ...others } = value as Readonly<Record<string, unknown>>
   if (typeof after === 'string') parseToken(after)
-  else if (!isPosition(after)) refuse('.after', after, 'a token, or the position of what was read')
+  else if (!isPosition(after)) refuse('.after', after, 'a position token, or the position of a read')
   for (const [name, list] of Object.entries(others)) {
     if (!(lists as readonly string[]).includes(name)) refuse(`.${name}`, list, allowed)
     if (list === undefined) continue
-    if (!Array.isArray(list) || list.length === 0) refuse(`.${name}`, list, 'a list of one name at least')
+    if (!Array.isArray(list) || list.length === 0) refuse(`.${name}`, list, 'a list of at least one name')
     for (const one of list) checkName(`unless.${name}`, one)
   }
   if (id !== undefined) {
@@ -50,7 +50,7 @@ export function indexAfter({ after }: Unless, partition: number): number {
       : after.partition === partition
         ? after.index
         : undefined
-  return index ?? refuse('.after', after, `a place in partition ${partition}, where the group is`)
+  return index ?? refuse('.after', after, `a position in partition ${partition}, which holds the group`)
 }
 
 const isPosition = (value: unknown): value is Position => {

@@ -59,7 +59,7 @@ export function checkChains(
   }
   if (upcast === undefined) return
   if (typeof upcast !== 'object' || upcast === null)
-    refuse('upcast', upcast, 'an object: a list of functions for each type of event')
+    refuse('upcast', upcast, 'an object: a list of functions for each event type')
   const entries = new Map(Object.entries(upcast as object) as [string, unknown][])
   for (const [type, entry] of entries) {
     const field = `upcast.${type}`
@@ -85,7 +85,7 @@ export function checkChains(
       refuse(
         'events',
         `a list with ${type}, which upcast ${isSplit(entry) ? `splits into ${inEnglish(names)}` : `renames to ${names.join()}`}`,
-        `the names of now only${isSplit(entry) ? `; an event that is written from now on needs another name than ${type}` : ''}`,
+        `current names only${isSplit(entry) ? `; new events need a name other than ${type}` : ''}`,
       )
     for (const name of names)
       if (!events.includes(name) && !entries.has(name))
@@ -119,11 +119,15 @@ function checkNames(
   const entry = entries.get(path.at(-1) ?? '')
   if (!isReplaced(entry)) return
   if (!isSplit(entry) && (typeof entry.to !== 'string' || (entry.to as string) === ''))
-    refuse(`upcast.${type}.to`, entry.to, 'the name that the type of the event has now')
+    refuse(`upcast.${type}.to`, entry.to, 'the current name of the event type')
   if (!Array.isArray(namesOf(entry))) return
   for (const name of namesOf(entry)) {
     if (path.includes(name))
-      refuse(`upcast.${type}`, [...path, name].join(' to '), 'names that end at the one of now')
+      refuse(
+        `upcast.${type}`,
+        [...path, name].join(' to '),
+        'renames that end at a current name, without a cycle',
+      )
     checkNames(type, entries, refuse, [...path, name])
   }
 }
@@ -132,7 +136,7 @@ function checkSplit(field: string, entry: EventSplit, refuse: Refuse): void {
   const { into, split } = entry as { readonly into: unknown; readonly split?: unknown }
   const isName = (name: unknown): boolean => typeof name === 'string' && name !== ''
   if (!Array.isArray(into) || !into.every(isName))
-    refuse(`${field}.into`, into, 'a list of the types that its events can become, [] to leave them out')
+    refuse(`${field}.into`, into, 'a list of the types that its events can become, or [] to drop them')
   for (const key of Object.keys(entry))
     if (!['into', 'split', 'steps'].includes(key)) refuse(`${field}, a key`, key, 'into, split, steps')
   checkSynchronous({ [`${field}.split`]: split }, refuse)
@@ -147,7 +151,7 @@ function checkSteps(field: string, chain: unknown, refuse: Refuse): void {
     refuse(
       field,
       chain,
-      "a list of functions, an object of functions by the version they lift, or { to: '<new name>' }",
+      "a list of functions, an object of functions by source version, or { to: '<new name>' }",
     )
   const steps = Array.isArray(chain) ? [...(chain as unknown[])] : stepsByVersion(chain, field, refuse)
   for (const [index, step] of steps.entries()) {
@@ -165,7 +169,7 @@ function stepsByVersion(chain: object, field: string, refuse: Refuse): unknown[]
   let newest = 0
   for (const [key] of steps) {
     if (!/^[1-9]\d{0,5}$/.test(key))
-      refuse(`${field}, a key`, key, 'the version that the function lifts, from 1')
+      refuse(`${field}, a key`, key, 'the version that the function converts from, starting at 1')
     newest = Math.max(newest, Number(key))
   }
   // A huge version number must not allocate an array of that length.

@@ -176,9 +176,13 @@ export function describeMisfit(
  */
 export function requireSyncResult(result: unknown, call: string, misfit: Misfit): unknown {
   if (!isPromise(result)) return result
-  throw new GlynError('AGGREGATE_FAILED', `${call} returned a promise; allowed: the result, at once`, {
-    details: { misfit },
-  })
+  throw new GlynError(
+    'AGGREGATE_FAILED',
+    `${call} returned a promise; it must return its result synchronously`,
+    {
+      details: { misfit },
+    },
+  )
 }
 
 const none: readonly Upcast[] = []

@@ -94,7 +94,7 @@ function serveCommands(node: Kernel & EventParts & Pick<NodePartsInit, 'settings
     checkPartition(partition: number, aggregate: AggregateKey) {
       // Other members may know a joining node before it has received their answer.
       if (node.settings() === undefined)
-        throw new GlynError('UNAVAILABLE', 'this node is joining a cluster itself')
+        throw new GlynError('UNAVAILABLE', 'this node is still joining a cluster')
       checkPartition(partition, aggregate, node.partitionOf(aggregate))
     },
   }

@@ -99,6 +99,6 @@ function socketPathOf(control: true | string, dataDirectory: string | null | und
   if (typeof dataDirectory === 'string') return join(resolve(dataDirectory), controlSocketName)
   throw new GlynError(
     'INVALID_ARGUMENT',
-    'control is true, and there is no data directory for the socket; allowed here: the path of a socket',
+    'control is true, but there is no data directory for the socket; set control to the path of a socket',
   )
 }

@@ -51,7 +51,7 @@ export function createNodeShutdown({
   }
 
   const logCloseError = (error: unknown): void =>
-    log.error({ error: String(error) }, 'node: not everything could be closed')
+    log.error({ error: String(error) }, 'node: some parts could not be closed')
 
   async function close(): Promise<void> {
     // After a fatal error, there is nothing left to hand over or finish.
@@ -70,7 +70,7 @@ export function createNodeShutdown({
     fail(error) {
       log.error(
         { error: error.message, stack: error.stack },
-        'node: stopping at once, because something failed that must not fail',
+        'node: stopping immediately because of a fatal error',
       )
       failed.abort(error)
       void closeAll()

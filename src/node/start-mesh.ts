@@ -24,7 +24,7 @@ export async function startMesh(init: {
     } catch (error) {
       options.log.warn(
         { listen: remembered, error: String(error) },
-        'mesh: the port of last time is taken; taking another',
+        'mesh: the previous port is in use; choosing another',
       )
     }
   }
@@ -62,15 +62,15 @@ function checkListenIsSecure({ listen, secret, nextSecret }: CompleteNodeOptions
   if (secret === undefined && nextSecret !== undefined)
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      'there is a next secret, and none that it replaces; allowed: with --secret-file',
+      'a next secret is set without a current secret; also pass --secret-file',
     )
   if (secret !== undefined) return
   const open = listen.filter(address => !isLoopbackAddress(address))
   if (open.length === 0) return
   throw new GlynError(
     'INSECURE_LISTEN',
-    `listen is ${open.join(', ')}, which others can reach, and there is no mesh secret: anybody could join and read. ` +
-      'Make a secret with "glyn-node keygen swarm.key", copy the file to every node and start each with --secret-file swarm.key; ' +
+    `listen is ${open.join(', ')}, which other machines can reach, and there is no mesh secret, so anyone could join and read. ` +
+      'Create a secret with "glyn-node keygen swarm.key", copy the file to every node and start each with --secret-file swarm.key; ' +
       'or listen on loopback: /ip4/127.0.0.1/tcp/0',
   )
 }

@@ -223,12 +223,12 @@ async function startParts(
     onStoreFailed(error) {
       if (!hasCode(error, 'STORE_FULL')) return
       const bytes = freeReserve(directory.path)
-      if (bytes > 0) log.info({ bytes }, 'node: the room that was kept for a full disk is free now')
+      if (bytes > 0) log.info({ bytes }, 'node: released the disk space that was reserved for a full disk')
     },
     onRemoved(error, { hasLeft }) {
       // Closing the store waits for this write.
       rememberRemoval(store, start.settings?.clusterId ?? '').catch((reason: unknown) =>
-        log.warn({ error: String(reason) }, 'node: that it was removed could not be written down'),
+        log.warn({ error: String(reason) }, 'node: could not record its removal from the cluster'),
       )
       ports.onClosing?.(error, 'removed')
       shutdown.removed(error, { hasLeft })
@@ -264,7 +264,7 @@ async function enterCluster(
     }
     start.settings ??= await formCluster(parts, sharing.claim, entry)
   } else {
-    options.onProgress?.(`coming back to cluster ${start.settings.clusterId}`)
+    options.onProgress?.(`rejoining cluster ${start.settings.clusterId}`)
     parts.membership.learn(readContacts(store))
     parts.membership.greet(options.bootstrap)
   }

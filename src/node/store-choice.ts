@@ -29,7 +29,8 @@ export function chooseStore(input: NodeOptions): ChosenStore {
   const shared = inner === undefined || isLocalChoice(inner) ? undefined : checkShared(inner)
   const dataDirectory =
     local === undefined ? input.dataDirectory : reconcile('dataDirectory', input.dataDirectory, local.path)
-  if (dataDirectory === undefined) throw missing('dataDirectory', 'a folder, or null: everything in memory')
+  if (dataDirectory === undefined)
+    throw missing('dataDirectory', 'a directory, or null to keep everything in memory')
   const queries = [...(wrapper?.queries ?? []), ...(input.queries ?? [])]
   return {
     options: { ...nodeDefaults, ...input, topic, scope, dataDirectory, queries },
@@ -64,7 +65,7 @@ function checkShared(store: SharedStore): SharedStore {
   const what = absent.length === 0 ? 'location' : absent.join(', ')
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `store lacks ${what}; allowed: sqliteStore, memoryStore, glynStore, or an object with all of a SharedStore`,
+    `store lacks ${what}; allowed: sqliteStore, memoryStore, glynStore, or an object that implements SharedStore`,
   )
 }
 
@@ -73,7 +74,7 @@ function reconcile<T>(field: string, input: T | undefined, wrapped: T | undefine
   if (wrapped === undefined || input === wrapped) return input
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${field} is ${JSON.stringify(input)}; allowed: what the store says, ${JSON.stringify(wrapped)}, or left out`,
+    `${field} is ${JSON.stringify(input)}; allowed: the value of the store, ${JSON.stringify(wrapped)}, or no value`,
   )
 }
 

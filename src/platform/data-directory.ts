@@ -121,8 +121,8 @@ async function openKeys(
   if (store.settings().get(keysSetting) === store.storageId && !hasKeyFiles(path)) {
     throw new GlynError(
       'STORE_CORRUPT',
-      `${path} has no keys.db, but its glyn.db was written with it: the data of subjects cannot be read without their keys. ` +
-        'Put keys.db and keys.bin back, or let this node join again with an empty directory: other nodes have all keys',
+      `${path} has no keys.db, but its glyn.db was written with it: encrypted events cannot be read without their keys. ` +
+        'Put keys.db and keys.bin back, or let this node rejoin with an empty data directory, because the other nodes have all keys',
     )
   }
   const hadKeyFiles = hasKeyFiles(path)
@@ -158,7 +158,7 @@ async function identityOf(
   } else if (owner !== identity.peerId) {
     throw new GlynError(
       'IDENTITY_MISMATCH',
-      `${path}: glyn.db was written by ${owner}, identity.key is that of ${identity.peerId}. Put back the files that belong together`,
+      `${path}: glyn.db was written by ${owner}, but identity.key belongs to ${identity.peerId}. Put back the files that belong together`,
     )
   }
   return identity
@@ -169,5 +169,5 @@ const lostDatabase = (path: string): GlynError =>
   new GlynError(
     'IDENTITY_MISMATCH',
     `${path} has identity.key but no glyn.db: this node lost its history and its votes. Delete identity.key so that it ` +
-      'comes back as a new node, and remove the old one with: glyn-node members remove <peer id>',
+      'joins as a new node, and remove the old one with: glyn-node members remove <peer id>',
   )

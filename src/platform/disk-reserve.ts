@@ -51,7 +51,7 @@ export async function waitForDiskSpace(
     const neededBytes = startReserves * reserveBytesOn(disk)
     const freeBytes = disk.freeBytes + reservedBytes(disk.path)
     if (freeBytes >= neededBytes) return null
-    return `waiting for room on the disk of ${disk.path}: ${inMiB(freeBytes)} are free, and a start needs ${inMiB(neededBytes)}. Make room or enlarge it: this node goes on by itself then`
+    return `waiting for disk space at ${disk.path}: ${inMiB(freeBytes)} are free, and a start needs ${inMiB(neededBytes)}. Free some space or enlarge the disk, and this node continues automatically`
   }
   if (directory === null || describeShortage() === null) return
   // A process that reports on behalf of this directory must hold its lock.
@@ -93,10 +93,7 @@ export function keepReserve(
   return clock.after(keepAfterMs, () => {
     writeReserve(directory).catch((error: unknown) => {
       rmSync(join(directory, reserveName), { force: true })
-      log.warn(
-        { error: String(error) },
-        'node: no room could be reserved for the moment when the disk is full',
-      )
+      log.warn({ error: String(error) }, 'node: could not reserve disk space for the case of a full disk')
     })
   })
 }

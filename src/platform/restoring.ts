@@ -11,6 +11,6 @@ export function refuseHalfRestored(directory: string): void {
   if (!existsSync(join(directory, restoringName))) return
   throw new GlynError(
     'STORE_CORRUPT',
-    `${directory} holds half of a backup: its restore was interrupted. Run \`glyn-node restore\` on it again, or delete the directory`,
+    `${directory} is incomplete, because its restore was interrupted. Run \`glyn-node restore\` on it again, or delete the directory`,
   )
 }

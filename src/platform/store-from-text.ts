@@ -11,7 +11,7 @@ export function storeFromText(text: string): SharedStore {
   if (!/^postgres(ql)?:\/\//.test(text)) {
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      'store is of no known kind; allowed: sqlite, memory, postgres://…',
+      'the store type is unknown; allowed: sqlite, memory, postgres://…',
     )
   }
   const queryStart = text.indexOf('?')

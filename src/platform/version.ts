@@ -18,7 +18,7 @@ function readManifest(): Manifest {
   if (manifest?.name === 'glyn-node') return manifest
   throw new GlynError(
     'INVALID_CONFIGURATION',
-    "glyn-node runs from its own files, and not from a bundle: tell the bundler that the package is external (esbuild: external: ['glyn-node'])",
+    "glyn-node cannot run from a bundle: mark the package as external in your bundler (esbuild: external: ['glyn-node'])",
   )
 }
 

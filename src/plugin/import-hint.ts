@@ -18,24 +18,24 @@ function hintOf(error: Error, file: string): string | undefined {
     return hintOfPath(fileURLToPath(url), file)
   const [, name = ''] = /Cannot find package '([^']+)'/.exec(error.message) ?? []
   if (/^(?:@$|@\/|~)/.test(name))
-    return `Node.js does not know \`paths\` of tsconfig.json: write a relative path, or a name that begins with # and stands in \`imports\` of package.json`
+    return `Node.js ignores \`paths\` in tsconfig.json: use a relative path, or a name that begins with # and is listed in \`imports\` of package.json`
   if (name !== '') return `if it is a package: npm install ${name}`
   const [, exported] = /does not provide an export named '([^']+)'/.exec(error.message) ?? []
   if (exported !== undefined)
-    return `if ${exported} is a type, write \`import type\`: Node.js removes types and compiles nothing`
+    return `if ${exported} is a type, write \`import type\`: Node.js only strips types, and does not compile`
   if (/is not supported in strip-only mode/.test(error.message))
-    return 'Node.js removes types and compiles nothing: write this in plain JavaScript'
+    return 'Node.js only strips types, and does not compile: write this in plain JavaScript'
   const text = textOf(file)
-  if (/^```/.test(text)) return 'the file begins with the ``` of Markdown: leave these lines out'
+  if (/^```/.test(text)) return 'the file begins with a Markdown fence (```): remove the fence lines'
   if (!(error instanceof SyntaxError || code === 'ERR_INVALID_TYPESCRIPT_SYNTAX')) return undefined
   if (text.slice(0, 100).includes('\0')) return 'the file is UTF-16: save it as UTF-8'
   if (/unexpected token/i.test(error.message) && /^\s*@\w/m.test(text))
-    return 'Node.js knows no decorators: write a call in their place'
+    return 'Node.js does not support decorators: use a function call instead'
   if (
     /lexing error|invalid or unexpected|unexpected character/i.test(error.message) &&
     /[\u2018-\u201e]/.test(text)
   )
-    return 'the file has the quotes of a word processor (\u2018 \u2019 \u201c \u201d): code wants \' or "'
+    return 'the file has typographic quotes (\u2018 \u2019 \u201c \u201d): replace them with \' or "'
   return undefined
 }
 
@@ -48,7 +48,7 @@ function hintOfPath(missing: string, file: string): string | undefined {
   if (found === undefined) return undefined
   const relativePath = relative(dirname(file), found).split(sep).join('/')
   const path = relativePath.startsWith('.') ? relativePath : `./${relativePath}`
-  return `${path} is there: write its whole name, with the extension that it has. The compiler takes it with \`allowImportingTsExtensions\``
+  return `${path} exists: import it by its full name, including the extension. TypeScript allows that with \`allowImportingTsExtensions\``
 }
 
 function textOf(file: string): string {

@@ -96,7 +96,7 @@ function describeImportError(error: unknown, file: string, parts: readonly Pick<
   if (!(error instanceof Error)) return `the module threw ${showValue(error)}`
   const { code } = error as NodeJS.ErrnoException
   if (code === 'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING') {
-    return 'Node runs no .ts below node_modules; copy the directory elsewhere (glyn-node init)'
+    return 'Node.js does not run .ts files under node_modules; copy the directory elsewhere (glyn-node init)'
   }
   if (error instanceof SyntaxError || code === 'ERR_INVALID_TYPESCRIPT_SYNTAX') {
     const [, url, line] = /^(file:\S+?):(\d+)$/m.exec(plainStack(error) ?? '') ?? []

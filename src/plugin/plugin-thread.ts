@@ -196,7 +196,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     const { delayMs = backoffMs(this.#crashes, limits) } = options
     const text = `${owner.label()}: ${error.message}`
     const fields = { ...owner.fields(), ...options.fields, attempt: this.#crashes, stack: error.stack }
-    throttledLog(log, clock, text).error(fields, `${text}; its thread is started again in ${delayMs} ms`)
+    throttledLog(log, clock, text).error(fields, `${text}; its thread restarts in ${delayMs} ms`)
     this.#trouble = 'retrying'
     this.#leave('restarting', this.#failure(text), { isBrief: true })
     this.#startWhen(this.#end(), delayMs)
@@ -206,10 +206,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     const { owner, lastError, log, limits } = this.#init
     const isNewError = this.#trouble === undefined || lastError.last?.message !== error.message
     lastError.remember(error)
-    const text = `${owner.label()}: ${error.message}; tried again in ${limits.loadBackoffMs} ms`
+    const text = `${owner.label()}: ${error.message}; retrying in ${limits.loadBackoffMs} ms`
     log[isNewError ? 'error' : 'debug']({ ...owner.fields(), stack: error.stack }, text)
     this.#trouble = 'failed'
-    this.#leave('failed', this.#failure(`${owner.label()} is failed: ${error.message}`))
+    this.#leave('failed', this.#failure(`${owner.label()} has failed: ${error.message}`))
     const ended = this.#end()
     this.#startWhen(ended, limits.loadBackoffMs)
     void ended.then(() => {
@@ -248,7 +248,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
       if (await isGone()) return
     }
     void this.#end()
-    if (!(await isGone())) log.error(owner.fields(), `${owner.label()}: its thread did not end`)
+    if (!(await isGone())) log.error(owner.fields(), `${owner.label()}: its thread did not exit`)
   }
 
   #start(): void {
@@ -295,7 +295,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
 
   #onExit(error: ErrorText | null): void {
     this.#handle = undefined
-    const reason = error ?? { message: 'its thread ended by itself', stack: null }
+    const reason = error ?? { message: 'its thread exited unexpectedly', stack: null }
     if (this.#phase === 'open') this.#init.onCrash(reason)
     else this.failToLoad(reason)
   }
@@ -341,10 +341,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
 
   #reportStuck(): void {
     const { owner, lastError, log } = this.#init
-    const before = lastError.last?.message ?? 'it was ended'
+    const before = lastError.last?.message ?? 'it was terminated'
     const message =
-      `${before}; its thread does not end either, so it is inside of one SQL statement: ${owner.label()} goes on when ` +
-      'that ends, when its file changes, or when the node is started again'
+      `${before}; its thread cannot be terminated, because it is running an SQL statement: ${owner.label()} continues when ` +
+      'the statement ends, its file changes, or the node restarts'
     lastError.remember({ message, stack: lastError.last?.stack ?? null })
     const text = `${owner.label()}: ${message}`
     log.error(owner.fields(), text)

@@ -77,7 +77,7 @@ export function releaseMemoryWhenIdle(init: {
     collectGarbage()
     bytesAfterRelease = heapBytes()
     const ms = Math.round(performance.now() - startedAt)
-    init.log.debug({ ms, bytes: bytes - bytesAfterRelease }, 'node: memory is released while nothing happens')
+    init.log.debug({ ms, bytes: bytes - bytesAfterRelease }, 'node: released memory while idle')
   })
 }
 

@@ -179,7 +179,7 @@ function warnOfMisread(file: string, source: Uint8Array): void {
   const [misread] = /[^\s'"`]*\ufffd[^\s'"`]*/.exec(code) ?? []
   if (misread !== undefined)
     process.emitWarning(
-      `${file} is not UTF-8, and ${JSON.stringify(misread)} is used as it stands here: save the file as UTF-8`,
+      `${file} is not UTF-8, so a part of it is misread as ${JSON.stringify(misread)}: save the file as UTF-8`,
     )
 }
 

@@ -102,7 +102,7 @@ export function startThread<ToThread, FromThread, Data = object>(
   })
   worker.on('exit', code => {
     release()
-    const reason = crash ?? (code === 0 ? undefined : new Error(`its thread ended with code ${code}`))
+    const reason = crash ?? (code === 0 ? undefined : new Error(`its thread exited with code ${code}`))
     events.onExit(reason === undefined ? null : toErrorText(reason))
   })
   return {

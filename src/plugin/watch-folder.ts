@@ -100,7 +100,7 @@ export function watchPluginFolder(init: WatchInit): FolderWatch {
   const fallBackToPolling = (error: unknown): void => {
     if (isClosed) return
     const why = messageOf(error)
-    if (!isPolling) init.onTrouble(`${directory}: ${why}; it is looked at every ${pollIntervalMs / 1000} s`)
+    if (!isPolling) init.onTrouble(`${directory}: ${why}; polling it every ${pollIntervalMs / 1000} s`)
     if (isPolling) return
     isPolling = true
     const poll = (): void => {

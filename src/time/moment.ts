@@ -57,7 +57,7 @@ function readMoment(input: string): number | string {
   const parts = partsOf(text)
   if (parts === undefined) return /^\+?\d{5,}-/.test(text) ? tooLate : ''
   // In `GMT+0100 (CET)` the name is redundant, but `(CET)` alone would be silently ignored.
-  if (parts['stated'] === '' && parts['remark'] !== undefined) return ', whose zone stands in brackets'
+  if (parts['stated'] === '' && parts['remark'] !== undefined) return ', whose time zone is only in brackets'
   const number = (name: string, otherwise = 0): number => Number(parts[name] ?? otherwise)
   const midnightMs = startOfDay(number('year'), number('month', 1), number('day', 1))
   if (midnightMs === null) return ', a day that does not exist'

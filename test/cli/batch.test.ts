@@ -241,7 +241,7 @@ t.test('a line that cannot be read ends the batch, after what was under way', as
   const { cwd, first } = await setUp(t)
   const cases: [string, RegExp][] = [
     ['{"type":', /line 2: "\{\\"type\\":" is not JSON/],
-    ['{"type":"counter","id":"b"}', /line 2: command is undefined; allowed: a text/],
+    ['{"type":"counter","id":"b"}', /line 2: command is undefined; allowed: a string/],
     [
       '{"type":"counter","id":"b","comand":"Add"}',
       /line 2: "comand" is not a field of a command; allowed: type, id, command/,

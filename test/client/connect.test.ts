@@ -152,7 +152,7 @@ t.test('through each kind of target the same things are done', async t => {
     await t.rejects(connect(server.url ?? ''), { code: 'UNAUTHORIZED' })
     await t.rejects(connect(socketPath, { token }), {
       code: 'INVALID_ARGUMENT',
-      message: 'token is given; allowed: only with an address that begins with http',
+      message: 'the option token applies only to an address that begins with http',
     })
     await t.rejects(connect(server.url ?? '', { scope: 'other' }), { code: 'INVALID_ARGUMENT' })
     await t.rejects(connect(node.addresses()[0] ?? '', { scope: 'other', timeoutMs: 1000 }), {

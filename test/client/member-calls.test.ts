@@ -206,7 +206,7 @@ t.test(
     t.strictSame(await gather(calls.subscribe(options)), [])
     await t.rejects(gather(calls.subscribe({ ...options, upcast: true })), {
       code: 'INVALID_ARGUMENT',
-      message: /older glyn-node, whose subscriptions do not know upcast/,
+      message: /older glyn-node, whose subscriptions do not support upcast/,
     })
     const sent = { from: 'start', until: 'now', filter: types, ...one, waitMs: 15_000 }
     t.strictSame(asked, [sent, { ...sent, upcast: true }])

@@ -41,7 +41,7 @@ t.test(
     const promised = yielding({ type: 'One', data: 1 }, { apply: () => Promise.resolve(1) })
     t.throws(() => decide(promised, null, ask), {
       code: 'AGGREGATE_FAILED',
-      message: 'thing: apply(One v1) returned a promise; allowed: the result, at once',
+      message: 'thing: apply(One v1) returned a promise; it must return its result synchronously',
     })
     const lifted = yielding([], { upcast: { One: [() => Promise.resolve(1)] } })
     t.throws(() => applyEvent(lifted, [], { type: 'One', version: 1, data: 1 }), {
@@ -349,7 +349,7 @@ t.test('a schema of an event says yes or no to what handle yields, and changes n
   t.match(join({ email: 'Ann', age: 3 })(), { events: [{ data: '{"email":"Ann","age":3}' }] })
   t.throws(join({ 'e-mail': 'ann' }), {
     code: 'AGGREGATE_FAILED',
-    message: /Joined with data.*refuses: email/,
+    message: /Joined with data.*does not match its schema: email/,
   })
   t.throws(() => defineAggregate({ ...member, events: ['Left'] as never }), {
     message: /eventSchemas.*Joined/,

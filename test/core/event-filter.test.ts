@@ -60,13 +60,19 @@ t.test('a filter that cannot be meant is refused with what is allowed', async t 
   ])
     checkEventFilter(filter as object)
   for (const [filter, message] of [
-    [{ aggregateId: 'a' }, /aggregateId is "a"; allowed: together with one aggregate type/],
-    [{ ...one, aggregateTypes: ['account', 'order'] }, /aggregateId is "a"; allowed: together with one/],
+    [{ aggregateId: 'a' }, /aggregateId is "a"; allowed: only together with exactly one aggregate type/],
+    [
+      { ...one, aggregateTypes: ['account', 'order'] },
+      /aggregateId is "a"; allowed: only together with exactly one/,
+    ],
     [{ ...one, aggregateId: ['a'] }, /aggregateId is \["a"\]; allowed: the id of one aggregate/],
     [{ ...one, aggregateId: '' }, /aggregateId is ""/],
-    [{ aggregateTypes: ['account'], fromSequence: 3 }, /fromSequence is 3; allowed: together with the id/],
-    [{ ...one, fromSequence: 0 }, /fromSequence is 0; allowed: a whole number from 1 on/],
-    [{ eventTypes: [] }, /eventTypes is \[\]; allowed: a list of one name at least/],
+    [
+      { aggregateTypes: ['account'], fromSequence: 3 },
+      /fromSequence is 3; allowed: only together with aggregateId/,
+    ],
+    [{ ...one, fromSequence: 0 }, /fromSequence is 0; allowed: a whole number of 1 or more/],
+    [{ eventTypes: [] }, /eventTypes is \[\]; allowed: a list of at least one name/],
     [{ constructor: 1 }, /constructor is 1; allowed: the fields aggregateTypes, eventTypes/],
   ] as const)
     t.throws(() => checkEventFilter(filter as object), { code: 'INVALID_ARGUMENT', message })

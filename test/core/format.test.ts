@@ -9,7 +9,7 @@ t.test('every value is shown, and no more of it than people read', async t => {
   t.equal(showValue('x'.repeat(500), 10), '"xxxxxxxxx')
   const itself: { self?: unknown } = {}
   itself.self = itself
-  t.equal(showValue(itself), 'an object that is no JSON')
+  t.equal(showValue(itself), 'an object that is not JSON')
   t.throws(
     () => checkPositive('timeoutMs', 5n as never),
     { code: 'NON_POSITIVE_ARGUMENT', message: /^timeoutMs is 5; allowed/ },

@@ -71,7 +71,7 @@ t.test('what would be lost is refused with its path', async t => {
     [{ total: () => 5 }, 'data.total is a function'],
     [{ kind: Symbol('x') }, 'data.kind is a symbol'],
     [{ id: 10n }, 'data.id is a bigint'],
-    [loop, 'data holds itself, or is nested too deeply'],
+    [loop, 'data has a circular reference, or is nested too deeply'],
   ]
   for (const [value, found] of table)
     t.throws(() => toJson(value, 'data'), { name: 'NotJson', message: `${found}; allowed: JSON` })
@@ -86,7 +86,7 @@ t.test('digits are kept, or refused with the advice to send a text', async t => 
   t.throws(() => fromJson(text, 'line 3'), {
     message:
       'line 3: payment.ids[1] is 9007199254740993, which JavaScript rounds to 9007199254740992; ' +
-      'allowed: whole numbers up to 9007199254740991, and longer ones as a text: "9007199254740993"',
+      'allowed: whole numbers up to 9007199254740991, and larger ones as a string: "9007199254740993"',
   })
   for (const lost of [
     '1152921504606846976',

@@ -26,10 +26,10 @@ t.test('a refusal names the field, the value and what is allowed', async t => {
   for (const value of ['', 'a\u0000b', 'a\nb', '\u007f', '\u0085', null, undefined]) {
     t.throws(() => checkName('command id', value), {
       code: 'INVALID_ARGUMENT',
-      message: /^command id is .*; allowed: a text/,
+      message: /^command id is .*; allowed: a string/,
     })
   }
-  t.throws(() => checkName('id', 17), { message: 'id is 17, a number; allowed: a text, as "17"' })
+  t.throws(() => checkName('id', 17), { message: 'id is 17, a number; allowed: a string, such as "17"' })
   t.throws(() => checkAggregateKey({ type: 'counter', id: '' }), { message: /^aggregate id is ""/ })
   t.throws(() => checkAggregateKey({ type: '', id: 'a' }), { message: /^aggregate type is ""/ })
 })
@@ -38,7 +38,7 @@ t.test('what would not come back from the disk as it was is no name', async t =>
   for (const value of ['a\ud800b', '\udc00', 'a\ud83d', '\ufeffaccount-number-1', '\ufeff']) {
     t.throws(() => checkName('aggregate id', value), {
       code: 'INVALID_ARGUMENT',
-      message: /without control characters, half characters \(lone surrogates\) or a byte order mark$/,
+      message: /without control characters, lone surrogates or a byte order mark$/,
     })
   }
 })

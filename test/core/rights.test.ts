@@ -74,7 +74,7 @@ t.test('what is no right is named, with all that there are', async t => {
       {
         code: 'INVALID_ARGUMENT',
         message:
-          /the right is ".*"; allowed: execute <type>\/<id> <command>, .*query <name> <question>.*, or \* for everything/,
+          /the permission is ".*"; allowed: execute <type>\/<id> <command>, .*query <name> <question>.*, or \* for everything/,
       },
       right,
     )

@@ -138,7 +138,7 @@ t.test('what split returns is checked', async t => {
     [() => ['Paid'], /returned at \[0\] "Paid"; allowed: \{ type, data \}/],
     [() => [{ type: 'Paid', version: 2, data: {} }], /Paid with version 2; allowed: 1/],
     [() => [{ type: 'Paid', data: { at: new Map() } }], /Paid with data that is not JSON: data\.at is a Map/],
-    [() => Promise.resolve([]), /returned a promise; allowed: the result, at once/],
+    [() => Promise.resolve([]), /returned a promise; it must return its result synchronously/],
     [() => Array(1001).fill({ type: 'Paid' }), /returned 1001 events; allowed: 1000/],
     [
       () => {
@@ -183,11 +183,11 @@ t.test('a definition says what is wrong with it', async t => {
     [{ Old: { into: ['Paid'], split, steps: [1] } }, /upcast\.Old\.steps\[0\]/],
     [
       { Paid: { into: ['Shipped'], split } },
-      /events is "a list with Paid, which upcast splits into Shipped"; allowed: .*needs another name than Paid/,
+      /events is "a list with Paid, which upcast splits into Shipped"; allowed: .*need a name other than Paid/,
     ],
     [
       { Old: { into: ['Paid', 'Older'], split }, Older: { to: 'Old' } },
-      /upcast\.Old is "Old to Older to Old"; allowed: names that end/,
+      /upcast\.Old is "Old to Older to Old"; allowed: renames that end/,
     ],
   ] as const)
     t.throws(() => checkAggregate({ ...order, upcast }), { code: 'INVALID_ARGUMENT', message })

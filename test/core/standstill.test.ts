@@ -35,7 +35,10 @@ function createProcess() {
   }
 }
 
-const late = { code: 'TIMEOUT', message: /stood still for 1\d\d\d ms, and the request may take 1000 ms/ }
+const late = {
+  code: 'TIMEOUT',
+  message: /was stalled for 1\d\d\d ms, and the timeout of the request is 1000 ms/,
+}
 
 t.test('what may have waited longer than it may take is refused, whoever wakes up first', async t => {
   for (const first of ['the timer', 'the socket']) {

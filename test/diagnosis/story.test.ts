@@ -73,7 +73,10 @@ t.test('an order tells what became of it, and what comes next', async t => {
     )
     t.match(
       summarizeStory(story, () => '14:05'),
-      ['Last, 14:05: OrderPlaced.', 'It waits for payment: at 14:05, CancelOrder goes to order/o-300.'],
+      [
+        'Last activity at 14:05: OrderPlaced.',
+        'Waiting for payment: at 14:05, CancelOrder is sent to order/o-300.',
+      ],
     )
   })
 
@@ -128,7 +131,7 @@ t.test('an order tells what became of it, and what comes next', async t => {
       story.lanes.map(({ name }) => name),
       ['fulfilment', 'order/o-300'],
     )
-    t.match(story.notes, [/^3 of its steps are about aggregates whose events you may not read/])
+    t.match(story.notes, [/^Hidden steps: 3\. They concern aggregates whose events you may not read/])
   })
 
   await t.rejects(node.story('order/none'), { code: 'ENTITY_NOT_FOUND' })
@@ -170,7 +173,7 @@ t.test('what a process does says nothing of events that somebody may not read', 
     ['p/a/1', 'p/a/2'],
   )
   t.same(seen.boxes[0]?.timers, [timer], 'a timer that asks the process again has no commands')
-  t.match(summarizeStory(seen, () => '9:00').at(-1), 'at 9:00, its process is asked again.')
+  t.match(summarizeStory(seen, () => '9:00').at(-1), 'at 9:00, the process manager runs again.')
   t.same(
     visibleStory(story, () => true),
     story,

@@ -195,7 +195,7 @@ t.test('the packed tarball works in an empty directory', async t => {
     const external = ['glyn-node']
     t.equal(await bundle('module.mjs', { format: 'esm', external }), 'function')
     t.equal(await bundle('common.cjs', { format: 'cjs', external }), 'function')
-    t.match(await bundle('all.mjs', { format: 'esm' }), /tell the bundler that the package is external/)
+    t.match(await bundle('all.mjs', { format: 'esm' }), /mark the package as external in your bundler/)
   })
 
   await t.test('the schemas of what travels on the topic are found by name', async t => {

@@ -140,7 +140,7 @@ t.test('killed in the middle', { timeout: 600_000 }, async t => {
       (await killed(args, async () => sizeOf(wal) > 100_000)) && existsSync(join(directory, 'restoring.json'))
     t.ok(await killedAtWork(kill, () => rmSync(directory, { recursive: true })), 'it was killed at work')
     const start = ['start', '--topic', 'bank_events', '--data-dir', directory, ...config]
-    t.match(await run(start), { code: 6, stderr: /holds half of a backup/ })
+    t.match(await run(start), { code: 6, stderr: /is incomplete, because its restore was interrupted/ })
     t.match(await ask(args), { hash: whole.hash })
     const restored = await place.start('restored', config)
     t.match(await ask(['export', file('restored.ndjson'), '--data-dir', directory]), { hash: whole.hash })

@@ -154,7 +154,7 @@ t.test(
     await find(page, 'o-300')
     await look(t, page, 'find')
     await page.getByRole('link', { name: 'The story of order/o-300' }).click()
-    await page.getByText(/^It waits for payment: at .*, CancelOrder goes to order\/o-300\.$/).waitFor()
+    await page.getByText(/^Waiting for payment: at .*, CancelOrder is sent to order\/o-300\.$/).waitFor()
     const reserved = page.getByRole('article', { name: 'stock/gadget: StockReserved' })
     await reserved.waitFor()
     await send('o-300', 'PayOrder')

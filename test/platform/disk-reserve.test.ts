@@ -72,7 +72,7 @@ t.test('a start waits for room, says so, and takes none', { skip: noMount }, asy
   t.equal(told.length, 1)
   t.match(
     told[0],
-    /^waiting for room on the disk of .*: 2\.0 MiB are free, and a start needs 4\.0 MiB\. Make room/,
+    /^waiting for disk space at .*: 2\.0 MiB are free, and a start needs 4\.0 MiB\. Free some space/,
   )
   t.same(readdirSync(directory), ['lock'], 'only that nobody else may have the folder')
   t.throws(() => lockDirectory(directory), { code: 'ALREADY_RUNNING' })

@@ -31,11 +31,11 @@ const plugins = {
 
 for (const [name, plugin] of Object.entries(plugins)) {
   t.test(`a query is terminated in ${name}`, async t => {
-    t.match(await runPlugin(t, { plugin }), /ended with code 1/)
+    t.match(await runPlugin(t, { plugin }), /exited with code 1/)
   })
 }
 
 t.test('an event handler is terminated in a scan of a virtual table', async t => {
   const plugin = plugins['a scan of a virtual table']
-  t.match(await runPlugin(t, { kind: 'handler', plugin }), /ended with code 1/)
+  t.match(await runPlugin(t, { kind: 'handler', plugin }), /exited with code 1/)
 })

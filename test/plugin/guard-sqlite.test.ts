@@ -24,5 +24,5 @@ t.test('a guarded database works as usual, and its thread can be terminated in a
 
     db.table('v', { columns: ['a'], *rows() { terminateMe(); for (;;) yield [1] } })
     db.prepare('select sum(length(randomblob(100000 + a))) from v').get()`
-  t.equal(await runPlugin(t, { plugin }), 'its thread ended with code 1')
+  t.equal(await runPlugin(t, { plugin }), 'its thread exited with code 1')
 })

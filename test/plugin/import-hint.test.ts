@@ -9,16 +9,16 @@ ${head}
 export default defineAggregate({ type: 'shelf', emptyState: {}, handle: () => [], apply: state => state })`
 
 const table: readonly (readonly [string, RegExp])[] = [
-  [`import { most } from './_rules.js'; most`, /; \.\/_rules\.ts is there: write its whole name/],
-  [`import { most } from './_rules'; most`, /; \.\/_rules\.ts is there/],
-  [`import { most } from './parts'; most`, /; \.\/parts\/index\.ts is there/],
+  [`import { most } from './_rules.js'; most`, /; \.\/_rules\.ts exists: import it by its full name/],
+  [`import { most } from './_rules'; most`, /; \.\/_rules\.ts exists/],
+  [`import { most } from './parts'; most`, /; \.\/parts\/index\.ts exists/],
   [`import { most } from './_other.js'; most`, /_other\.js' imported from .*shelf\.ts$/],
-  [`import { most } from '@/rules'; most`, /does not know `paths` of tsconfig\.json: write a relative path/],
-  [`import { most } from '~/rules'; most`, /does not know `paths`/],
+  [`import { most } from '@/rules'; most`, /ignores `paths` in tsconfig\.json: use a relative path/],
+  [`import { most } from '~/rules'; most`, /ignores `paths`/],
   [`import { most } from 'no-such-package'; most`, /npm install no-such-package/],
   [`import { Rule } from './_rules.ts'; const one: Rule = 1`, /if Rule is a type, write `import type`/],
-  [`enum Colour { Red }; Colour`, /syntax error at line 3: .*enum.*; Node\.js removes types/],
-  [`const once = (it: unknown) => it\n@once class Shelf {}`, /Node\.js knows no decorators/],
+  [`enum Colour { Red }; Colour`, /syntax error at line 3: .*enum.*; Node\.js only strips types/],
+  [`const once = (it: unknown) => it\n@once class Shelf {}`, /Node\.js does not support decorators/],
 ]
 
 for (const [head, message] of table) {
@@ -44,8 +44,8 @@ t.test('a file as word processors, Windows and chats leave it says what to do', 
   const { loaded, failed } = await loadAggregates(folder)
   t.match(loaded, [{ file: join(folder, 'mark.ts') }])
   t.match(failed, [
-    { message: /fence\.ts: .*; the file begins with the ``` of Markdown: leave these lines out/ },
-    { message: /quotes\.ts: syntax error .*; the file has the quotes of a word processor/ },
+    { message: /fence\.ts: .*; the file begins with a Markdown fence \(```\): remove the fence lines/ },
+    { message: /quotes\.ts: syntax error .*; the file has typographic quotes/ },
     { message: /utf16\.ts: syntax error .*; the file is UTF-16: save it as UTF-8/ },
   ])
 })
@@ -63,7 +63,7 @@ t.test('letters of another encoding are told where they count', async t => {
   t.equal((await loadAggregates(folder)).loaded.length, 2)
   await new Promise(setImmediate)
   t.match(warnings, [
-    /code\.ts is not UTF-8, and "M\ufffdller" is used as it stands here: save the file as UTF-8/,
+    /code\.ts is not UTF-8, so a part of it is misread as "M\ufffdller": save the file as UTF-8/,
   ])
   t.equal(warnings.length, 1)
 })

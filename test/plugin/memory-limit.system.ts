@@ -53,5 +53,5 @@ t.test('garbage does not count', async t => {
     ${holding(210)}
     globalThis.held = null
     await new Promise(() => setInterval(() => getHeapStatistics().used_heap_size < 1e8 && process.exit(7), 10))`
-  t.equal(await runPlugin(t, { plugin, memoryMbMax: 200 }), 'its thread ended with code 7')
+  t.equal(await runPlugin(t, { plugin, memoryMbMax: 200 }), 'its thread exited with code 7')
 })

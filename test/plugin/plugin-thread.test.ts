@@ -82,7 +82,7 @@ t.test('no other thread begins beside one that does not end, but for new code', 
     heard.map(text => text.slice(0, 90)),
     [
       'PLUGIN_FAILED handler one: a call holds it, for now',
-      'PLUGIN_FAILED handler one: it was ended; its thread does not end either, so it is inside o',
+      'PLUGIN_FAILED handler one: it was terminated; its thread cannot be terminated, because it ',
     ],
   )
   thread.reload()

@@ -90,6 +90,8 @@ t.test('.ts below node_modules is refused with what to do', async t => {
   })
   const { stdout } = await load(`${directory}/node_modules/x/aggregates`)
   t.match(JSON.parse(stdout), {
-    failed: [{ message: /Node runs no \.ts below node_modules; copy the directory elsewhere/ }],
+    failed: [
+      { message: /Node\.js does not run \.ts files under node_modules; copy the directory elsewhere/ },
+    ],
   })
 })

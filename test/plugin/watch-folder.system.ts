@@ -62,7 +62,7 @@ t.test('a folder that is not there, appears, goes and comes back', async t => {
 t.test('what could not be taken in is told again, though nothing changes', async t => {
   const { names, troubles } = await watching(t, t.testdir({ 'a.ts': '1' }), { failures: 1 })
   await until(() => names() === 'a.ts')
-  t.match(troubles, [/not now; it is looked at every 5 s/])
+  t.match(troubles, [/not now; polling it every 5 s/])
 })
 
 t.test('parts that lie elsewhere, and a folder behind a link', async t => {

@@ -37,11 +37,11 @@ t.test('what is no pair says why, and what to do', async t => {
     .export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'x' })
     .toString()
   for (const [pair, message] of [
-    [{ cert, key: secret }, /^the key has a passphrase; take it off with `openssl pkey/],
-    [{ cert: key, key: cert }, /^the certificate is a key: the files may be exchanged/],
-    [{ cert, key: cert }, /^the key is a certificate: the files may be exchanged/],
+    [{ cert, key: secret }, /^the key has a passphrase; remove it with `openssl pkey/],
+    [{ cert: key, key: cert }, /^the certificate is a key: the files may be swapped/],
+    [{ cert, key: cert }, /^the key is a certificate: the files may be swapped/],
     [{ cert: 'hello', key }, /^the certificate begins with "hello", which is not PEM/],
-    [{ cert: stranger, key }, /^the key is not that of the certificate/],
+    [{ cert: stranger, key }, /^the key does not match the certificate/],
   ] as const)
     t.throws(() => toKeyPair(pair), { message })
 })
@@ -58,8 +58,7 @@ t.test('files of TLS and the secret of the mesh may come from Windows', async t 
   const binary = await save('a.der', new X509Certificate(cert).raw)
   await t.rejects(readTlsFiles({ ...files, cert: binary }), {
     code: 'INVALID_CONFIGURATION',
-    message:
-      /http-cert .*a\.der cannot be read: .*binary form \(DER, PFX\); allowed: text, so write it as PEM/,
+    message: /http-cert .*a\.der cannot be read: .*binary form \(DER, PFX\), not text; write it as PEM/,
   })
   const plain = `/key/swarm/psk/1.0.0/\n/base16/\n${'0a'.repeat(32)}`
   for (const bytes of [

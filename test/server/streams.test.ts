@@ -40,7 +40,7 @@ t.test('server-sent events: fields, joined data, comments, ids that stay', async
     const reading = (async () => {
       for await (const event of readServerSentEvents(inParts(text, bytes))) events.push(event)
     })()
-    await t.rejects(reading, { code: 'UNAVAILABLE', message: /cut in the middle of a line/ })
+    await t.rejects(reading, { code: 'UNAVAILABLE', message: /truncated in the middle of a line/ })
     t.strictSame(events, [
       { event: 'message', data: 'a', id: '1' },
       { event: 'end', data: 'b\nc', id: '1' },

@@ -58,7 +58,7 @@ t.test('what is no moment is refused with its value and the reason', async t => 
     ['9999-12-31T23:59:59-01:00', ', after the year 9999'],
     ['02/03/2024', ''],
     ['5', ''],
-    ['2024-02-29 10:00 (CET)', ', whose zone stands in brackets'],
+    ['2024-02-29 10:00 (CET)', ', whose time zone is only in brackets'],
     ['2024-02-29 10:00-17:00', ', with an offset that does not exist'],
     ['2024-02-29 10:00 EST-05:00', ''],
     ['2024-02-29T10:00 Europe/Berlin', ''],

@@ -36,7 +36,7 @@ export interface FetchClientOptions {
   readonly token?: string | undefined
   /** For pages, instead of `token`. The client calls it again when a ticket has expired. */
   readonly ticket?: GetTicket
-  /** How long a watch or subscription tries to reconnect before it throws. Default 60 000; may be `Infinity`. */
+  /** How long a watch or subscription tries to reconnect before it throws. Defaults to 60,000, and may be `Infinity`. */
   readonly reconnectMsMax?: number
   /** Defaults to the global `fetch`. */
   readonly fetch?: Fetch
@@ -86,7 +86,7 @@ const invalid = (message: string): GlynError => new GlynError('INVALID_ARGUMENT'
 /** A misspelt option, such as `afer`, must not be ignored silently. */
 function checkNames(call: string, options: object, allowed: string): void {
   const unknown = Object.keys(options).find(name => !allowed.split(', ').includes(name))
-  if (unknown !== undefined) throw invalid(`${unknown} is no option of ${call}; allowed: ${allowed}`)
+  if (unknown !== undefined) throw invalid(`${unknown} is not an option of ${call}; allowed: ${allowed}`)
 }
 
 /** Creates a client. It makes no request yet, and needs no closing: a watch or subscription ends with its loop or signal. */

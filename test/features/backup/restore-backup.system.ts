@@ -78,7 +78,7 @@ t.test('half a restore starts no node; it begins anew, or leaves nothing', async
   )
   await t.rejects(starting, {
     code: 'STORE_CORRUPT',
-    message: /holds half of a backup/,
+    message: /is incomplete, because its restore was interrupted/,
   })
   await restore(bytes, directory)
   t.notOk(existsSync(join(directory, restoringName)))

@@ -53,7 +53,7 @@ const expected: Readonly<Record<string, { readonly state: RegExp; readonly why: 
   retries: { state: /retrying/, why: /^poison in handle$/ },
   stops: { state: /stopped/, why: /^poison that stops$/ },
   parks: { state: /running/, why: /^poison that is parked$/ },
-  exits: { state: /running/, why: /ended with code 9/ },
+  exits: { state: /running/, why: /exited with code 9/ },
 }
 
 const parking: readonly string[] = ['parks', 'exits']

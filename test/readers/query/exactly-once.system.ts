@@ -34,7 +34,7 @@ for (const seed of [1, 2]) {
       limits: { batchEventsMax: 100, backoffMsMin: 1, backoffMsMax: 5, loadBackoffMs: 10 },
     })
     let appended = 0
-    const restarts = (): number => lines.filter(line => /thread is started again/.test(line.message)).length
+    const restarts = (): number => lines.filter(line => /thread restarts/.test(line.message)).length
     for (let kill = 0; kill < 10; kill += 1) {
       for (let i = 0; i < 300; i += 1) {
         const partition = 1 + Math.floor(random() * 4)

@@ -119,7 +119,7 @@ t.test('those that do not load hold up the others for a moment, and are ended in
 t.test('one that ends or is closed gives its turn to the next', async t => {
   const { queries, threads } = createQueries(5)
   await queries.get('q3')?.close()
-  threads.get('q1')?.onExit({ message: 'its thread ended with code 1', stack: null })
+  threads.get('q1')?.onExit({ message: 'its thread exited with code 1', stack: null })
   t.ok(threads.has('q4'))
   // It has its turn, and a moment to end.
   void queries.get('q2')?.close()

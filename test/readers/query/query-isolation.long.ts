@@ -84,7 +84,7 @@ t.test('a handler that ends its thread', async t => {
   const bad = await withBadQuery(t, 'if (event.data.amount === 13) process.exit(3)')
   await goodIsWell(t, bad)
   const { status, host, lines } = bad
-  await until(() => lines.filter(line => /thread ended with code 3/.test(line.message)).length >= 2)
+  await until(() => lines.filter(line => /thread exited with code 3/.test(line.message)).length >= 2)
   await until(() => status('bad').positions[1] === 2 && status('bad').positions[2] === 2, {
     see: host.status,
   })
@@ -191,7 +191,7 @@ t.test('a file that does not load is failed with its path and cause, and is trie
       `export default { name: 'shape' }`,
       /shape\.ts: the default export is not a valid query: .*handle is missing/,
     ],
-    ['exits', 'process.exit(4); export default () => {}', /ended with code 4/],
+    ['exits', 'process.exit(4); export default () => {}', /exited with code 4/],
     [
       'init',
       `export default { name: 'init', init() { throw new Error('no table') }, handle() {} }`,
