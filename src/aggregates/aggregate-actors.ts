@@ -90,7 +90,9 @@ export function createAggregateActors(init: {
           leadership.loading.delete(name)
           if (actor === undefined || !isCurrent(leadership)) throw notLeader(partition)
           if (invalidations !== invalidationsBefore)
-            throw new TryAgain('something was forgotten meanwhile', () => Promise.resolve())
+            throw new TryAgain('a subject was erased while the aggregate was loading', () =>
+              Promise.resolve(),
+            )
           takeSnapshot(actor)
           return activate(leadership, actor, loading.refCount)
         },
@@ -140,7 +142,7 @@ export function createAggregateActors(init: {
   /** Waits until the stale actor's pending work has settled. The next attempt loads a fresh actor. */
   const untilReleased = (actor: AggregateActor): TryAgain =>
     new TryAgain(
-      `${actor.key.type} ${actor.key.id}: what is under way was decided on what is not so any more`,
+      `${actor.key.type} ${actor.key.id}: its pending commands were decided on a stale state`,
       async () => {
         if (actor.refCount > 0) await new Promise<void>(resolve => actor.onReleased.push(resolve))
       },

@@ -87,7 +87,7 @@ function textOf({ key, committedState }: Snapped, log: Log): string | undefined 
   try {
     const text = JSON.stringify(committedState)
     if (isDeepStrictEqual(JSON.parse(text), copyState(committedState, true))) return text
-    throw new TypeError('read back from JSON it is another state')
+    throw new TypeError('the state changes when it is serialized to JSON and parsed again')
   } catch (error) {
     log.warn(
       { aggregate: aggregateName(key), error: String(error) },

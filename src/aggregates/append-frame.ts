@@ -123,7 +123,7 @@ function fitToFrame(answers: readonly AppendAnswer[]): readonly WireAnswer[] {
 
 const overloaded: WireAnswer = toWire({
   type: 'failed',
-  error: new GlynError('OVERLOADED', 'the answers fit no frame together'),
+  error: new GlynError('OVERLOADED', 'the append results are too large for one frame'),
 })
 
 function writeAnswer({ kind, number, record, error }: WireAnswer, pbf: PbfWriter): void {

@@ -36,13 +36,13 @@ export function createCalls(init: {
     if (bytes >= bytesMax) {
       throw new GlynError(
         'OVERLOADED',
-        `${bytes} bytes wait for their commit on this node; allowed: ${bytesMax}`,
+        `${bytes} bytes are waiting to be committed on this node; allowed: ${bytesMax}`,
       )
     }
     if (total < allowed) return
     throw new GlynError(
       'OVERLOADED',
-      `${total} commands and reads are under way on this node; allowed: ${callsMax}`,
+      `${total} commands and reads are in progress on this node; allowed: ${callsMax}`,
     )
   }
 
@@ -73,7 +73,7 @@ export function createCalls(init: {
         deadline ??= clock.now() + waitMsMax
         if (clock.now() >= deadline) {
           const why = messageOf(last)
-          throw new GlynError('UNAVAILABLE', `${why}; not within ${waitMsMax} ms`, { cause: last })
+          throw new GlynError('UNAVAILABLE', `${why}; gave up after ${waitMsMax} ms`, { cause: last })
         }
         await wait()
       }

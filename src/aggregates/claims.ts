@@ -190,7 +190,7 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
       endAttempt(claimAttempt)
       const next = { ...wanted, leadership, taken: [], marks: [] }
       claimAttempt.reserved = next
-      throw new TryAgain(`${key.type} ${key.id}: what it claims is not reserved yet`, () =>
+      throw new TryAgain(`${key.type} ${key.id}: its unique values are not reserved yet`, () =>
         reserveAll(init, key, next),
       )
     },
@@ -201,7 +201,7 @@ export function createClaims(init: ClaimsInit | undefined, wallTime: () => numbe
       const busy = marks.get(leadership)?.get(nameOf(key, claim))
       if (busy === undefined) return false
       throw new TryAgain(
-        `${key.type} ${key.id}: a command that claims the same is under way`,
+        `${key.type} ${key.id}: another command that claims the same value is in progress`,
         () => busy.gone,
       )
     },

@@ -28,7 +28,10 @@ export function closePartition(leadership: Leadership): ClosedPartition {
   const { promise, resolve } = Promise.withResolvers<void>()
   const checkClosed = (): void => {
     if (leadership.closed !== closed)
-      throw new GlynError('UNAVAILABLE', `partition ${partition} was open again too early`)
+      throw new GlynError(
+        'UNAVAILABLE',
+        `partition ${partition} was reopened before the restore point was complete`,
+      )
   }
   const closed: ClosedPartition = {
     opened: promise,

@@ -258,7 +258,7 @@ export function createCommandExecutor(
       const stale = [actor, ...others.values()].find(({ isStale }) => isStale)
       if (stale === undefined) return executeOn(leadership, actor, envelope, claimAttempt, others)
       const { type, id } = stale.key
-      throw new TryAgain(`${type} ${id}: something has changed while others were loaded`, () =>
+      throw new TryAgain(`${type} ${id} changed while the other aggregates of the command were loading`, () =>
         Promise.resolve(),
       )
     })
@@ -287,7 +287,7 @@ export function createCommandExecutor(
         journal.keptOutcomeOf(actor, { commandId: envelope.commandId }).length > 0
       if (!isUsed) return { actor, events: withCarryRemoval(actor, events), stateAfter: state }
       const name = aggregateName(aggregate)
-      const text = `the command id ${envelope.commandId} was sent to ${name} before, which this command changes, too; send it with an id of its own`
+      const text = `the command id ${envelope.commandId} was already sent to ${name}, which this command also changes. Use a new command id`
       throw new GlynError('INVALID_ARGUMENT', text)
     })
   }
@@ -316,7 +316,7 @@ export function createCommandExecutor(
   function claimHeld(leadership: Leadership, actor: AggregateActor, claimAttempt: ClaimAttempt): Decided {
     const { definition, key, proposedState: state } = actor
     if (definition.claims === undefined) {
-      const text = `${key.type} has no claims: say in its file what it holds, and start the nodes with it`
+      const text = `${key.type} has no claims. Add \`claims\` to its definition, and restart the nodes`
       throw new GlynError('UNKNOWN_COMMAND', text)
     }
     const held = { claims: heldBy(definition, holderOf(actor)), isHeld: true }

@@ -98,7 +98,7 @@ export function createEventAppender(init: {
     if (expectedSequence !== sequenceBefore(actor, append))
       return leadership.journal.resolveMismatch(actor, append)
     if (events[0]?.type === removedEventType && !init.mayRemove()) {
-      const text = `${aggregateName(append.aggregate)}: ${removedEventType} has to wait until all members run 0.4.0, and the level of the cluster has risen`
+      const text = `${aggregateName(append.aggregate)}: ${removedEventType} cannot be appended until all members run 0.4.0 or newer, and the cluster level has risen`
       throw new GlynError('UNAVAILABLE', text)
     }
     try {
@@ -219,7 +219,7 @@ function sequenceBefore({ proposedSequence }: AggregateActor, { aggregate, event
     return Math.max(proposedSequence, through)
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${aggregateName(aggregate)}: ${removedEventType} is written by glyn-node; allowed: as the first event of an aggregate that has none here. To delete this one: glyn-node delete ${aggregate.type} ${aggregate.id}`,
+    `${aggregateName(aggregate)}: ${removedEventType} is written by glyn-node; allowed: only as the first event of a new aggregate. To delete this aggregate, run: glyn-node delete ${aggregate.type} ${aggregate.id}`,
   )
 }
 

@@ -72,7 +72,7 @@ export function createGroupCondition({
       })
     for (const eventType of eventTypes) {
       if (isKnown(eventType)) continue
-      const text = `unless.eventTypes of a command names ${showValue(eventType)}, which ${types.join(', ')} never had: it refuses nothing`
+      const text = `unless.eventTypes of a command names ${showValue(eventType)}, which is not an event type of ${types.join(', ')}, so it never matches. Check the spelling`
       throttledLog(log, clock, text).warn({}, text)
     }
   }
@@ -104,14 +104,14 @@ export function createGroupCondition({
       types,
     )
     if (afterIndex > lastIndex) {
-      const text = `unless.after is ${partition}:${afterIndex}, and the partition ends at ${lastIndex}; allowed: a place that this cluster has told`
+      const text = `unless.after is ${partition}:${afterIndex}, but the partition ends at ${lastIndex}; allowed: a position that this cluster has returned`
       throw new GlynError('INVALID_ARGUMENT', text)
     }
     const found = events.find(counts)
     if (found !== undefined) {
       const { aggregateType, aggregateId, type, sequence, index } = found
       const event = `${aggregateName({ type: aggregateType, id: aggregateId })}/${sequence}`
-      const text = `${type} of ${aggregateName({ type: aggregateType, id: aggregateId })} came at ${partition}:${index}, after ${partition}:${afterIndex}, which the command is based on; load again, and decide anew`
+      const text = `${type} of ${aggregateName({ type: aggregateType, id: aggregateId })} was written at ${partition}:${index}, after ${partition}:${afterIndex}, which the command is based on. Load the group again, and retry`
       return {
         type: 'rejected',
         rejection: reject(conflictCode, text, { event, position: { partition, index } }),
@@ -119,7 +119,7 @@ export function createGroupCondition({
     }
     if (!isAll) {
       scannedThrough.set(envelope, throughIndex)
-      const why = `partition ${partition} is looked through from ${afterIndex} to ${lastIndex}, and is at ${throughIndex}`
+      const why = `the scan of partition ${partition} from ${afterIndex} to ${lastIndex} has only reached ${throughIndex}`
       throw new TryAgain(why, () => pause(clock, 0))
     }
     for (const { kind, index, record, answer } of pendingProposals.values()) {
@@ -127,7 +127,7 @@ export function createGroupCondition({
       if (kind !== 'events' || index <= afterIndex) continue
       if (!record.events.some(({ type }) => counts({ aggregateType, aggregateId, type }))) continue
       throw new TryAgain(
-        `an event of ${aggregateName({ type: aggregateType, id: aggregateId })} waits for its commit`,
+        `an event of ${aggregateName({ type: aggregateType, id: aggregateId })} is not committed yet`,
         async () => {
           await answer
         },

@@ -80,14 +80,17 @@ export function createGroupedTypes(init: {
       .submit(command, { timeoutMs })
       .catch((cause: unknown) => {
         if (!isGlynError(cause)) throw cause
-        const text = `${type} is declared with \`grouped: true\`, which has to be recorded first: ${cause.message}`
+        const text = `${type} is declared with \`grouped: true\`, which the cluster could not record yet: ${cause.message}`
         throw new GlynError(cause.code, text, { cause })
       })
     // The first record wins: another node may have been faster and written events since.
     const untilMs = clock.now() + timeoutMs
     while (recorded(type) === undefined) {
       if (clock.now() > untilMs)
-        throw new GlynError('UNAVAILABLE', `${type}: that it is grouped is recorded, and not known here yet`)
+        throw new GlynError(
+          'UNAVAILABLE',
+          `${type} was recorded as grouped, but this node has not received that change yet`,
+        )
       await pause(clock, pollIntervalMs)
     }
     refuseHistory(type)
@@ -97,7 +100,7 @@ export function createGroupedTypes(init: {
     if (recorded(type) !== false) return
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `${type} is declared with \`grouped: true\`, and had events before, which are not grouped; allowed: without it, or a type with another name`,
+      `${type} is declared with \`grouped: true\`, but already has ungrouped events. Remove \`grouped\`, or use a new type name`,
     )
   }
 

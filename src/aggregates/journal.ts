@@ -149,7 +149,7 @@ export class Conflict extends Error {
   override readonly name = 'Conflict'
 
   constructor(actor: AggregateActor) {
-    super(`${aggregateName(actor.key)}: others write to it faster than this node can decide`)
+    super(`${aggregateName(actor.key)}: concurrent writers keep changing it before this node can commit`)
     actor.isStale = true
   }
 }

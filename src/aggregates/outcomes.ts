@@ -140,14 +140,14 @@ export function refuseOtherSequence(
   { aggregate: { type, id }, expectedSequence }: Pick<CommandEnvelope, 'aggregate' | 'expectedSequence'>,
 ): Extract<Decided, { type: 'rejected' }> | undefined {
   if (expectedSequence === undefined || expectedSequence === sequence) return undefined
-  const text = `${aggregateName({ type, id })} is at sequence ${sequence}, and the command expects ${expectedSequence}; load it again, and decide anew`
+  const text = `${aggregateName({ type, id })} is at sequence ${sequence}, but the command expects ${expectedSequence}. Load it again, and retry`
   return { type: 'rejected', rejection: reject(conflictCode, text, { sequence, expectedSequence }) }
 }
 
 export const aggregateEnded = ({ type, id }: AggregateKey): GlynError =>
   new GlynError(
     'AGGREGATE_ENDED',
-    `${aggregateName({ type, id })} has ended or was deleted, and takes no more commands; allowed: a new id`,
+    `${aggregateName({ type, id })} has ended or was deleted, and accepts no more commands. Use a new id`,
   )
 
 /** Whether the command's events were removed, in which case the store returns the removal event instead. */
@@ -173,7 +173,7 @@ export function acceptedOnce(
       replayed: true,
     }
   }
-  const text = `${commandId} was accepted by ${aggregateName(aggregate)} before, and its events are removed: nothing has happened now`
+  const text = `${commandId} was already accepted by ${aggregateName(aggregate)}, and its events have since been removed. The command was not executed again`
   throw new GlynError('OUTCOME_REMOVED', text)
 }
 
@@ -216,7 +216,7 @@ export function refuseLostAnswer(
   const time = new Date(event.timeMs).toISOString()
   return reject(
     answeredBeforeRestore,
-    `a command with this id led to ${name} at ${time}, before the cluster was restored: it may have been the same one, or another. Look at the aggregate, then retry or drop it`,
+    `a command with this id produced ${name} at ${time}, before the cluster was restored. It may or may not have been the same command. Inspect the aggregate, then retry or drop the command`,
   )
 }
 

@@ -27,7 +27,7 @@ export function persistRefusals(init: {
     if (text === null) return
     store.write({ partitions: [], snapshots: [], settings: { [setting]: text } }).catch((error: unknown) => {
       // A failed store stops the node anyway, and an overloaded one accepts the next write.
-      const message = `why commands were refused could not be written down: ${String(error)}`
+      const message = `the list of recently refused commands could not be saved: ${String(error)}`
       throttledLog(log, clock, message).warn({}, message)
     })
   }

@@ -134,16 +134,16 @@ const plain = ({
   ...rest
 }: QuarantinedAggregate & { readonly definitionId: string }): QuarantinedAggregate => rest
 
-const restart = 'and start the node again (`glyn-node dev` loads the file when you save it)'
+const restart = 'and restart the node (`glyn-node dev` loads the file when you save it)'
 
 /** Returns advice for the operator. */
 export function remedyOf({ misfit, aggregate, eventType }: QuarantinedAggregate): string {
   const { type } = aggregate
   switch (misfit) {
     case 'unknown-version':
-      return `the file of ${type} is older than its history: bring the newer file, or its upcast chain, ${restart}`
+      return `the file of ${type} is older than its history. Deploy the newer file or its upcast chain, ${restart}`
     case 'unknown-type':
-      return `add the event to the file of ${type} (events, apply), or say there what it is called now, upcast: { ${eventType}: { to: '…' } }, or bring the newer file, ${restart}`
+      return `add the event to the file of ${type} (events, apply), or declare its new name there with upcast: { ${eventType}: { to: '…' } }, or deploy the newer file, ${restart}`
     case 'events-lost':
       return 'check its events against your other records, then release it with `glyn-node lost-events accept <type> <id>`'
     case 'upcast-failed':
@@ -157,11 +157,11 @@ function quarantinedError(found: QuarantinedAggregate, cause?: unknown): GlynErr
   const why =
     misfit === 'events-lost'
       ? `. ${reason}`
-      : `, because event ${sequence} (${eventType} v${version}) does not fit: ${reason}`
+      : `, because event ${sequence} (${eventType} v${version}) does not match the code: ${reason}`
   return new GlynError(
     'AGGREGATE_QUARANTINED',
-    `${aggregate.type} ${JSON.stringify(aggregate.id)} is quarantined${why}. ` +
-      `Other aggregates go on; its events can be read. What to do: ${remedyOf(found)}`,
+    `${aggregate.type} ${JSON.stringify(aggregate.id)} is quarantined${why}. Its events can still be ` +
+      `read, and other aggregates are not affected. What to do: ${remedyOf(found)}`,
     {
       ...(cause === undefined ? {} : { cause }),
       details: { aggregate, partition, sequence, eventType, version, misfit },

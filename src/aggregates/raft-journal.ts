@@ -295,10 +295,10 @@ function refusal(
   switch (reason) {
     case 'not-leader':
     case 'transferring':
-      return new GlynError('NOT_LEADER', `partition ${partition}: leadership is changing hands`, {
+      return new GlynError('NOT_LEADER', `partition ${partition}: a leadership transfer is in progress`, {
         details: { partition, leader: null, term: 0 },
       })
     case 'overloaded':
-      return new GlynError('OVERLOADED', `partition ${partition}: too many bytes wait for their commit`)
+      return new GlynError('OVERLOADED', `partition ${partition}: too many bytes are waiting to be committed`)
   }
 }

@@ -139,7 +139,7 @@ export function checkPartition(partition: number, aggregate: AggregateKey, right
   if (partition === right) return
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `partition is ${partition} for ${aggregate.type} ${aggregate.id}; allowed: ${right}, the one that its hash names`,
+    `partition is ${partition} for ${aggregate.type} ${aggregate.id}; allowed: ${right}, the partition that the aggregate hashes to`,
     { details: { partition: right } },
   )
 }
@@ -246,7 +246,10 @@ function refuseWhatNodesSend({ aggregate, commandId, keepsOutcome }: CommandEnve
   checkName('command id', commandId)
   refuseOwnNames({ type: aggregate.type, commandId })
   if (keepsOutcome === undefined) return
-  throw new GlynError('INVALID_ARGUMENT', 'keepsOutcome is set; allowed: from nodes of the cluster')
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    'keepsOutcome is set; allowed: only in requests from members of the cluster',
+  )
 }
 
 /**

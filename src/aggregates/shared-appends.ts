@@ -229,14 +229,18 @@ export function bytesOf({ metadata, events }: Pick<Append, 'metadata' | 'events'
 export const storeFailure = (error: unknown): GlynError =>
   isGlynError(error)
     ? error
-    : new GlynError('EVENT_STORE_ERROR', `the store threw what is no GlynError: ${String(error)}`, {
-        cause: error,
-      })
+    : new GlynError(
+        'EVENT_STORE_ERROR',
+        `the store threw an error that is not a GlynError: ${String(error)}`,
+        {
+          cause: error,
+        },
+      )
 
 const stopped = (): GlynError => new GlynError('SHUTTING_DOWN', 'this node is stopping')
 
 /** A store that returns too few results is broken, and the outcome is unknown. */
 const noAnswer: UnitAnswer = {
   type: 'failed',
-  error: new GlynError('EVENT_STORE_ERROR', 'the store gave fewer answers than it was given appends'),
+  error: new GlynError('EVENT_STORE_ERROR', 'the store returned fewer results than it received appends'),
 }

@@ -216,7 +216,7 @@ function createLoader(
         if (event.sequence !== before + 1)
           throw new GlynError(
             'EVENT_STORE_ERROR',
-            `the store gave event ${event.sequence} of ${aggregateName(key)} after ${before}`,
+            `the store returned event ${event.sequence} of ${aggregateName(key)} after ${before}`,
           )
         replayEvent(actor, event)
       }

@@ -25,14 +25,14 @@ export function serveAdmission(init: {
     if (settings === undefined)
       throw new GlynError(
         'UNAVAILABLE',
-        `${init.self().name} belongs to no cluster yet; where there is none, start all nodes with --expect, or the first one without --bootstrap`,
+        `${init.self().name} belongs to no cluster yet. To form one, start all nodes with --expect, or the first node without --bootstrap`,
       )
     for (const field of ['topic', 'scope'] as const) {
       if (request[field] === settings[field]) continue
       throw new GlynError(
         'CLUSTER_MISMATCH',
-        `cluster ${settings.clusterId} has the ${field} ${settings[field]}, the joining node asks for ${request[field]}; ` +
-          `start it with --${field} ${settings[field]}, or let it form a cluster of its own`,
+        `cluster ${settings.clusterId} has the ${field} ${settings[field]}, but the joining node has ` +
+          `${request[field]}. Start it with --${field} ${settings[field]}, or let it form its own cluster`,
       )
     }
     if (request.store !== settings.store) throw otherStore(settings)
@@ -42,8 +42,9 @@ export function serveAdmission(init: {
     if (listed !== undefined && listed.storageId !== node.storageId) {
       throw new GlynError(
         'IDENTITY_MISMATCH',
-        `node ${node.peerId} is known with storage ${listed.storageId} and comes with ${node.storageId}: it lost its ` +
-          'database but kept its key; delete its identity.key so that it joins as a new node',
+        `node ${node.peerId} is registered with storage ${listed.storageId}, but now has ` +
+          `${node.storageId}: it lost its database but kept its key. Delete its identity.key so that it ` +
+          'joins as a new node',
       )
     }
     outdated.check(node)
@@ -73,7 +74,7 @@ export function serveAdmission(init: {
     if (request.node.peerId !== from) {
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `peerId is ${request.node.peerId}; allowed: ${from}, who asks to join`,
+        `peerId is ${request.node.peerId}; allowed: ${from}, the peer that sent the join request`,
       )
     }
     return encodeJson(await admit(request))
@@ -93,6 +94,6 @@ const otherStore = ({ clusterId, store }: ClusterSettings): GlynError =>
   new GlynError(
     'CLUSTER_MISMATCH',
     store === 'shared'
-      ? `the events of cluster ${clusterId} rest in a shared store; start the joining node with the --store of its members`
-      : `the events of cluster ${clusterId} rest on the disks of its nodes; start the joining node without a shared --store`,
+      ? `cluster ${clusterId} keeps its events in a shared store. Start the joining node with the same --store as the members`
+      : `cluster ${clusterId} keeps its events on the disks of its nodes. Start the joining node without a shared --store`,
   )

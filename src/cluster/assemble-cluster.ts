@@ -122,7 +122,7 @@ export function assembleCluster(init: {
   })
   const shutdownReason = (): string | undefined =>
     hasCode(failure, 'STORE_OUTDATED')
-      ? 'its data directory is an older copy of what it was; its log says what to do'
+      ? 'its data directory is a stale copy; its log says what to do'
       : failure?.message
   const controllerVoters = (): readonly string[] =>
     engine.status(controllerPartition)?.configuration.voters.map(peerIdOf) ?? []
@@ -248,7 +248,7 @@ export function assembleCluster(init: {
     try {
       await store.write({ partitions: [], snapshots: [], settings: { [levelSetting]: String(level) } })
     } catch (error) {
-      log.warn({ level, error: String(error) }, 'node: the level of the cluster could not be written down')
+      log.warn({ level, error: String(error) }, 'node: the cluster level could not be saved')
     }
   }
 
@@ -294,7 +294,7 @@ export function assembleCluster(init: {
       init.onStoreFailed?.(error)
       log.error(
         { error: error.message },
-        'node: its store cannot be used any more, so this node hands over what it leads, and stops',
+        'node: the store has failed, so this node hands over its leaderships and stops',
       )
       const { left } = await reconciler.handOver({ timeoutMs: handOverMsMax })
       if (left > 0) log.warn({ left }, 'node: some leaderships could not be handed over in time')

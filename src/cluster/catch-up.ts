@@ -50,10 +50,10 @@ export function createCatchUp(init: {
       if (through !== undefined && controller.through() >= through) return
       await pause(clock, retryMs)
     }
-    const why = last instanceof Error ? last.message : 'the changes have not arrived here'
+    const why = last instanceof Error ? last.message : 'the latest changes have not reached this node'
     throw new GlynError(
       'UNAVAILABLE',
-      `this node does not know within ${timeoutMs} ms what was changed last: ${why}`,
+      `this node could not catch up with the controller within ${timeoutMs} ms: ${why}`,
       { cause: last },
     )
   }

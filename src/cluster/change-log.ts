@@ -73,9 +73,9 @@ export function createChangeLog(init: {
       if (known === state) continue
       if (known === undefined && state !== 'removed') log.info({ peer, role }, `cluster: ${name} has joined`)
       else if (state === 'draining')
-        log.info({ peer }, `cluster: ${name} is leaving, its replicas move to others`)
-      else if (state === 'removed') log.info({ peer }, `cluster: ${name} is removed for ever`)
-      else log.info({ peer }, `cluster: ${name} stays after all`)
+        log.info({ peer }, `cluster: ${name} is leaving, and its replicas are moving to other nodes`)
+      else if (state === 'removed') log.info({ peer }, `cluster: ${name} was removed permanently`)
+      else log.info({ peer }, `cluster: ${name} is no longer leaving`)
     }
   }
 
@@ -131,17 +131,14 @@ export function createChangeLog(init: {
   function logMoves(earlier: ClusterView, now: ClusterView): void {
     const begun = [...now.moving].filter(partition => !earlier.moving.has(partition))
     if (begun.length > 0)
-      log.info(
-        { partitions: begun },
-        `cluster: replicas of partition ${formatIds(begun)} move to where they belong`,
-      )
+      log.info({ partitions: begun }, `cluster: replicas of partition ${formatIds(begun)} are moving`)
     const ended = [...earlier.moving].filter(
       partition => !now.moving.has(partition) && now.led.has(partition),
     )
     if (ended.length > 0)
       log.info(
         { partitions: ended },
-        `cluster: replicas of partition ${formatIds(ended)} are where they belong`,
+        `cluster: replicas of partition ${formatIds(ended)} have finished moving`,
       )
   }
 

@@ -312,7 +312,7 @@ export const members = ({ nodes }: ClusterState): readonly ClusterNode[] =>
 export function checkMember({ nodes }: ClusterState, peerId: string): void {
   const node = nodes.get(peerId)
   if (node === undefined)
-    throw new GlynError('UNAVAILABLE', `${peerId} is no member of this cluster that this node has heard of`)
+    throw new GlynError('UNAVAILABLE', `${peerId} is not a known member of this cluster`)
   if (node.state === 'removed')
     throw new GlynError('MEMBER_REMOVED', `${peerId} was removed from this cluster`)
 }

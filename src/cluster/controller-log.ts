@@ -168,7 +168,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     if (!removesNode) return await append(command)
     if (!isLeader()) throw notLeader()
     if (isCheckingRemoval)
-      throw new GlynError('UNAVAILABLE', 'another node is being removed, or starts to leave')
+      throw new GlynError('UNAVAILABLE', 'another node is being removed, or is starting to leave')
     isCheckingRemoval = true
     try {
       const obstacle = await init.obstacleTo(command)
@@ -194,7 +194,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     })
     const result = group.propose(payload)
     if (result.type === 'refused' && result.reason === 'overloaded') {
-      throw new GlynError('OVERLOADED', 'controller: too many bytes wait for their commit')
+      throw new GlynError('OVERLOADED', 'controller: too many bytes are waiting to be committed')
     }
     if (result.type === 'refused') throw notLeader()
     init.touch()
@@ -215,8 +215,8 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     const { voters, missing } = init.missingVoters()
     if (missing.length === 0) return 'the controller has no leader yet; all of its voters are reachable'
     return (
-      `the controller has no leader: ${missing.length} of its ${voters} voters cannot be reached: ${missing.join(', ')}. ` +
-      'Start them again; if they are lost for good, glyn-node recover lets the others go on'
+      `the controller has no leader: ${missing.length} of its ${voters} voters cannot be reached: ` +
+      `${missing.join(', ')}. Restart them. If they are permanently lost, see glyn-node recover --help`
     )
   }
 
@@ -265,7 +265,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     const why = last instanceof Error ? `: ${last.message}` : ''
     throw new GlynError(
       'UNAVAILABLE',
-      `the controller did not take ${command.type} in ${Math.round(options.timeoutMs)} ms${why}`,
+      `the controller did not commit ${command.type} within ${Math.round(options.timeoutMs)} ms${why}`,
       {
         cause: last,
       },

@@ -61,7 +61,7 @@ export async function formCluster(
   if (options.role === 'query') {
     throw new GlynError(
       'INVALID_ARGUMENT',
-      'role is query and there is no bootstrap address: a query node joins a cluster, it forms none',
+      'role is query, but there is no bootstrap address. A query node cannot form a cluster, so start it with --bootstrap',
     )
   }
   const { storeMode } = options

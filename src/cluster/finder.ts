@@ -121,7 +121,7 @@ export function createFinder(init: FinderInit): Finder {
         [obstacle, ...[...hosts.values()].map(host => host.obstacle)].filter(text => text !== undefined),
       ),
     stop() {
-      stopping.abort(new GlynError('SHUTTING_DOWN', 'nobody is looked for any more'))
+      stopping.abort(new GlynError('SHUTTING_DOWN', 'peer discovery has stopped'))
       for (const name of names) name.stop()
     },
   }

@@ -53,7 +53,7 @@ export function createGatherings(init: {
 
   rpc.serve(waitingMethod, (from, body) => {
     if (init.settings() !== undefined || receive === undefined)
-      throw new GlynError('UNAVAILABLE', 'this node does not wait to form a cluster')
+      throw new GlynError('UNAVAILABLE', 'this node is not waiting to form a cluster')
     return encodeJson(receive({ ...decodeJson<WaitingReport>(body), peerId: from }))
   })
 
@@ -161,8 +161,8 @@ export function createGatherings(init: {
           if (to !== undefined && to !== mesh.peerId && !mesh.isConnected(to)) {
             const name = reports.get(to)?.node.name ?? 'a node'
             return (
-              `waiting for ${name} (${to}), which was about to form the cluster: start it. If its disk is lost, empty the ` +
-              'data directories of all nodes that wait here, and start them again; they hold nothing yet'
+              `waiting for ${name} (${to}), which was about to form the cluster: start it. If its disk is lost, ` +
+              'empty the data directories of all waiting nodes, which hold no events yet, and restart them'
             )
           }
           const here = present().map(({ node }) => node.name)

@@ -55,7 +55,7 @@ export function createGoodbyes(init: {
         if (result.status === 'fulfilled') continue
         log.debug(
           { peer: members[index], error: String(result.reason) },
-          'cluster: a member did not hear that this node stops',
+          'cluster: a member did not receive the shutdown notice',
         )
       }
     },

@@ -39,11 +39,11 @@ export function createIsolationWarning(init: {
     const forMs = clock.now() - lastAt
     if (forMs < firstMs) return null
     const since = hadContact ? '' : ', since it was started'
-    const whom = known.length === 1 ? 'the one member' : `any of the ${known.length} members`
+    const whom = known.length === 1 ? 'the only other member' : `any of the ${known.length} other members`
     return (
-      `this node has no contact with ${whom} that it knows, for ${formatDuration(forMs)}${since}. ` +
-      'Start them, or look at the network; if they were replaced while this node was away, start it again with ' +
-      '--bootstrap <address of a member>'
+      `this node has had no contact with ${whom} for ${formatDuration(forMs)}${since}. Start them, or ` +
+      'check the network. If they were replaced while this node was down, restart it with --bootstrap ' +
+      '<address of a member>'
     )
   }
 

@@ -64,7 +64,7 @@ export function createKnownPeers(init: {
           }>(answer)
           const node = nodes.find(one => one.peerId === peerId && one.state !== 'removed')
           if (node === undefined) return
-          log.info({ peer: peerId, vouchedBy: other }, 'cluster: a member that is new to us')
+          log.info({ peer: peerId, vouchedBy: other }, 'cluster: discovered a new member')
           reported.set(peerId, node)
           unknownPeers.delete(peerId)
           init.onChange()
@@ -72,7 +72,7 @@ export function createKnownPeers(init: {
         (error: unknown) => {
           log.debug(
             { peer: peerId, asked: other, error: String(error) },
-            'cluster: nobody vouches for a peer',
+            'cluster: could not confirm that a peer is a member',
           )
         },
       )

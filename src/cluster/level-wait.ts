@@ -51,13 +51,13 @@ export function levelError(
   const older = members(state).filter(node => levelOf(node) < needed)
   if (older.length > 0) {
     const names = older.map(({ name, peerId }) => `${name} (${peerId})`).join(', ')
-    const text = `${what} is new, and ${names} still runs a release that does not understand it: upgrade all members first`
+    const text = `${what} is new, and ${names} still runs a release that does not support it: upgrade all members first`
     return new GlynError(olderCode, text)
   }
   const when = leftMs === null ? '' : `in ${formatDuration(leftMs)}, `
   return new GlynError(
     'UNAVAILABLE',
-    `${what} is new, and waits until no member can go back to an older release: ${when}an hour after the last one was upgraded`,
+    `${what} is new, and becomes available when no member can be downgraded any more: ${when}an hour after the last member was upgraded`,
     { details: { level: needed, leftMs } },
   )
 }

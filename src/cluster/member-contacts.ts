@@ -124,7 +124,8 @@ export function createMemberContacts(init: {
     lasting = linksTo(({ missed, lost }, from) => lost ?? missed.filter(to => isOld(linkOf(from, to))))
     if (JSON.stringify([...reachedBy, links]) !== before) revision += 1
     for (const link of lasting) {
-      if (!losses.has(link.join())) log.debug({ link }, 'cluster: two members have lost each other')
+      if (!losses.has(link.join()))
+        log.debug({ link }, 'cluster: two members have lost contact with each other')
       losses.set(link.join(), { link, lastAt: now })
     }
     for (const [name, { lastAt }] of losses) if (now - lastAt >= backMsMin) losses.delete(name)
@@ -146,7 +147,7 @@ export function createMemberContacts(init: {
       const answer = await rpc.request(peerId, contactsMethod, encodeJson(report), { timeoutMs: answerMsMax })
       recordReport(peerId, decodeJson(answer))
     } catch (error) {
-      log.debug({ peer: peerId, error: String(error) }, 'cluster: a member did not say whom it hears')
+      log.debug({ peer: peerId, error: String(error) }, 'cluster: a member did not report its contacts')
     }
   }
 

@@ -173,7 +173,7 @@ export function createMembership(init: MembershipInit): Membership {
       .catch((error: unknown) => {
         log.warn(
           { error: String(error) },
-          'cluster: our new addresses could not be recorded yet; trying again',
+          'cluster: the new addresses of this node could not be recorded yet; retrying',
         )
       })
       .finally(() => {
@@ -220,7 +220,7 @@ export function createMembership(init: MembershipInit): Membership {
       else if (isTransientClusterError(error)) {
         log.debug({ peer: peerId, error: String(error) }, 'cluster: a hello went unanswered')
         return false
-      } else log.error({ peer: peerId, error: String(error) }, 'cluster: a peer refused us')
+      } else log.error({ peer: peerId, error: String(error) }, 'cluster: a peer refused this node')
     }
     return true
   }

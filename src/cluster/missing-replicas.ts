@@ -40,7 +40,7 @@ export function missingReplicas(init: {
       `${nameOf(peerId)} (${peerId}) since ${new Date(sinceMs).toISOString()}, for ${formatDuration(nowMs - sinceMs)}`,
   )
   const hasMajority = voters.length - gone.length >= majorityOf(voters.length)
-  const consequence = hasMajority ? '' : '; without a majority nothing can be decided'
+  const consequence = hasMajority ? '' : '; nothing can be committed without a quorum'
   return {
     voters: voters.length,
     missing: gone.map(({ peerId, sinceMs }) => ({

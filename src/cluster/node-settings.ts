@@ -214,7 +214,7 @@ export async function logRecoveryAudit(store: LocalStore, log: Log): Promise<voi
   const { caller, time } = JSON.parse(text) as { readonly caller: string; readonly time: string }
   log.warn(
     { audit: 'recover', caller, time },
-    `audit: ${caller} recovered this cluster from what was left of it, at ${time}`,
+    `audit: ${caller} recovered this cluster from its surviving data directories at ${time}`,
   )
   await store.write({ partitions: [], snapshots: [], settings: { [recoverySetting]: null } })
 }

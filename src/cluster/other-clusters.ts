@@ -123,16 +123,17 @@ export function createOtherClusters(init: {
         const address = addresses.find(one => !isLoopbackAddress(one)) ?? addresses[0] ?? '<its address>'
         refusal = new GlynError(
           'CLUSTER_MISMATCH',
-          `this node takes no commands: it was started alone and formed cluster ${ours}, but here was ${replaced.name} ` +
-            `(${replaced.peerId}) of the older cluster ${theirs}. To join that one, empty the data directory and start with ` +
-            `--bootstrap ${address}. If this is to be a cluster of its own, run "glyn-node keep-cluster" here`,
+          `this node accepts no commands: it was started alone and formed cluster ${ours}, but it replaces ` +
+            `${replaced.name} (${replaced.peerId}) of the older cluster ${theirs}. To join that cluster, empty ` +
+            `the data directory and start with --bootstrap ${address}. To keep the new cluster, run "glyn-node ` +
+            'keep-cluster" here',
           { details: { ours, theirs } },
         )
         log.error({ ours, theirs, peer: node.peerId }, `cluster: ${refusal.message}`)
         init.secondCluster.remember(refusal.message).catch((error: unknown) => {
           log.warn(
             { error: String(error) },
-            'cluster: after a restart this node has to be told again that it is second',
+            'cluster: could not save that this node has formed a second cluster; after a restart it accepts commands until the older cluster contacts it',
           )
         })
       } else if (!logged.has(theirs) && logged.size < loggedMax) {
@@ -145,7 +146,7 @@ export function createOtherClusters(init: {
       return otherCluster(
         { clusterId: ours, peerId: mesh.peerId },
         { clusterId: theirs, peerId: node.peerId },
-        refusal === null ? '' : `; node ${mesh.peerId} was started alone, and takes no commands any more`,
+        refusal === null ? '' : `; node ${mesh.peerId} was started alone, and no longer accepts commands`,
       )
     },
     refusal: () => refusal,

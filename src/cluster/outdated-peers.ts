@@ -47,7 +47,7 @@ export function createOutdatedPeers(init: {
     readmitAt.set(peerId, clock.now() + readmitAfterMs)
     log.warn(
       { peer: peerId, understands: understood.get(peerId), level: controller.state().level },
-      'cluster: a member runs an older release, which cannot read what this cluster writes; it is kept out until it is upgraded',
+      'cluster: a member runs an older release, which cannot read what this cluster writes; it is refused until it is upgraded',
     )
     init.onChange()
   }

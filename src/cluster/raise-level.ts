@@ -72,14 +72,14 @@ export function createLevelRaiser(init: {
     if (!levels.every(one => one !== null && one >= level) || !controller.isLeader()) return
     await controller.submit({ type: 'raise-level', level }, { timeoutMs: submitTimeoutMs })
     if (controller.state().level === level)
-      log.info({ level }, 'cluster: every member runs the new release, and what it can read is written now')
+      log.info({ level }, 'cluster: every member runs the new release, and the cluster level has risen')
   }
 
   return {
     start() {
       stop = repeat(clock, pollIntervalMs, () =>
         poll().catch((error: unknown) =>
-          log.warn({ error: String(error) }, 'cluster: the level could not be raised yet; trying again'),
+          log.warn({ error: String(error) }, 'cluster: the level could not be raised yet; retrying'),
         ),
       )
     },

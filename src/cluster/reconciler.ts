@@ -197,7 +197,10 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
           transfers += 1
           rememberOffer(partition, next.to)
           init.touch(partition)
-          log.debug({ partition, to: peerIdOf(next.to) }, 'cluster: leadership goes to its preferred place')
+          log.debug(
+            { partition, to: peerIdOf(next.to) },
+            'cluster: transferring leadership to the preferred node',
+          )
         }
         // Even a transfer that has started may still fail.
         return 'takeover'
@@ -213,7 +216,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       hasChanged = true
       if (isNew) copying.add(change.id, status)
       init.touch(partition)
-      log.debug({ partition, change: change.type, replica: peerIdOf(change.id) }, 'cluster: a replica moves')
+      log.debug({ partition, change: change.type, replica: peerIdOf(change.id) }, 'cluster: moving a replica')
       return null
     }
 
@@ -274,7 +277,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
     controller
       .submit({ type: 'place', wanted }, { timeoutMs: submitTimeoutMs })
       .catch((error: unknown) =>
-        log.warn({ error: String(error) }, 'controller: the placement was not recorded; trying again'),
+        log.warn({ error: String(error) }, 'controller: the placement was not recorded; retrying'),
       )
       .finally(() => {
         isPlacing = false

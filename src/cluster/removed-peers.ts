@@ -47,7 +47,7 @@ export function createRemovedPeers(init: {
     rpc
       .request(peerId, removedMethod, body, { timeoutMs: notifyTimeoutMs })
       .catch((error: unknown) => {
-        log.debug({ peer: peerId, error: String(error) }, 'cluster: a removed node did not take the news')
+        log.debug({ peer: peerId, error: String(error) }, 'cluster: a removed node could not be notified')
       })
       .finally(() => {
         notifying.delete(peerId)
@@ -75,6 +75,6 @@ export function createRemovedPeers(init: {
 export const removedError = (peerId: string, clusterId: string): GlynError =>
   new GlynError(
     'MEMBER_REMOVED',
-    `node ${peerId} was removed from cluster ${clusterId} for ever; start it with an empty data directory`,
+    `node ${peerId} was permanently removed from cluster ${clusterId}; start it with an empty data directory`,
     { details: { clusterId } },
   )

@@ -202,21 +202,18 @@ export function createMemberReplacing(init: {
     if (isMissing === true)
       log.warn(
         fields,
-        `cluster: ${name} is missing for ${formatDuration(missedMs)}: its replicas go to others`,
+        `cluster: ${name} has been missing for ${formatDuration(missedMs)}, so its replicas are moving to other nodes`,
       )
-    else if (isMissing === false) log.info(fields, `cluster: ${name} is back, and gets its share again`)
-    else
-      log.warn(
-        fields,
-        `cluster: there are two members called ${name}, and both work: neither replaces the other`,
-      )
+    else if (isMissing === false)
+      log.info(fields, `cluster: ${name} is back, and gets its share of the replicas again`)
+    else log.warn(fields, `cluster: two running members are called ${name}, so neither replaces the other`)
   }
 
   return {
     start() {
       stop = repeat(clock, pollIntervalMs, () =>
         poll().catch((error: unknown) =>
-          log.warn({ error: String(error) }, 'cluster: a missing member could not be marked; trying again'),
+          log.warn({ error: String(error) }, 'cluster: a missing member could not be marked; retrying'),
         ),
       )
     },

@@ -75,11 +75,11 @@ export function createSlowDisks(init: {
       }
     if ((before === null) === (slow === null)) return
     revision += 1
-    if (slow === null) log.info({}, 'node: its disk is as fast as it should be again')
+    if (slow === null) log.info({}, 'node: the disk is no longer slow')
     else
       log.warn(
         { syncMs: Math.round(slow.syncMs) },
-        'node: its disk is slow, so it leads nothing that another can lead; look at its health, and at who else uses it',
+        'node: the disk is slow, so this node hands over its leaderships where possible. Check the health of the disk, and which other programs use it',
       )
     void announce()
   }
@@ -101,7 +101,10 @@ export function createSlowDisks(init: {
           revision += 1
         } catch (error) {
           if (acknowledgedBy.delete(peerId)) revision += 1
-          log.debug({ peerId, error: String(error) }, 'cluster: a member did not hear how the disk here is')
+          log.debug(
+            { peerId, error: String(error) },
+            'cluster: a member did not receive the disk status of this node',
+          )
         }
       }),
     )
@@ -115,7 +118,7 @@ export function createSlowDisks(init: {
       await store.write({ partitions: [], snapshots: [], settings })
     } catch (error) {
       // A failed write stops the node, which reports the error.
-      log.debug({ error: String(error) }, 'node: its disk could not be tried')
+      log.debug({ error: String(error) }, 'node: the disk probe failed')
     } finally {
       isProbing = false
     }

@@ -53,7 +53,7 @@ export function createUndialablePeers(init: {
       if (hasCode(error, 'INVALID_ARGUMENT')) notified.delete(peerId)
       log.debug(
         { peer: peerId, error: String(error) },
-        'cluster: a member did not hear whether it can be dialled',
+        'cluster: a member was not notified whether it can be dialled',
       )
     }
   }

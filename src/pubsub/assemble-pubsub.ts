@@ -60,7 +60,10 @@ export function assemblePubsub(init: {
           newestRead: readNewestRead(store),
           saveNewestRead(newest) {
             rememberNewestRead(store, newest).catch((error: unknown) =>
-              log.warn({ error: String(error) }, 'node: how far it has read could not be written down'),
+              log.warn(
+                { error: String(error) },
+                'node: the newest positions that were read could not be saved',
+              ),
             )
           },
         })

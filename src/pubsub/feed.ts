@@ -322,7 +322,7 @@ export function createFeed(init: FeedInit): Feed {
           if (leader !== null) init.onLeader(partition, { leader, term })
         }
       },
-      (error: unknown) => log.debug({ peer, error: String(error) }, 'feed: a peer did not say how far it is'),
+      (error: unknown) => log.debug({ peer, error: String(error) }, 'feed: a peer did not report its heads'),
     )
   }
 

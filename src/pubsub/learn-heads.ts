@@ -45,7 +45,7 @@ export async function learnHeads(
         return
       } catch (error) {
         if (!isGlynError(error) || !error.retryable) throw error
-        log.debug({ partition, error: String(error) }, 'node: how far a partition is, is not known yet')
+        log.debug({ partition, error: String(error) }, 'node: the head of a partition is not known yet')
         await pause(clock, retryDelayMs, ending.signal)
       }
     }
@@ -62,7 +62,7 @@ export async function learnHeads(
     signal?.removeEventListener('abort', end)
   }
   learning.catch((error: unknown) =>
-    log.warn({ error: String(error) }, 'node: how far a partition is, could not be asked for'),
+    log.warn({ error: String(error) }, 'node: the heads of the partitions could not be requested'),
   )
   return { unknown: () => unknown.size, stop: () => ending.abort() }
 }

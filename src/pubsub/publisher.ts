@@ -185,7 +185,7 @@ export function createPublisher(init: PublisherInit): Publisher {
       // UTF-8 needs at most three bytes per UTF-16 code unit.
       const bytes = 3 * (data.length + names) + messageBytesMin
       if (waitingBytes + bytes > waitingBytesMax) {
-        const text = `${messages.length} messages wait to be published, with ${waitingBytes} bytes; allowed: ${waitingBytesMax}`
+        const text = `${messages.length} messages with ${waitingBytes} bytes are waiting to be published; allowed: ${waitingBytesMax}`
         return Promise.reject(new GlynError('OVERLOADED', text))
       }
       waitingBytes += bytes

@@ -20,7 +20,7 @@ export function decryptingFeed(feed: Feed, cipher: SubjectCipher): Feed {
     async read(partition, range, options) {
       const page = await feed.read(partition, range, options)
       if (options.signal.aborted)
-        throw new GlynError('TIMEOUT', `partition ${partition}: nobody waits any more`)
+        throw new GlynError('TIMEOUT', `partition ${partition}: the read was cancelled`)
       return { ...page, events: await decryptAll(page.events) }
     },
   }

@@ -77,7 +77,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
   }
 
   function reportDamage(partition: number, peerId: string, index: number): GlynError {
-    const text = `the replica of partition ${partition} on ${peerId}, index ${index}: its content, or the entry before it, does not fit its hash`
+    const text = `the replica of partition ${partition} on ${peerId}, index ${index}: its content, or the entry before it, does not match its hash`
     log.error({ partition, peer: peerId, index }, `backup: ${text}`)
     return new GlynError('STORE_CORRUPT', text, { details: { partition, index, peerId } })
   }

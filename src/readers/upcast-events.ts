@@ -67,7 +67,7 @@ export function createEventUpcaster(init: {
         const fields = { aggregate: aggregateNameOfRow(row), sequence: row.sequence }
         log.warn(
           { ...fields, error: messageOf(error) },
-          `history: ${kind} cannot be upcast; queries and reactions see it as it is stored`,
+          `history: ${kind} cannot be upcast; queries, handlers and process managers receive it as stored`,
         )
       }
       return row

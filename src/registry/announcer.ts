@@ -89,10 +89,7 @@ export function createAnnouncer(init: AnnouncerInit): Announcer {
       return acknowledged > 0 || mesh.connectedPeers().length === 0
     } catch (error) {
       if (!isStopped)
-        log.debug(
-          { partition, error: String(error) },
-          'registry: a record could not be written; trying again',
-        )
+        log.debug({ partition, error: String(error) }, 'registry: a record could not be written; retrying')
       return false
     }
   }

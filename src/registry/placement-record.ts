@@ -41,7 +41,7 @@ export async function openPlacementRecord(
   const fail = (what: string): never => {
     throw new GlynError('INVALID_ARGUMENT', `record ${key}: ${what}`)
   }
-  if (key !== placementKey(by.scope, record.partition)) fail(`it speaks of partition ${record.partition}`)
+  if (key !== placementKey(by.scope, record.partition)) fail(`it refers to partition ${record.partition}`)
   if (record.leader === '' || record.term < 1) fail('it names no leader or no term')
   if (!(await by.mesh.verify(record.leader, content, signature))) fail(`it is not signed by ${record.leader}`)
   return record
@@ -74,7 +74,7 @@ export function placementRecordRules(init: {
       }
       if (init.mayLead?.(record) === false) {
         const whose = `${record.leader} of cluster ${record.clusterId}`
-        throw new GlynError('INVALID_ARGUMENT', `record ${key}: ${whose} is no member of this cluster`)
+        throw new GlynError('INVALID_ARGUMENT', `record ${key}: ${whose} is not a member of this cluster`)
       }
       const known = held.get(key)
       if (known !== undefined && isNewer(known, record)) {

@@ -98,7 +98,7 @@ export function createRouter(init: RouterInit): Router {
   return {
     route<T>(route: Route<T>) {
       if (pending >= waitingMax) {
-        const text = `${pending} commands and reads wait on this node for their answers; allowed: ${waitingMax}`
+        const text = `${pending} commands and reads are waiting for a response on this node; allowed: ${waitingMax}`
         return Promise.reject(new GlynError('OVERLOADED', text))
       }
       return new Promise<T>((resolve, reject) => {
@@ -332,7 +332,7 @@ function unavailable(
   missing: { readonly text: string; readonly details: object } | null,
 ): GlynError {
   if (last?.code === 'OVERLOADED' || last?.code === 'QUERY_LAGGING') return last
-  const why = missing === null ? (last?.message ?? 'no answer came') : missing.text
+  const why = missing === null ? (last?.message ?? 'no response arrived') : missing.text
   return new GlynError(
     'UNAVAILABLE',
     `partition ${route.partition} could not be reached within ${route.timeoutMs} ms: ${why}`,
@@ -341,4 +341,4 @@ function unavailable(
 }
 
 const abortedBy = (signal: AbortSignal | undefined): GlynError =>
-  new GlynError('TIMEOUT', 'the caller gave up before the answer came', { cause: signal?.reason })
+  new GlynError('TIMEOUT', 'the caller gave up before the response arrived', { cause: signal?.reason })

@@ -71,7 +71,7 @@ export function createBlockTransfer(init: {
   let isStopped = false
 
   rpc.serve(method, (from, body) => {
-    if (!init.maySpeak(from)) throw new GlynError('FORBIDDEN', `${from} is no member of this cluster`)
+    if (!init.maySpeak(from)) throw new GlynError('FORBIDDEN', `${from} is not a member of this cluster`)
     const { partition, afterIndex } = decodeJson<BlocksRequest>(body)
     if (readBlocks === undefined) return encodeBlocks({ lastIndex: 0, blocks: [] })
     // The blocks come from the archive if they have been offloaded.
@@ -158,7 +158,7 @@ export function createBlockTransfer(init: {
     if (raft.lastIndex > before)
       log.info(
         { partition, from: before + 1, through: raft.lastIndex },
-        'raft: took compressed history of other members',
+        'raft: copied compressed history from other members',
       )
   }
 

@@ -125,7 +125,10 @@ export function createRaftGroups(init: {
     if (reactivated !== undefined) {
       inactive.delete(partition)
       awake.set(partition, reactivated)
-      log.debug({ partition, from: peerIdOf(message.from) }, 'raft: a replica that moved away is taken back')
+      log.debug(
+        { partition, from: peerIdOf(message.from) },
+        'raft: a replica that had moved away is placed on this node again',
+      )
       return reactivated
     }
     if (droppedLogs.has(partition)) {

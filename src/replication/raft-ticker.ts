@@ -48,7 +48,7 @@ export function createRaftTicker(init: {
     if (isStalled)
       log.warn(
         { lostMs: ticksLost * timing.tickMs },
-        'raft: this process stood still; leaderships are checked anew',
+        'raft: this process was stalled; its leaderships are checked again',
       )
     if (!isStalled) watchDisk(now)
     if (!isStalled) init.heartbeats.tick()
@@ -71,7 +71,7 @@ export function createRaftTicker(init: {
     if (!isDiskStalled) {
       log.warn(
         { waitedMs: Math.round(waitedMs) },
-        'raft: a write stands still; what this node leads goes to others until the disk works again',
+        'raft: a write is stalled; this node hands over its leaderships until the disk works again',
       )
     }
     isDiskStalled = true

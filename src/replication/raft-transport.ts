@@ -63,7 +63,7 @@ export function createRaftInbox(init: {
     loggedPeers.add(peer)
     log.warn(
       { peer, theirs: frame.clusterId, ours: clusterId(), for: frame.toStorage },
-      'raft: frames of a stranger are dropped',
+      'raft: dropping frames from a peer that is not a member',
     )
   }
 

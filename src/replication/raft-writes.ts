@@ -60,7 +60,7 @@ export function createRaftWrites<Writer>(init: {
       const cancel = clock.after(stopMsMax, () => {
         log.error(
           { writesUnderWay: starts.length },
-          'raft: writes did not end in time; what they held was not acknowledged',
+          'raft: writes did not finish in time; their entries were not acknowledged',
         )
         resolve()
       })

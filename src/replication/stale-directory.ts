@@ -107,7 +107,11 @@ export function createStaleDirectoryWatch(init: {
       }
     } catch (error) {
       if (hasCode(error, 'STORE_OUTDATED')) fail(error)
-      else log.debug({ peer: peerId, error: String(error) }, 'raft: a member has not agreed yet')
+      else
+        log.debug(
+          { peer: peerId, error: String(error) },
+          'raft: the stale-directory check with a member failed',
+        )
       return
     } finally {
       asking.delete(peerId)
@@ -154,7 +158,7 @@ export function createStaleDirectoryWatch(init: {
     const number = decode(body)
     const heard = receivedCounter(store, from)
     if (number < heard) {
-      log.error({ peer: from }, 'raft: a member came back with an older copy of its disk, and is refused')
+      log.error({ peer: from }, 'raft: a member came back with a stale data directory, and is refused')
       throw staleDirectoryError(from, init.isLedWithout(from))
     }
     if (number > heard && init.maySpeak(from)) write({ [receivedSetting(from)]: String(number) })
@@ -185,7 +189,7 @@ export function createStaleDirectoryWatch(init: {
       hasWritten = true
     },
     refuse(reason) {
-      log.error({}, `raft: this disk is an older copy: ${reason}`)
+      log.error({}, `raft: this data directory is stale: ${reason}`)
       fail(staleDirectoryError(mesh.peerId, init.isLedWithout(mesh.peerId)))
     },
   }
@@ -198,10 +202,10 @@ const decode = (body: Uint8Array): number => Number(new TextDecoder().decode(bod
 const staleDirectoryError = (peerId: string, isLedWithout: boolean): GlynError => {
   const joinAsNewNode = 'empty this data directory, and start it with --bootstrap to join as a new node'
   const advice = isLedWithout
-    ? `They work without it: ${joinAsNewNode}. Then run glyn-node members remove ${peerId}, unless that node runs elsewhere`
-    : `If that node runs elsewhere, ${joinAsNewNode}. Otherwise they have no majority without it: keep the data directory, and start the members that are missing. If those never come back, see glyn-node recover --help`
+    ? `They have a quorum without this node: ${joinAsNewNode}. Then run glyn-node members remove ${peerId}, unless that node runs elsewhere`
+    : `If that node runs elsewhere, ${joinAsNewNode}. Otherwise the members have no quorum without it: keep the data directory, and start the members that are down. If those are permanently lost, see glyn-node recover --help`
   return new GlynError(
     'STORE_OUTDATED',
-    `this is an older copy of the data of node ${peerId}: other members know of later writes. ${advice}`,
+    `this data directory is a stale copy of the data of node ${peerId}: other members know of later writes. ${advice}`,
   )
 }

@@ -48,11 +48,7 @@ function checkInteger(field: string, value: number, range: { readonly min: numbe
 /** JSON never needs a raw NUL or a lone surrogate, because it can escape both. */
 function checkText(field: string, value: string): void {
   if (typeof value === 'string' && !value.includes('\u0000') && value.isWellFormed()) return
-  refuse(
-    field,
-    value,
-    'JSON text without the character NUL and half characters (lone surrogates), which it can escape',
-  )
+  refuse(field, value, 'JSON text in which NUL characters and lone surrogates are escaped')
 }
 
 function refuse(field: string, value: unknown, allowed: string): never {

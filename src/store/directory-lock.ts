@@ -113,8 +113,9 @@ function renew(
   const holder = readHolder(database)
   throw new GlynError(
     'ALREADY_RUNNING',
-    `data directory ${directory} was taken by ${describeHolder(holder)}, because something in this process had closed its lock file (a copy ` +
-      'of the folder, for example): this node ends. Start one node for each directory, and copy it with: glyn-node backup',
+    `data directory ${directory} was taken by ${describeHolder(holder)}, because something in this ` +
+      'process closed its lock file, for example by copying the folder. This node stops. Run only one ' +
+      'node per directory, and make copies with glyn-node backup',
     { details: { directory, pid: holder } },
   )
 }

@@ -37,7 +37,7 @@ export function readEntry(pbf: PbfReader): Entry {
   const end = pbf.readVarint() + pbf.pos
   if (end <= pbf.length) pbf.readFields(readEntryField, draft, end)
   if (pbf.pos !== end || !(draft.index >= 1) || draft.hash.length !== 32) {
-    throw new GlynError('INVALID_ARGUMENT', 'entry: it is cut off, or has no index or no hash of 32 bytes')
+    throw new GlynError('INVALID_ARGUMENT', 'entry: it is truncated, or lacks its index or its 32-byte hash')
   }
   return { ...draft, kind: kindOfNumber(draft.kind) }
 }

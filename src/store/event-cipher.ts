@@ -78,8 +78,8 @@ export function openRow(keys: Pick<KeyReader, 'find'>, row: StoredEvent): Stored
   if (keys.find(id)?.key === null) return openRow(keys, row)
   throw new GlynError(
     'EVENT_UNREADABLE',
-    `event ${name}: its data do not fit their key: they were changed, or are those of another event; ` +
-      'compare with another replica',
+    `event ${name}: its data cannot be decrypted with its key, so it was changed or belongs to another ` +
+      'event. Compare it with another replica',
     { details: { key: id } },
   )
 }

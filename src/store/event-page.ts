@@ -57,8 +57,8 @@ export function requireProgress<Page extends Pick<EventPage, 'throughIndex'>>(
   if (page.throughIndex > afterIndex) return page
   throw new GlynError(
     'UNAVAILABLE',
-    `the store of this node has nothing of partition ${partition} after ${afterIndex}, though more is committed: the partition has ` +
-      'moved to other nodes, or its data are damaged',
+    `the store of this node has no entries of partition ${partition} after ${afterIndex}, although ` +
+      'more are committed: the partition has moved to other nodes, or its data is damaged',
   )
 }
 

@@ -44,15 +44,15 @@ function explain(
 ): GlynError {
   const { code = 'unknown error' } = cause as NodeJS.ErrnoException
   const at = resolve(names.path) === names.folder ? '' : `: ${names.folder}`
-  const text = `${names.what} ${names.path} cannot be made${at}: ${reasons[code] ?? (cause as Error).message} (${code})`
+  const text = `${names.what} ${names.path} cannot be created${at}: ${reasons[code] ?? (cause as Error).message} (${code})`
   return new GlynError(code === 'ENOSPC' ? 'STORE_FULL' : 'STORE_READ_ONLY', text, { cause })
 }
 
 const reasons: Readonly<Record<string, string>> = {
-  EACCES: 'the folder above it belongs to another user',
+  EACCES: 'the parent folder belongs to another user',
   EPERM: 'the system does not allow it',
   EROFS: 'the disk is read-only',
-  EEXIST: 'there is a file of this name',
+  EEXIST: 'a file with this name exists',
   ENOTDIR: 'there is a file where a folder should be',
   ENOENT: 'the system allows no folders there',
   ENOSPC: 'the disk is full',

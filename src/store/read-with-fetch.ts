@@ -43,7 +43,11 @@ async function fetchAndRead<Result>(
       last = error
     }
   }
-  throw new GlynError('UNAVAILABLE', `${(last as Error).message}; others displace them again and again`, {
-    cause: last,
-  })
+  throw new GlynError(
+    'UNAVAILABLE',
+    `${(last as Error).message}; other reads keep evicting the fetched events from the cache`,
+    {
+      cause: last,
+    },
+  )
 }

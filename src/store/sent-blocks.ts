@@ -81,7 +81,7 @@ export function openSentBlock(
     const entries = opened.entries(previousHash, hashEntry)
     const last = entries.at(-1)
     if (last !== undefined && Buffer.compare(last.hash, block.hash) === 0) return { opened, entries }
-    why = 'its entries do not fit its hash, or not the log here'
+    why = 'its entries do not match its hash or the local log'
   } catch (error) {
     why = messageOf(error)
   }
@@ -126,7 +126,7 @@ export function writeInstead(
   if (last === undefined)
     throw new GlynError(
       'STORE_CORRUPT',
-      `partition ${partition}: blocks from ${first} on follow nothing here`,
+      `partition ${partition}: the blocks from ${first} on do not connect to the local log`,
     )
   const hardState = hardStateAfter(before, last)
   const truncateFrom = firstFresh !== undefined && firstFresh.index <= lastIndex ? firstFresh.index : null

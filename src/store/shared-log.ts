@@ -285,7 +285,7 @@ export function createSharedLog(init: {
       const partition = partitions[turn % partitions.length]
       const pending = partition === undefined ? refresh() : verify(partition)
       pending.catch((error: unknown) =>
-        log.debug({ error: String(error) }, 'store: it did not say how far it is'),
+        log.debug({ error: String(error) }, 'store: it did not report its heads'),
       )
     },
     async read(partition, { afterIndex, limit, last, filter }) {
@@ -310,7 +310,7 @@ export function createSharedLog(init: {
       ) {
         throw new GlynError(
           'HISTORY_TRUNCATED',
-          `the store lost events: entry ${afterIndex} of partition ${partition}, which was read before, is another one now`,
+          `the store lost events: entry ${afterIndex} of partition ${partition} has changed since it was read`,
           { details: { partition, index: afterIndex } },
         )
       }
@@ -318,7 +318,7 @@ export function createSharedLog(init: {
       const end = after.at(-1)
       // An empty result would mean that the reader is caught up, but the store has already reported a later head.
       if (end === undefined || (!isBeginning && before?.index !== afterIndex)) {
-        const text = `the store shows nothing of partition ${partition} after ${afterIndex} yet`
+        const text = `the store has no entries of partition ${partition} after ${afterIndex} yet`
         throw new GlynError('UNAVAILABLE', text)
       }
       learn(partition, end.index)

@@ -44,10 +44,10 @@ export function* verifyLog(log: LogReader, options: VerifyOptions): Generator<nu
       continue
     }
     for (const entry of step.entries) {
-      if (entry.index !== next) return { index: next, reason: `entry ${entry.index} stands in its place` }
+      if (entry.index !== next) return { index: next, reason: `found entry ${entry.index} instead` }
       const hash = hashEntry(previous, entry)
       if (Buffer.compare(hash, entry.hash) !== 0) {
-        return { index: next, reason: 'its content, or the entry before it, does not fit its hash' }
+        return { index: next, reason: 'its content, or the entry before it, does not match its hash' }
       }
       previous = hash
       next += 1

@@ -271,7 +271,7 @@ t.test('past the bound of bytes commands are refused as overloaded, until some a
   const second = execute()
   await t.rejects(execute(), {
     code: 'OVERLOADED',
-    message: /bytes wait for their commit on this node; allowed: 500/,
+    message: /bytes are waiting to be committed on this node; allowed: 500/,
   })
   solo.store.release()
   t.match([await first, await second], [{ type: 'accepted' }, { type: 'accepted' }])

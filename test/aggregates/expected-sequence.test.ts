@@ -27,7 +27,7 @@ t.test('a command takes effect where the aggregate is as expected, and else is r
   const old = adding(0, { commandId: 'old-page' })
   await t.rejects(host.execute(partition, old), {
     code: 'SEQUENCE_CONFLICT',
-    message: /^counter\/a is at sequence 1, and the command expects 0; load it again/,
+    message: /^counter\/a is at sequence 1, but the command expects 0\. Load it again/,
     details: { sequence: 1, expectedSequence: 0 },
   })
   await t.rejects(host.execute(partition, adding(7)), { code: 'SEQUENCE_CONFLICT' })

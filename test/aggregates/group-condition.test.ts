@@ -53,7 +53,7 @@ t.test('any event of the group counts, and nothing else', async t => {
   t.match(await send('a/2', { after }), { type: 'accepted' }, 'what came is of another group')
   await t.rejects(send('a/3', { after }), {
     ...conflict,
-    message: `Taken of seat/a/2 came at 1:${after.index + 3}, after 1:${after.index}, which the command is based on; load again, and decide anew`,
+    message: `Taken of seat/a/2 was written at 1:${after.index + 3}, after 1:${after.index}, which the command is based on. Load the group again, and retry`,
     details: { event: 'seat/a/2/1', position: { partition, index: after.index + 3 } },
   })
   t.match(
@@ -127,7 +127,10 @@ t.test('an event that no aggregate of the group ever had is told in the log', as
   t.same(solo.logged, [])
   t.match(await take('b/1', ['Takken']), { type: 'accepted' })
   t.match(solo.logged, [
-    { message: 'unless.eventTypes of a command names "Takken", which seat never had: it refuses nothing' },
+    {
+      message:
+        'unless.eventTypes of a command names "Takken", which is not an event type of seat, so it never matches. Check the spelling',
+    },
   ])
 })
 
@@ -139,7 +142,7 @@ t.test('what cannot be checked is refused by name', async t => {
     [{}, /^unless\.after is undefined; allowed: a token, or the position of what was read$/],
     [{ after: 'yesterday' }, /^token is "yesterday"/],
     [{ after: '7:3' }, /^unless\.after is "7:3"; allowed: a place in partition 1, where the group is$/],
-    [{ after: `1:${last + 9}` }, /^unless\.after is 1:\d+, and the partition ends at \d+/],
+    [{ after: `1:${last + 9}` }, /^unless\.after is 1:\d+, but the partition ends at \d+/],
     [
       { after, aggregateIds: ['a/1', 'b'] },
       /^unless\.aggregateIds is "b"; allowed: ids of the same group: a, and/,

@@ -42,7 +42,7 @@ t.test(
       code: 'AGGREGATE_QUARANTINED',
       retryable: false,
       message:
-        /counter "broken" is quarantined, because event 2 \(Added v2\) does not fit: .* knows version 1 only\. .*bring the newer file/,
+        /counter "broken" is quarantined, because event 2 \(Added v2\) does not match the code: .* knows version 1 only\. .*Deploy the newer file/,
       details: {
         aggregate: { type: 'counter', id: 'broken' },
         sequence: 2,

@@ -305,7 +305,7 @@ t.test(
     }
     await t.rejects(one.add('a', 1), { code: 'EVENT_STORE_ERROR', message: /a bug of the store/ })
     one.store.append = async () => []
-    await t.rejects(one.add('a', 1), { code: 'EVENT_STORE_ERROR', message: /fewer answers/ })
+    await t.rejects(one.add('a', 1), { code: 'EVENT_STORE_ERROR', message: /fewer results/ })
     t.equal(one.host.pendingCount(), 0)
   },
 )

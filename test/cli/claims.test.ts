@@ -27,7 +27,10 @@ t.test('what two of them have is listed; the rest is held', async t => {
   }
   for (const [id, email] of ['broken', 'ann', 'bob', 'ann', 'cyd'].entries()) await set(String(id), email)
   const claims = () => cli('claims member --json')
-  t.match(await claims(), { code: 2, err: /UNKNOWN_COMMAND.*member has no claims: say in its file/ })
+  t.match(await claims(), {
+    code: 2,
+    err: /UNKNOWN_COMMAND.*member has no claims\. Add `claims` to its definition/,
+  })
 
   await stop('data')
   node = await start('data', { partitions: 3, aggregates: [claiming] })

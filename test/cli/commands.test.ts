@@ -78,7 +78,7 @@ t.test('--expected-sequence refuses a command where the aggregate has moved on',
   await writeFile(join(cwd, 'two.ndjson'), `${JSON.stringify(line)}\n`.repeat(2))
   t.match(
     (await cli('send-command --batch two.ndjson')).err,
-    /line 2: SEQUENCE_CONFLICT|at sequence 2, and the/,
+    /line 2: SEQUENCE_CONFLICT|at sequence 2, but the/,
   )
 })
 
@@ -520,7 +520,7 @@ t.test('reading commands have a text for people and JSON for programs', async t 
 
 t.test('keep-cluster asks the node', async t => {
   const { node, cli } = await setUp(t)
-  t.match(await cli('keep-cluster'), { code: 2, err: /takes commands already/ })
+  t.match(await cli('keep-cluster'), { code: 2, err: /already accepts commands/ })
   node.keepCluster = async () => {}
   t.match(await cli('keep-cluster'), { code: 0, out: /stays one of its own/ })
   t.strictSame(JSON.parse((await cli('keep-cluster --json')).out), { kept: true })
@@ -539,7 +539,7 @@ t.test('left-behind lists what has no file, and says what it cannot find', async
 
 t.test('resume-reactions asks the node', async t => {
   const { node, cli } = await setUp(t)
-  t.match(await cli('resume-reactions'), { code: 2, err: /keep the events themselves/ })
+  t.match(await cli('resume-reactions'), { code: 2, err: /does not use a shared store/ })
   node.resumeReactions = async () => {}
   t.match(await cli('resume-reactions'), { code: 0, out: 'handlers and processes go on within seconds\n' })
   t.strictSame(JSON.parse((await cli('resume-reactions --json')).out), { resumed: true })

@@ -25,7 +25,7 @@ t.test('after catching up, every member knows an access token that was just crea
     isolate(world, reader)
     await t.rejects(reader.parts.catchUp({ timeoutMs: 300 }), {
       code: 'UNAVAILABLE',
-      message: /^this node does not know within 300 ms what was changed last: /,
+      message: /^this node could not catch up with the controller within 300 ms: /,
     })
   }),
 )

@@ -57,10 +57,10 @@ t.test('members: joined, lost, back, leaving, removed', async t => {
   t.same(await told({ members: new Map([b, c, member('d', { isConnected: false })]) }, 11_000), [])
   t.same(await told({ members: new Map([b, c, d]) }), ['info cluster: in contact with d again, after 12 s'])
   t.same(await told({ members: new Map([b, c, member('d', { state: 'draining' })]) }), [
-    'info cluster: d is leaving, its replicas move to others',
+    'info cluster: d is leaving, and its replicas are moving to other nodes',
   ])
   const removed = member('d', { state: 'removed', isConnected: false })
-  t.same(await told({ members: new Map([b, c, removed]) }), ['info cluster: d is removed for ever'])
+  t.same(await told({ members: new Map([b, c, removed]) }), ['info cluster: d was removed permanently'])
 })
 
 t.test('the first node tells of the second', async t => {
@@ -89,10 +89,10 @@ t.test('a partition without a leader is told of when it stays so, and when it en
 t.test('moves begin and end, replicas catch up', async t => {
   const { told } = setUp()
   t.same(await told({ moving: new Set([1, 2]), behind: new Map([[1, ['d']]]) }, 5000), [
-    'info cluster: replicas of partition 1, 2 move to where they belong',
+    'info cluster: replicas of partition 1, 2 are moving',
   ])
   t.same(await told({ moving: new Set([2]) }), [
-    'info cluster: replicas of partition 1 are where they belong',
+    'info cluster: replicas of partition 1 have finished moving',
     'info cluster: the replica on d of partition 1 has caught up',
   ])
   t.same(await told({ led: new Set([1]) }), [], 'who no longer leads does not say how it ended')

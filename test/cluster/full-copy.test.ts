@@ -128,7 +128,10 @@ t.test('while it is missing, others take its votes, but its replicas stay', t =>
     await world.until(() => votesEverywhere(a, 'keeper'), 'it votes again')
     await settle(world, a)
     t.strictSame(await fullCopyProblems(a), [])
-    t.notMatch(world.logs.join('\n'), /keeper info cluster: the log of a replica that moved away is deleted/)
+    t.notMatch(
+      world.logs.join('\n'),
+      /keeper info cluster: deleted the log of a replica that moved to another node/,
+    )
   }),
 )
 

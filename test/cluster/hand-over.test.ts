@@ -76,7 +76,7 @@ t.test('a stopping node gets no leadership back, even where it is the preferred 
     const log: Log = {
       ...silentLog,
       debug({ to }, message) {
-        if (/goes to its preferred place/.test(message)) transfers.push(String(to))
+        if (/transferring leadership to the preferred node/.test(message)) transfers.push(String(to))
       },
     }
     await startCluster(world, 3, { partitions: 8, log })

@@ -21,8 +21,8 @@ t.test('the warning comes after 30 s, and its interval doubles up to an hour', a
   await clock.advance(6000)
   t.equal(
     noContact.text(),
-    'this node has no contact with any of the 2 members that it knows, for 35 s, since it was started. Start them, or look ' +
-      'at the network; if they were replaced while this node was away, start it again with --bootstrap <address of a member>',
+    'this node has had no contact with any of the 2 other members for 35 s, since it was started. Start them, or check ' +
+      'the network. If they were replaced while this node was down, restart it with --bootstrap <address of a member>',
   )
   await clock.advance(24 * 3_600_000)
   t.same(told.slice(0, 5), [30, 60, 120, 240, 480])
@@ -73,9 +73,9 @@ t.test('a node whose known members were all replaced warns, and rejoins with a b
 
     const back = await startMember(world, 'away', { role: 'query' })
     const warning = (): string | undefined =>
-      world.logs.find(line => / away warn cluster: this node has no contact/.test(line))
+      world.logs.find(line => / away warn cluster: this node has had no contact/.test(line))
     await world.until(() => warning() !== undefined, 'it warns')
-    t.match(warning(), /no contact with the one member that it knows, for \d+ s, since it was started/)
+    t.match(warning(), /no contact with the only other member for \d+ s, since it was started/)
     t.match(back.parts.isolationWarning(), /--bootstrap <address of a member>$/)
 
     await world.stop('away')

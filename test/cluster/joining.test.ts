@@ -86,11 +86,11 @@ t.test('a node with another topic or scope is refused, and the error names both 
     const wrong = [
       {
         wanted: { topic: 'orders', scope: 'default' },
-        message: / has the topic test, the joining node asks for orders; .*--topic test/,
+        message: / has the topic test, but the joining node has orders\. .*--topic test/,
       },
       {
         wanted: { topic: 'test', scope: 'shop' },
-        message: /the scope default, the joining node asks for shop/,
+        message: /the scope default, but the joining node has shop/,
       },
     ]
     for (const [index, { wanted, message }] of wrong.entries()) {
@@ -113,7 +113,7 @@ t.test('a known identity with another disk is refused, because it has lost its v
     const { store } = world.diskOf('node-2')
     await t.rejects(startMember(world, 'node-2'), {
       code: 'IDENTITY_MISMATCH',
-      message: new RegExp(`node-2 is known with storage ${storageId} and comes with ${store.storageId}`),
+      message: new RegExp(`node-2 is registered with storage ${storageId}, but now has ${store.storageId}`),
     })
   }),
 )
@@ -131,7 +131,7 @@ t.test('a peer cannot join under the identity of another', t =>
     const body = new TextEncoder().encode(JSON.stringify({ topic: 'test', scope: 'default', node }))
     await t.rejects(rpc.request('node-1', 'cluster.join', body, { timeoutMs: 60_000 }), {
       code: 'INVALID_ARGUMENT',
-      message: 'peerId is node-2; allowed: stranger, who asks to join',
+      message: 'peerId is node-2; allowed: stranger, the peer that sent the join request',
     })
     t.same(required(first).parts.state().nodes.get('node-2'), known)
   }),
@@ -158,7 +158,7 @@ t.test('a node that is needed for quorum cannot be removed', t =>
     t.ok(voted.length > 0)
     await t.rejects(remove('node-2'), {
       code: 'INVALID_ARGUMENT',
-      message: new RegExp(`no majority of the voters is left of partition (0, the controller, )?${voted[0]}`),
+      message: new RegExp(`without it, partition (0, the controller, )?${voted[0]}.* would lose its quorum`),
     })
     t.equal(first.parts.state().nodes.get('node-2')?.state, 'active')
     t.match(await first.execute(counter, 'a', add(1)), { type: 'accepted' })

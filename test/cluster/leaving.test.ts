@@ -152,7 +152,7 @@ t.test('a node that crashes while leaving is still removed, and exits when it re
     await isGone(world, 'node-4')
     t.match(await startUntilExit(world, 'node-4'), {
       code: 'MEMBER_REMOVED',
-      message: `node-4 was removed from cluster ${leaver.clusterId}`,
+      message: `node-4 was permanently removed from cluster ${leaver.clusterId}`,
     })
     await settle(world)
     t.match(await required(membersOf(world)[0]).execute(counter, 'a', add(1)), { type: 'accepted' })
@@ -191,12 +191,15 @@ t.test('a leave reports the unreachable node that it waits for, and can be cance
     })
     leaving.catch(() => {})
     await world.until(
-      () => waitsFor.includes(`node ${peerId} (${peerId}) cannot be reached, and shall take replicas over`),
+      () =>
+        waitsFor.includes(
+          `node ${peerId} (${peerId}) cannot be reached, but is needed to take over replicas`,
+        ),
       () => `it says that it waits for ${peerId}, not ${waitsFor.join()}`,
     )
     t.match(await leaver.execute(counter, 'a', add(1)), { type: 'accepted' }, 'commands go on')
     await leaver.cancelLeave()
-    await t.rejects(leaving, { code: 'INVALID_ARGUMENT', message: /told to stay/ })
+    await t.rejects(leaving, { code: 'INVALID_ARGUMENT', message: /is no longer leaving/ })
     await startMember(world, peerId)
     await settle(world)
     t.same([...leaver.parts.state().wanted], wanted)

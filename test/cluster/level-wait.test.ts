@@ -20,7 +20,7 @@ t.test('every member reports how long the features of the new release remain una
       )
 
     const waits =
-      /is new, and waits until no member can go back to an older release: in \d\d min, an hour after/
+      /is new, and becomes available when no member can be downgraded any more: in \d\d min, an hour after/
     const begun = world.clock.now()
     for (const node of [first, second]) {
       const made = node.tokens.create('x', { may: ['metrics'] })

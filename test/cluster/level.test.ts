@@ -170,7 +170,7 @@ t.test('the level rises after the last member is upgraded, and older releases ar
     await t.rejects(required(membersOf(world)[0]).tokens.create('a', { may: ['metrics'] }), {
       code: 'INVALID_ARGUMENT',
       message:
-        /create-token is new, and a \(a\), b \(b\), c \(c\) still runs a release that does not understand/,
+        /create-token is new, and a \(a\), b \(b\), c \(c\) still runs a release that does not support/,
     })
     const levels = (): string =>
       membersOf(world)

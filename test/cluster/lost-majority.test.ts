@@ -18,7 +18,7 @@ t.test('without quorum, a command fails with UNAVAILABLE at its deadline and nam
     await a.execute(counter, 'x', add(1), { timeoutMs: 30_000 })
     const one = a.parts.missingOf(1)
     t.match(one, { voters: 3, missing: [{ peerId: 'b', name: 'b' }], hasMajority: true })
-    t.notMatch(one?.text, /without a majority/, 'two of three are a quorum')
+    t.notMatch(one?.text, /without a quorum/, 'two of three are a quorum')
 
     world.kill(c.peerId)
     await world.until(() => !a.parts.contacts.of('c').isConnected, 'a notices that c is gone')
@@ -35,7 +35,7 @@ t.test('without quorum, a command fails with UNAVAILABLE at its deadline and nam
     })
     t.match(
       error?.message,
-      /^partition \d could not be reached within 1500 ms: 2 of its 3 voters cannot be reached from here: [bc] \([bc]\) since 20\d\d-.*Z, for \d+ s; .*; without a majority nothing can be decided$/,
+      /^partition \d could not be reached within 1500 ms: 2 of its 3 voters cannot be reached from here: [bc] \([bc]\) since 20\d\d-.*Z, for \d+ s; .*; nothing can be committed without a quorum$/,
     )
     t.ok(tookMs >= 1400, `not before its deadline: ${tookMs} ms`)
     t.ok(tookMs < 2000, `and not long after: ${tookMs} ms`)

@@ -43,11 +43,11 @@ t.test('a newer cluster of one node refuses commands and explains what to do', t
     const { stays, comes } = await startBoth(world, { first: olderId, second: newerId })
     await world.until(() => comes.parts.membership.refusal() !== null, 'it refuses')
     const message =
-      /here was gone \(gone\) of the older cluster 01900000.*--bootstrap \/memory\/stays.*glyn-node keep-cluster/
+      /it replaces gone \(gone\) of the older cluster 01900000.*--bootstrap \/memory\/stays.*glyn-node keep-cluster/
     await t.rejects(comes.execute(counter, 'a', add(1)), { code: 'CLUSTER_MISMATCH', message })
     t.match((await comes.loadAggregate(counter, 'a')).state, { total: 1 }, 'what it has can be read')
     t.match(logOf(world, 'comes'), message)
-    const told = /two clusters do not merge.*comes was started alone, and takes no commands any more/
+    const told = /two clusters do not merge.*comes was started alone, and no longer accepts commands/
     await world.until(() => told.test(logOf(world, 'stays')), 'the older one says so, too')
     t.equal(stays.parts.membership.refusal(), null)
 

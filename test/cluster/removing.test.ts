@@ -91,7 +91,7 @@ t.test('a node cannot be removed while a pending move needs it', t =>
     await Promise.all([exitOf(world, required(a)), remove(required(c), required(a).peerId)])
     // Depending on where the voters of the controller are, the refusal is temporary or final.
     const why =
-      /node-\d is needed(: without it| until replicas have moved: without it)|whether node-\d is needed is not known/
+      /node-\d is needed(: without it| until replicas have moved: without it)|cannot determine whether node node-\d is needed/
     // An election can make an attempt time out before the reason is known.
     let said = ''
     await world.until(
@@ -121,7 +121,7 @@ t.test('a node that was removed while it was down exits on restart and disturbs 
     const before = terms()
     t.match(await startUntilExit(world, 'node-4'), {
       code: 'MEMBER_REMOVED',
-      message: `node node-4 was removed from cluster ${required(first).clusterId} for ever; start it with an empty data directory`,
+      message: `node node-4 was permanently removed from cluster ${required(first).clusterId}; start it with an empty data directory`,
     })
     t.same(terms(), before, 'no term was raised')
   }),

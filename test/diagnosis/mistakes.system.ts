@@ -118,7 +118,7 @@ const mistakes: readonly (readonly [what: string, make: (config: Config) => void
         'queries/sales.ts',
         "export default { name: 'sales', init: db => db.exec('create table sales (id text)'), handle() {}, answer: {} }",
       ),
-    /query sales does not load: .*write `create table if not exists`/,
+    /query sales does not load: .*Use `create table if not exists`/,
   ],
   [
     'a handler fails',

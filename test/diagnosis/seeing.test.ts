@@ -145,7 +145,7 @@ const cases: readonly (readonly [
     },
     /^query one does not load: no such table\. Correct its file/,
     /^query two is retrying: no such table\. Correct its code/,
-    /^query three is stopped: no such table\. Correct its file; it starts again when that changes$/,
+    /^query three is stopped: no such table\. Correct its file; the query restarts when the file changes$/,
     /^query four is 20000 entries behind: it is catching up/,
     /^query seven is 45 min.* behind in one partition or more, 3 entries in all/,
     /^query six has parked 2 failed entries, and is holding back 3 more: glyn-node queries parked six/,

@@ -59,7 +59,7 @@ t.test(
     t.equal(await ended, 6, 'its exit code says that the store failed')
     t.match(
       a.log(),
-      /"level":50[^\n]*the disk is full[^\n]*its store cannot be used any more, so this node hands over what it leads/,
+      /"level":50[^\n]*the disk is full[^\n]*the store has failed, so this node hands over its leaderships/,
     )
     await eventually(async () => (await ledByA()) === 0, 'others lead what it led')
     t.ok(longestMs < 20_000, 'no command waited long')

@@ -70,7 +70,7 @@ t.test('a query file is dropped in, changed, broken, corrected and deleted while
   // Not while it is tried again.
   await eventually(async () => {
     const stdout = await askInWords(['status', ...target])
-    return /problem: query count: its new version does not get further: .*syntax error/.test(stdout)
+    return /problem: query count: its new version is stalled: .*syntax error/.test(stdout)
   }, 'so does status')
 
   writeFileSync(join(folder, 'count.ts'), count(1))

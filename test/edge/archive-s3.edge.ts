@@ -48,7 +48,7 @@ t.test('a bucket', { timeout: 300_000 }, async t => {
     t.match(archiver.state(), { problem: null, restorePoint: String })
     const { restorePoint } = archiver.state()
     const faults = {
-      truncates: /it said that .* was written/,
+      truncates: /.* was reported as written/,
       full: /507/,
       stalls: /has not answered a call/,
     }

@@ -115,7 +115,7 @@ t.test('a node that lost its disk and is started alone takes no commands', async
     () =>
       deposit(alone).then(
         () => false,
-        (error: Error) => /this node takes no commands: it was started alone/.test(error.message),
+        (error: Error) => /this node accepts no commands: it was started alone/.test(error.message),
       ),
     'it refuses commands',
   )

@@ -137,7 +137,7 @@ t.test('what nginx ends in good order although it was cut is seen as cut', async
     cutter.cutAfter(50_000)
     const cut = await runCli(workplace.folder, ['backup', 'cut.backup', '--url', url])
     t.not(cut.code, 0)
-    t.match(cut.err, /cut off/)
+    t.match(cut.err, /truncated/)
     t.match(await runCli(workplace.folder, ['backup', 'whole.backup', '--url', url]), { code: 0 })
   })
 

@@ -129,7 +129,10 @@ t.test('a node and the database are killed under a batch; every deposit counts o
     join(repository, 'config'),
   ])
   t.equal(refused.code, 8)
-  t.match(refused.stderr, /whose events rest in a shared store; start it with the --store of its other nodes/)
+  t.match(
+    refused.stderr,
+    /which keeps its events in a shared store\. Start it with the same --store as the other nodes/,
+  )
   const alone = [
     'start',
     '--topic',

@@ -79,7 +79,7 @@ t.test('a planned switchover, and a failover', async t => {
     two.sql('select pg_promote()')
     one.follow(two)
     await one.start()
-    const refused = { code: 'UNAVAILABLE', retryable: true, message: /the server there is a standby/ }
+    const refused = { code: 'UNAVAILABLE', retryable: true, message: /the server is a standby/ }
     await t.rejects(byAddress.append([deposit('address', 1, 'c1')]), refused)
     await t.rejects(byAddress.heads(), refused, 'nor is it read: it may lag')
     await write(byList, 'list', 1)

@@ -128,7 +128,7 @@ t.test('records of the past have their dates, and nobody acts on them', async t 
   t.match(await importing('--event', 'AccountOpened'), { out: /0 events written; 2 were there already/ })
   t.match(await importing('--event', 'AccountClosed'), {
     code: 1,
-    err: /line 2: bank_account\/ann .* other events/,
+    err: /line 2: bank_account\/ann .* different events/,
   })
   t.match(await importing(), { code: 2, err: /line 2: event is missing; .* --event/ })
   await writeFile(
@@ -142,7 +142,7 @@ t.test('records of the past have their dates, and nobody acts on them', async t 
   await writeFile(join(cwd, 'typo.csv'), 'type,id,event,time\nBank_Account,ann,AccountOpened,2020-01-01\n')
   t.match(await runCli(cwd, ['import', 'typo.csv', '--records']), {
     code: 2,
-    err: /typo\.csv, line 2: no aggregate type "Bank_Account"; allowed: bank_account; did you mean bank_account\? What fits/,
+    err: /typo\.csv, line 2: no aggregate type "Bank_Account"; allowed: bank_account; did you mean bank_account\? Valid events/,
   })
   const opened = await node.execute(bankAccount, 'cyd', { type: 'OpenAccount', data: {} })
   if (opened.type === 'rejected') throw new Error(opened.message)
@@ -221,10 +221,12 @@ t.test('a command is refused if its group has changed since it was read, from ev
   }
   const cli = (given: string) =>
     runCli(cwd, ['send-command', 'purse', 'ann', 'Take', 'amount:=1', '--unless', given])
-  t.match(await cli(after.after), { code: 1, err: /Took of purse\/ann\/rent came at/ })
+  t.match(await cli(after.after), { code: 1, err: /Took of purse\/ann\/rent was written at/ })
   t.match(await cli(JSON.stringify({ ...after, eventTypes: ['Gave'] })), { code: 0 })
   t.match(await cli('{"before":1}'), { code: 2, err: /unless\.after is undefined; allowed: a token/ })
   const line = { type: 'purse', id: 'ann', command: 'Take', data: { amount: 1 }, unless: after }
   await writeFile(join(cwd, 'one.ndjson'), JSON.stringify(line))
-  t.match(await runCli(cwd, ['send-command', '--batch', 'one.ndjson']), { err: /SEQUENCE_CONFLICT|came at/ })
+  t.match(await runCli(cwd, ['send-command', '--batch', 'one.ndjson']), {
+    err: /SEQUENCE_CONFLICT|was written at/,
+  })
 })

@@ -77,7 +77,7 @@ t.test('a record is refused under the key of another partition or scope', async 
   const { a } = await twoMeshes()
   const sealed = await sealPlacementRecord(recordOf(), a)
   await t.rejects(rulesOf(a).validate(placementKey('bank', 8), sealed), {
-    message: /it speaks of partition 7/,
+    message: /it refers to partition 7/,
   })
   await t.rejects(rulesOf(a).validate(placementKey('shop', 7), sealed), { code: 'INVALID_ARGUMENT' })
 })
@@ -142,7 +142,7 @@ t.test('a record of somebody who cannot lead is refused, and leaves no trace', a
   })
   await t.rejects(rules.validate(key, await sealPlacementRecord(recordOf({ term: 1e9, leader: 'a' }), a)), {
     code: 'INVALID_ARGUMENT',
-    message: /a of cluster c1 is no member of this cluster/,
+    message: /a of cluster c1 is not a member of this cluster/,
   })
   await t.resolves(rules.validate(key, await sealPlacementRecord(recordOf({ term: 3, leader: 'b' }), b)))
 })

@@ -299,7 +299,7 @@ t.test('more requests than may wait are refused at once, and nothing is kept of 
   await t.rejects(ask({}), {
     code: 'OVERLOADED',
     retryable: true,
-    message: '2 commands and reads wait on this node for their answers; allowed: 2',
+    message: '2 commands and reads are waiting for a response on this node; allowed: 2',
   })
   t.equal(router.underWay(), 2)
   const ended = Promise.allSettled(waiting)

@@ -66,7 +66,7 @@ t.test('what two of three nodes acknowledged survives when one of them is reset 
     t.match(alone, {
       code: 'STORE_OUTDATED',
       message:
-        /^memory: this is an older copy of the data of node b: .* no majority without it: keep the data directory, .* glyn-node recover/,
+        /^memory: this data directory is a stale copy of the data of node b: .* no quorum without it: keep the data directory, .* glyn-node recover/,
     })
     t.equal(leaderOf(world, 1), undefined, 'c alone leads nothing')
     await t.rejects(left.execute(counter, 'acc-0', add(1), { timeoutMs: 500 }), { code: 'UNAVAILABLE' })
@@ -96,7 +96,8 @@ t.test('what two of three nodes acknowledged survives when one of them is reset 
     const spare = await failureOn(world, 'b', older)
     t.match(spare, {
       code: 'STORE_OUTDATED',
-      message: /They work without it: empty this data directory, .* glyn-node members remove b, unless/,
+      message:
+        /They have a quorum without this node: empty this data directory, .* glyn-node members remove b, unless/,
     })
     const whole = [a, c, older].map((store, place) => ({
       path: `${place}`,

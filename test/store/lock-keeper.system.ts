@@ -83,7 +83,7 @@ t.test(
     closeSync(openSync(file, 'r'))
     process.kill(keeper, 'SIGKILL')
     await until('it is told', () => opened.store.problems().length > 0)
-    t.match(opened.store.problems(), [{ text: /does not run \(it ended with SIGKILL\)/ }])
+    t.match(opened.store.problems(), [{ text: /is not running \(it exited with SIGKILL\)/ }])
     t.match(await tryToTake(directory), /ALREADY_RUNNING/)
     await until('it runs again', () => opened.store.problems().length === 0)
     t.same(taken, [])

@@ -22,19 +22,19 @@ t.test('what is in the way is named, with the folder it is in the way of', t => 
   const top = t.testdir({ file: 'text' })
   t.throws(() => makeDirectory(join(top, 'file'), options), {
     code: 'STORE_READ_ONLY',
-    message: `the data directory ${join(top, 'file')} cannot be made: there is a file of this name (EEXIST)`,
+    message: `the data directory ${join(top, 'file')} cannot be created: a file with this name exists (EEXIST)`,
   })
   const below = join(top, 'file', 'a', 'b')
   t.throws(() => makeDirectory(below, options), {
     code: 'STORE_READ_ONLY',
-    message: /cannot be made: .*\/file: there is a file of this name \(EEXIST\)$/,
+    message: /cannot be created: .*\/file: a file with this name exists \(EEXIST\)$/,
   })
   t.end()
 })
 
 // Node's own recursive mkdir never ends there.
 t.test('a folder below /proc is refused', { skip: !existsSync('/proc/self') }, async t => {
-  const refused = { code: 'STORE_READ_ONLY', message: /\/proc\/nowhere\b.* cannot be made.*\(ENOENT\)/ }
+  const refused = { code: 'STORE_READ_ONLY', message: /\/proc\/nowhere\b.* cannot be created.*\(ENOENT\)/ }
   t.throws(() => makeDirectory('/proc/nowhere/a', options), refused)
   await t.rejects(createNode({ topic: 'bank', dataDirectory: '/proc/nowhere' }), refused)
   const cwd = await createFolder(t)
@@ -45,7 +45,7 @@ t.test('a folder below /proc is refused', { skip: !existsSync('/proc/self') }, a
   ]) {
     const { code, err } = await runCli(cwd, line.split(' '))
     t.equal(code, 6, line)
-    t.match(err, /\/proc\/nowhere\S* cannot be made/, line)
+    t.match(err, /\/proc\/nowhere\S* cannot be created/, line)
     t.match(err, /the system allows no folders there/, line)
   }
 })

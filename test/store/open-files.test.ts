@@ -35,7 +35,10 @@ for (const [suffix, what] of [
     await until('it is noticed', isOver)
     child.process.kill('SIGKILL')
     await child.ended
-    t.match(await child.line('failed'), /glyn\.db-\w+ was deleted while the node runs\. Nothing is lost/)
+    t.match(
+      await child.line('failed'),
+      /glyn\.db-\w+ was deleted while the node was running\. Nothing is lost/,
+    )
 
     const store = await openSqliteStore({ path })
     t.teardown(() => store.close())
@@ -104,7 +107,7 @@ for (const looks of [1, 2]) {
   t.test(`a log that was moved away after look ${looks} is noticed after the next sync`, async t => {
     const { files, log } = watched(t, looks)
     renameSync(log, `${log}.old`)
-    t.match(files.check(), { message: /-wal was deleted while the node runs\. Nothing is lost/ })
+    t.match(files.check(), { message: /-wal was deleted while the node was running\. Nothing is lost/ })
   })
 
   t.test('so is another file in the place of the log', async t => {

@@ -25,19 +25,29 @@ t.test('each refusal of a real server has a code and advice', async t => {
 
   const cases: readonly (readonly [string, Partial<PostgresOptions>, ErrorCode, RegExp])[] = [
     [server.url({ user: 'closed', password: 'x' }), {}, 'INVALID_CONFIGURATION', /user or password is wrong/],
-    [server.url({ user: 'closed' }), {}, 'INVALID_CONFIGURATION', /wants a password/],
-    [server.url({ user: 'nobody', password }), {}, 'INVALID_CONFIGURATION', /does not let this user in/],
+    [server.url({ user: 'closed' }), {}, 'INVALID_CONFIGURATION', /requires a password/],
+    [
+      server.url({ user: 'nobody', password }),
+      {},
+      'INVALID_CONFIGURATION',
+      /does not allow this user to connect/,
+    ],
     [server.url({ user: 'stranger', password }), {}, 'INVALID_CONFIGURATION', /pg_hba.conf/],
     [
       server.url({ database: 'nowhere', password }),
       {},
       'INVALID_CONFIGURATION',
-      /does not exist; make it with createdb/,
+      /does not exist; create it with createdb/,
     ],
     [server.url({ database: 'latin' }), {}, 'INVALID_CONFIGURATION', /encoding SQL_ASCII, .*allowed: UTF8/],
     [server.url({ database: 'readonly' }), {}, 'STORE_READ_ONLY', /name the primary/],
-    [server.url({ user: 'guest', database: 'bank' }), {}, 'STORE_READ_ONLY', /lacks a right; .*grant create/],
-    [`${server.connectionString}?sslmode=verify-full`, {}, 'INVALID_CONFIGURATION', /speaks no TLS/],
+    [
+      server.url({ user: 'guest', database: 'bank' }),
+      {},
+      'STORE_READ_ONLY',
+      /lacks a privilege; .*grant create/,
+    ],
+    [`${server.connectionString}?sslmode=verify-full`, {}, 'INVALID_CONFIGURATION', /does not support TLS/],
   ]
   for (const [connectionString, options, code, message] of cases) {
     const error = await openError({ connectionString, connectTimeoutMs: 20_000, ...options })
@@ -58,7 +68,7 @@ t.test('each refusal of a real server has a code and advice', async t => {
     t.strictSame(await guest.heads(), new Map(), 'who may only read can read')
     t.match(await errorOf(() => guest.append([deposit('a', 0, 'c')])), {
       code: 'STORE_READ_ONLY',
-      message: /lacks a right/,
+      message: /lacks a privilege/,
     })
     server.sql('drop table glyn.snapshots')
     t.match(await errorOf(() => owner.latestSnapshot({ type: 'a', id: 'b' })), {

@@ -10,13 +10,13 @@ import { binding } from './shared-appends.ts'
 t.test('options that are not allowed are named', async t => {
   const connectionString = `postgres://bank:${password}@db.example/bank`
   const cases: readonly (readonly [PostgresOptions, RegExp])[] = [
-    [{ connectionString: '' }, /connectionString is not one; allowed: postgres:/],
-    [{ connectionString: `mysql://bank:${password}@db/bank` }, /connectionString is not one/],
+    [{ connectionString: '' }, /connectionString is not a PostgreSQL URL; allowed: postgres:/],
+    [{ connectionString: `mysql://bank:${password}@db/bank` }, /connectionString is not a PostgreSQL URL/],
     [{ connectionString: `postgres://bank:${password}/@db/bank` }, /cannot be read; .*\/ is %2F/],
     [{ connectionString: `postgres://bank:12#${password}@db/bank` }, /cannot be read; .* # is %23/],
     [
       { connectionString: `postgres://bank:${password}@one:1,two:2,three/bank?port=1,2` },
-      /other ports than hosts/,
+      /different numbers of ports and hosts/,
     ],
     [{ connectionString, schema: 'Bank' }, /schema is "Bank"; allowed: 1 to 63 lower-case letters/],
     [{ connectionString, schema: 'pg_bank' }, /schema is "pg_bank"/],
@@ -35,7 +35,7 @@ t.test('options that are not allowed are named', async t => {
   await t.rejects(unusable.open(binding), { code: 'INVALID_CONFIGURATION' })
   await t.resolves(unusable.close(), 'a store that never opened can be closed')
   const missing = await openError({ connectionString: `${connectionString}?sslrootcert=/no/such/file` })
-  t.match(missing, { code: 'INVALID_CONFIGURATION', message: /ENOENT.*files of sslrootcert/ })
+  t.match(missing, { code: 'INVALID_CONFIGURATION', message: /ENOENT.*files for sslrootcert/ })
   t.notMatch(missing.message, new RegExp(password))
 })
 
@@ -55,17 +55,17 @@ t.test('the location names host, port, database and schema, and no secret', asyn
 
 t.test('what the database says has a code of ours and says what to do', async t => {
   const cases: readonly (readonly [string, ErrorCode, RegExp])[] = [
-    ['53100', 'STORE_FULL', /disk of the database is full; make room/],
+    ['53100', 'STORE_FULL', /disk of the database is full; free disk space/],
     ['25006', 'STORE_READ_ONLY', /a standby/],
     ['57P01', 'UNAVAILABLE', /may have been written/],
     ['25P04', 'UNAVAILABLE', /may have been written/],
     ['08006', 'UNAVAILABLE', /may have been written/],
     ['53300', 'UNAVAILABLE', /max_connections/],
-    ['57014', 'UNAVAILABLE', /took too long/],
-    ['40001', 'TRANSACTION_FAILED', /again and again/],
+    ['57014', 'UNAVAILABLE', /a statement timed out/],
+    ['40001', 'TRANSACTION_FAILED', /rolled back repeatedly/],
     ['XX001', 'STORE_CORRUPT', /restore a backup/],
     ['58030', 'EVENT_STORE_ERROR', /disk of the database failed/],
-    ['22021', 'EVENT_STORE_ERROR', /PostgreSQL refused/],
+    ['22021', 'EVENT_STORE_ERROR', /PostgreSQL returned an error/],
     ['EHOSTUNREACH', 'UNAVAILABLE', /firewalls/],
     ['SELF_SIGNED_CERT_IN_CHAIN', 'INVALID_CONFIGURATION', /sslrootcert=<file>/],
   ]

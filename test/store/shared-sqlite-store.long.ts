@@ -94,7 +94,7 @@ t.test('files that are none of ours are left alone', async t => {
   database.pragma('user_version = 99')
   database.close()
   for (const [path, code, message] of [
-    [foreign, 'STORE_FORMAT', /not one that nodes share/],
+    [foreign, 'STORE_FORMAT', /not a shared store of glyn-node/],
     [text, 'STORE_CORRUPT', /text\.db: the file is not a SQLite database/],
     [newer, 'STORE_FORMAT', /it has format 99; this version reads format 1/],
   ] as const) {

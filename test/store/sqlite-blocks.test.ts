@@ -439,11 +439,20 @@ t.test('an index that does not lead to what is in a block is found', t => {
   const seventh = (table: string, key: string): string =>
     `delete from ${table} where (${key}) = (select ${key} from ${table} limit 1 offset 7)`
   for (const [change, told] of [
-    [seventh('block_places', 'aggregate, sequence'), /no index leads to event \d+ of bank_account/],
-    [seventh('block_commands', 'hash, block'), /no index leads to command/],
-    ['update block_aggregates set last_sequence = last_sequence - 1 where number = 2', /leads to event/],
-    ['update block_places set block = block + 1 where aggregate = 2 and sequence > 5', /leads to event/],
-    ['insert into block_commands values (1, 1)', /have \d+ places and \d+ commands/],
+    [
+      seventh('block_places', 'aggregate, sequence'),
+      /event \d+ of bank_account\S* is missing from the index/,
+    ],
+    [seventh('block_commands', 'hash, block'), /command .*is missing from the index/],
+    [
+      'update block_aggregates set last_sequence = last_sequence - 1 where number = 2',
+      /event \d+ of .* is missing from the index/,
+    ],
+    [
+      'update block_places set block = block + 1 where aggregate = 2 and sequence > 5',
+      /event \d+ of .* is missing from the index/,
+    ],
+    ['insert into block_commands values (1, 1)', /have \d+ aggregate entries and \d+ commands/],
   ] as const) {
     other.exec('begin')
     t.ok(other.prepare(change).run().changes > 0, change)

@@ -148,7 +148,7 @@ t.test('a format that older releases refuse waits for the level of the cluster',
   setLevel.run('99')
   const refusal = {
     code: 'STORE_FORMAT',
-    message: /writes what level 99 allows; this version reads levels 1 to /,
+    message: /is at level 99; this version reads levels 1 to /,
   }
   t.throws(open, refusal)
   database.pragma('user_version = 3')
@@ -237,7 +237,7 @@ t.test('verify names the first entry whose content was changed, removed or repla
   t.equal(await change('select 1'), null)
   t.match(await change("update log set data = '{}' where idx = 400"), {
     index: 400,
-    reason: /does not fit its hash/,
+    reason: /does not match its hash/,
   })
   t.match(await change('update log set term = 9 where idx = 317'), { index: 317 })
   t.match(await change(`update log set command_id = 'x' where idx = 300`), { index: 300 })

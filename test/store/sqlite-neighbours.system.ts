@@ -24,7 +24,7 @@ async function neighbour(t: Test, path: string, what: 'read' | 'write') {
     name:
       process.platform === 'linux'
         ? new RegExp(`node \\(process ${child.pid}\\)`)
-        : /another program|a program/,
+        : /an unidentified program/,
     async leave() {
       child.process.kill('SIGKILL')
       await child.ended

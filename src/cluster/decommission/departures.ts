@@ -53,10 +53,7 @@ export function createDepartures(init: {
     start() {
       stop = repeat(clock, pollIntervalMs, () =>
         poll().catch((error: unknown) =>
-          log.warn(
-            { error: String(error) },
-            'cluster: a node that leaves could not be removed; trying again',
-          ),
+          log.warn({ error: String(error) }, 'cluster: a leaving node could not be removed; retrying'),
         ),
       )
     },

@@ -89,10 +89,13 @@ export function createLeaving(init: {
       if (isStopped)
         throw new GlynError(
           'SHUTTING_DOWN',
-          `node ${self} stops before it has left; it goes on when it is started again`,
+          `node ${self} is stopping before it has left; it continues to leave after a restart`,
         )
       if (cancellations > cancelledBefore)
-        throw new GlynError('INVALID_ARGUMENT', `node ${self} was told to stay after all`)
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `node ${self} is no longer leaving, because that was cancelled`,
+        )
       const answered = await init.survey.gather()
       known = new Map([...known, ...answered])
       const progress = progressOf(known, {
@@ -176,7 +179,7 @@ function progressOf(
   }
   const waitsFor = [...awaited].map(
     peerId =>
-      `node ${state.nodes.get(peerId)?.name ?? ''} (${peerId}) cannot be reached, and shall take replicas over`,
+      `node ${state.nodes.get(peerId)?.name ?? ''} (${peerId}) cannot be reached, but is needed to take over replicas`,
   )
   if (leaderless.length > 0) waitsFor.push(`partition ${leaderless.join(', ')} has no leader`)
   const { controllerTrouble } = from

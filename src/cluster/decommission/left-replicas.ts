@@ -78,7 +78,7 @@ export function createLeftReplicas(init: {
         continue
       passivatedAt.delete(partition)
       init.giveUp(partition)
-      log.info({ partition }, 'cluster: the log of a replica that moved away is deleted')
+      log.info({ partition }, 'cluster: deleted the log of a replica that moved to another node')
     }
     for (const partition of init.partitions().filter(isUnwanted)) {
       const status = init.statusOf(partition)
@@ -88,7 +88,7 @@ export function createLeftReplicas(init: {
       passivatedAt.set(partition, clock.now())
       log.info(
         { partition, leader: committed.leader, index: committed.index },
-        'cluster: a replica moved away from here',
+        'cluster: a replica moved to another node',
       )
     }
   }
@@ -97,7 +97,10 @@ export function createLeftReplicas(init: {
     start() {
       stop = repeat(clock, pollIntervalMs, () =>
         poll().catch((error: unknown) =>
-          log.warn({ error: String(error) }, 'cluster: replicas that moved away could not be looked after'),
+          log.warn(
+            { error: String(error) },
+            'cluster: replicas that moved to other nodes could not be cleaned up',
+          ),
         ),
       )
     },

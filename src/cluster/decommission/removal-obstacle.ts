@@ -74,15 +74,15 @@ export function removalObstacle(init: {
       targets.length === 0 || known.some(voters => targets.some(target => !isSameSet(voters, target)))
   }
   if (withoutQuorum.length > 0) {
-    const what = `without it no majority of the voters is left of partition ${formatPartitions(withoutQuorum)}`
+    const what = `without it, partition ${formatPartitions(withoutQuorum)} would lose its quorum`
     const text = isTransient
       ? `node ${peerId} is needed until replicas have moved: ${what} (glyn-node placement)`
-      : `node ${peerId} is needed: ${what}, for ever. Start the nodes that are down, or add nodes and wait until the ` +
-        'replicas have moved (glyn-node placement)'
+      : `node ${peerId} is needed: ${what} permanently. Start the nodes that are down, or add nodes and ` +
+        'wait until the replicas have moved (glyn-node placement)'
     return { text, isPassing: isTransient }
   }
   if (unanswered.length === 0) return null
-  const text = `whether node ${peerId} is needed is not known: no leader and no other replica answers for partition ${formatPartitions(unanswered)}`
+  const text = `cannot determine whether node ${peerId} is needed: no leader or other replica of partition ${formatPartitions(unanswered)} responds`
   return { text, isPassing: true }
 }
 

@@ -42,7 +42,7 @@ export function createTokensApi(init: {
     const allowed = [...tokens().keys()]
     throw new GlynError(
       'ENTITY_NOT_FOUND',
-      `there is no token ${JSON.stringify(name)}; there are: ${allowed.join(', ') || 'none'}`,
+      `there is no token ${JSON.stringify(name)}; existing tokens: ${allowed.join(', ') || 'none'}`,
       { details: { allowed } },
     )
   }
@@ -60,7 +60,7 @@ export function createTokensApi(init: {
     if (!isInTime)
       throw new GlynError(
         'TIMEOUT',
-        `the tokens were changed, and this node has not heard of it within ${timeoutMs} ms`,
+        `the tokens were changed, but the change did not reach this node within ${timeoutMs} ms`,
       )
   }
 
@@ -75,13 +75,13 @@ export function createTokensApi(init: {
       const taken = (): GlynError =>
         new GlynError(
           'INVALID_ARGUMENT',
-          `there is a token ${JSON.stringify(name)} already; allowed: another name, or this one after it was revoked`,
+          `a token ${JSON.stringify(name)} already exists. Choose another name, or revoke that token first`,
         )
       if (known !== undefined && !isExpired(known, created)) throw taken()
       if (known === undefined && tokens().size >= tokensMax)
         throw new GlynError(
           'INVALID_ARGUMENT',
-          `there are ${tokensMax} tokens, which is the most; revoke some first`,
+          `the limit of ${tokensMax} tokens is reached; revoke some first`,
         )
       const secret = `${secretPrefix}${randomBytes(secretBytes).toString('base64url')}`
       const token: AccessToken = {
@@ -109,7 +109,7 @@ export function createTokensApi(init: {
       if (new Set([...known.may, ...may]).size > rightsMax)
         throw new GlynError(
           'INVALID_ARGUMENT',
-          `a token has at most ${rightsMax} rights; \`*\` in one stands for any characters`,
+          `a token has at most ${rightsMax} permissions; use \`*\` in a permission to match any characters`,
         )
       const isKnown = (): boolean => {
         const now = tokens().get(name)
@@ -135,13 +135,13 @@ function checkRights(may: unknown): void {
   )
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `may is ${showValue(may)}; allowed: a list of 1 to ${rightsMax} rights, such as ["query balance"]`,
+      `may is ${showValue(may)}; allowed: a list of 1 to ${rightsMax} permissions, such as ["query balance"]`,
     )
   parseRights(may as readonly string[])
 }
 
 function checkExpires(expires: string, created: string): string {
-  const allowed = 'a time to come in ISO 8601, such as 2030-01-31T00:00:00Z'
+  const allowed = 'a future time in ISO 8601, such as 2030-01-31T00:00:00Z'
   const time = new Date(checkMoment('expires', expires, allowed)).toISOString()
   // ISO 8601 strings sort chronologically.
   if (time > created) return time

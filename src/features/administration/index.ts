@@ -31,7 +31,10 @@ export function startAdministration(
   return {
     async keepCluster() {
       if (membership.refusal() === null)
-        throw new GlynError('INVALID_ARGUMENT', 'this cluster takes commands already: nothing to change')
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          'this cluster already accepts commands, so there is nothing to change',
+        )
       await membership.keepCluster()
     },
     async changeSettings(input) {

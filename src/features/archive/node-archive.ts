@@ -26,7 +26,7 @@ export async function openArchive(
   if (shared === undefined) return await openObjectStore(location)
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `archive is ${location}, and the events rest in ${shared.location}, not on the nodes; allowed: the backups of that database`,
+    `archive is ${location}, but the events are in the shared store ${shared.location}. Omit --archive, and use the backups of that database`,
   )
 }
 
@@ -43,26 +43,26 @@ export function checkKeepLocal(
   if (keepLocalMs === undefined) {
     if (archiveAlone)
       refuse(
-        'archiveAlone is true, and all events stay on this node; allowed: with keepLocalMs (--keep-local 30d), or left out',
+        'archiveAlone is true, but all events stay on this node. Add keepLocalMs (--keep-local 30d), or omit archiveAlone',
       )
     return
   }
   if (!Number.isSafeInteger(keepLocalMs) || keepLocalMs <= 0)
     refuse(
-      `keepLocalMs is ${typeof keepLocalMs === 'string' ? JSON.stringify(keepLocalMs) : keepLocalMs}; allowed: a whole number of milliseconds above 0, such as 30 * 86_400_000, or left out`,
+      `keepLocalMs is ${typeof keepLocalMs === 'string' ? JSON.stringify(keepLocalMs) : keepLocalMs}; allowed: a whole number of milliseconds above 0, such as 30 * 86_400_000`,
     )
   const is = `keepLocalMs (--keep-local) is ${formatDuration(keepLocalMs)}`
   if (shared !== undefined)
-    refuse(`${is}, and the events rest in ${shared.location}, not on the nodes; allowed: left out`)
+    refuse(`${is}, but the events are in the shared store ${shared.location}. Omit keepLocalMs`)
   if (dataDirectory === null)
-    refuse(`${is}, and the events rest in memory; allowed: with a data directory, or left out`)
+    refuse(`${is}, but the events are kept in memory. Use a data directory, or omit keepLocalMs`)
   if (archive === undefined)
     refuse(
-      `${is}, and there is no archive to leave old events to; allowed: with archive (--archive file:///mnt/archive), or left out`,
+      `${is}, but there is no archive to offload old events to. Add archive (--archive file:///mnt/archive), or omit keepLocalMs`,
     )
   if (compressAfter === undefined)
     refuse(
-      `${is}, and only compressed events can leave; allowed: with compressAfter (--compress-after 1000000), or left out`,
+      `${is}, but only compressed events can be offloaded. Add compressAfter (--compress-after 1000000), or omit keepLocalMs`,
     )
 }
 
@@ -73,9 +73,9 @@ export function checkKeepLocal(
 export function checkNothingOffloaded(store: LocalStore, settings: ClusterSettings | undefined): void {
   const partitions = Array.from({ length: settings?.partitions ?? 0 }, (_, index) => index + 1)
   if (partitions.every(partition => store.archivable?.lastArchived(partition) === undefined)) return
-  const location = readSeenArchive(store) ?? '<its place>'
+  const location = readSeenArchive(store) ?? '<location>'
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `archive is missing, and old events of ${store.location} rest in an archive only; allowed: --archive ${location}, or a copy of it. For a node with all events, replace this one with an empty one without --keep-local`,
+    `archive is missing, but old events of ${store.location} were offloaded to an archive. Start the node with --archive ${location}, or with a copy of that archive. To keep all events locally, replace this node with an empty one without --keep-local`,
   )
 }

@@ -135,5 +135,5 @@ export const restorePointWarnings = ({
   restorePoint?.isMade === true
     ? []
     : [
-        `It is without a restore point, because ${restorePoint?.why ?? 'an earlier release made it'}: after a restore, a command of a process may be missing, and a unique value may have two holders`,
+        `It has no restore point, because ${restorePoint?.why ?? 'an earlier release made it'}: after a restore, a command of a process manager may be missing, and a unique value may have two holders`,
       ]

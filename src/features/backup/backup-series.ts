@@ -36,7 +36,7 @@ export function nameBackup(path: string, timeMs: number): BackupName {
   const [folder, name] = isFolder ? [path, nameInFolder] : [dirname(path), basename(path)]
   const misplaced = Object.keys(placeholders).find(placeholder => folder.includes(placeholder))
   if (misplaced !== undefined)
-    throw new GlynError('INVALID_ARGUMENT', `${path}: ${misplaced} is allowed in the name of the file only`)
+    throw new GlynError('INVALID_ARGUMENT', `${path}: ${misplaced} is allowed only in the file name`)
   const iso = new Date(timeMs).toISOString()
   let file = name
   let pattern = escapeRegExp(name)
@@ -91,7 +91,7 @@ export async function pruneBackups(
       if (isPartial) partialFiles.push(path)
       else found.push({ path, header, hasGaps: await hasGaps(path) })
     } catch (error) {
-      problems.push(`${path} stays: ${messageOf(error)}`)
+      problems.push(`${path} was kept: ${messageOf(error)}`)
     }
   }
   found.sort((one, other) => (one.header.takenAt < other.header.takenAt ? 1 : -1))

@@ -28,7 +28,7 @@ export function createNoteBackup({
     const timeMs = checkMoment('takenAt', takenAt, 'a time, such as 2026-12-24T04:00:00Z')
     const latestMs = clock.wallTime() + clockSkewMsMax
     if (timeMs > latestMs) {
-      const text = `takenAt is ${takenAt}; allowed: a time in the past. The clock of this node says ${new Date(clock.wallTime()).toISOString()}`
+      const text = `takenAt is ${takenAt}; allowed: a time in the past. The time on this node is ${new Date(clock.wallTime()).toISOString()}`
       throw new GlynError('INVALID_ARGUMENT', text)
     }
     const backup = { takenAt: new Date(timeMs).toISOString(), isRepeated: isRepeated === true }

@@ -100,7 +100,11 @@ class BackupParser {
   finish(error: FramingError | null): void {
     if (error !== null) throw this.#damaged(error.offset, reasons[error.type], this.#nextPosition())
     if (this.#state.type !== 'ended')
-      throw this.#damaged(this.#bytesRead, 'the backup is cut off: its end is missing', this.#nextPosition())
+      throw this.#damaged(
+        this.#bytesRead,
+        'the backup is truncated: its end is missing',
+        this.#nextPosition(),
+      )
   }
 
   #dispatch(frame: Frame): BackupPart {
@@ -109,7 +113,7 @@ class BackupParser {
     if (!frame.isChecksumValid)
       throw this.#damaged(
         frame.offset,
-        'its checksum is another',
+        'its checksum does not match',
         state.type === 'header' ? {} : this.#findFault(frame),
       )
     if (frame.kind === 'error') throw fromErrorBody(this.#parse<ErrorBody>(frame))
@@ -117,7 +121,7 @@ class BackupParser {
     if (state.type === 'body' && frame.kind === 'entries') return this.#takeEntries(frame, state)
     if (state.type === 'body' && frame.kind === 'gap') return this.#takeGap(frame, state)
     if (state.type === 'body' && frame.kind === 'end') return this.#takeEnd(frame, state)
-    throw this.#damaged(frame.offset, 'it is no frame that belongs there', this.#nextPosition())
+    throw this.#damaged(frame.offset, 'unexpected frame', this.#nextPosition())
   }
 
   #parse<T>(frame: Frame): T {
@@ -157,14 +161,14 @@ class BackupParser {
     }
     const { partition, entries } = group
     if (partition !== expected.partition && header.isMixed !== true)
-      throw this.#damaged(frame.offset, `partition ${partition} stands in its place`, expected)
+      throw this.#damaged(frame.offset, `found partition ${partition} instead`, expected)
     for (const entry of entries) {
       const { index, hash } = this.#chainEndOf(partition)
       const at = { partition, index: index + 1 }
       if (entry.index !== index + 1)
-        throw this.#damaged(frame.offset, `index ${entry.index} stands in its place`, at)
+        throw this.#damaged(frame.offset, `found index ${entry.index} instead`, at)
       if (!isSame(hashEntry(hash, entry), entry.hash))
-        throw this.#damaged(frame.offset, 'its content, or the entry before it, does not fit its hash', at)
+        throw this.#damaged(frame.offset, 'its content, or the entry before it, does not match its hash', at)
       this.#chainEnds.set(partition, { index: entry.index, hash: entry.hash })
       this.#counts.entries += 1
       if (!this.#skipsContent) this.#addContent(partition, entry)
@@ -189,7 +193,7 @@ class BackupParser {
     const { partition, firstIndex, lastIndex } = gap
     const index = this.#chainEndOf(partition).index + 1
     if (firstIndex !== index || !(lastIndex >= firstIndex && lastIndex <= (heads.get(partition) ?? 0)))
-      throw this.#damaged(frame.offset, `a gap from ${firstIndex} to ${lastIndex} does not fit there`, {
+      throw this.#damaged(frame.offset, `unexpected gap from ${firstIndex} to ${lastIndex}`, {
         partition,
         index,
       })
@@ -215,13 +219,13 @@ class BackupParser {
       const chainEnd = this.#chainEndOf(partition)
       const at = { partition, index: chainEnd.index + 1 }
       if (chainEnd.index !== index || (index > 0 && Buffer.from(chainEnd.hash).toString('hex') !== hash))
-        throw this.#damaged(frame.offset, `the partition ends there, and should end at ${index}`, at)
+        throw this.#damaged(frame.offset, `the partition ends here, but should end at ${index}`, at)
     }
     const token = formatToken(new Map(end.partitions.map(({ partition, index }) => [partition, index])))
     if (token !== header.token)
-      throw this.#damaged(frame.offset, `it ends at ${token}, and should end at ${header.token}`)
+      throw this.#damaged(frame.offset, `it ends at ${token}, but should end at ${header.token}`)
     if (end.sha256 !== this.#sha256.digest('hex'))
-      throw this.#damaged(frame.offset, 'the hash of the whole file is another')
+      throw this.#damaged(frame.offset, 'the hash of the whole file does not match')
     this.#state = { ...body, type: 'ended' }
     const bytes = frame.offset + frame.bytes.length
     const summary = { ...header, bytes, ...this.#counts, hash: this.#content.text() }
@@ -252,9 +256,9 @@ class BackupParser {
 }
 
 const reasons: Readonly<Record<FramingError['type'], string>> = {
-  magic: 'it does not begin as a backup of glyn-node',
-  cut: 'the backup is cut off there',
-  length: 'it is no frame: its length is damaged',
+  magic: 'it does not have the header of a glyn-node backup',
+  cut: 'the backup is truncated here',
+  length: 'the length of the frame is damaged',
 }
 
 const isSame = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0

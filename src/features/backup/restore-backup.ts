@@ -105,7 +105,7 @@ async function begin(directory: string, name: string): Promise<void> {
   const found = (await readdir(directory)).filter(file => !isLockFile(file) && file !== 'lost+found')
   if (found.includes(restoringName)) await clear(directory)
   else if (found.length > 0) {
-    const text = `${directory} is not empty: it holds ${found.slice(0, 3).join(', ')}; a restore makes a new data directory`
+    const text = `${directory} is not empty: it contains ${found.slice(0, 3).join(', ')}. Restore into a new or empty directory`
     throw new GlynError('INVALID_ARGUMENT', text)
   }
   const mark = await open(join(directory, restoringName), 'w', 0o600)
@@ -128,7 +128,7 @@ async function rollBack(directory: string, log: Log): Promise<void> {
     await clear(directory)
     await finish(directory)
   } catch (error) {
-    log.warn({ error: String(error) }, `restore: what was made in ${directory} could not be taken away`)
+    log.warn({ error: String(error) }, `restore: the incomplete files in ${directory} could not be removed`)
   }
 }
 
@@ -241,7 +241,7 @@ export async function fillStore(
       }
     }
   }
-  throw new GlynError('FILE_DAMAGED', `${name}: it has no end`)
+  throw new GlynError('FILE_DAMAGED', `${name}: its end is missing`)
 }
 
 /**

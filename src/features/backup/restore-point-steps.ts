@@ -68,7 +68,10 @@ export function createStepRunner({
   function find(partition: number, name: string): Closing & { readonly closed: ClosedPartition } {
     const closing = closings.get(partition)
     if (closing?.name === name && closing.closed !== undefined) return { ...closing, closed: closing.closed }
-    throw new GlynError('UNAVAILABLE', `partition ${partition} was open again too early`)
+    throw new GlynError(
+      'UNAVAILABLE',
+      `partition ${partition} was reopened before the restore point was complete`,
+    )
   }
 
   const steps: Readonly<Record<Step, (partition: number, name: string) => Promise<number>>> = {

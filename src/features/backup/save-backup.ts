@@ -26,7 +26,7 @@ export async function saveBackup(
   if (existsSync(file))
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `${file} is there already; name another file, or one with {date} in its name, or a folder`,
+      `${file} already exists. Choose another file, a name with {date}, or a folder`,
     )
   const part = partOf(file)
   let created: BigIntStats | undefined
@@ -45,7 +45,7 @@ export async function saveBackup(
       if (!(await isSameFile(part, created)) || existsSync(file))
         throw new GlynError(
           'INVALID_ARGUMENT',
-          `${file}: another one writes a backup there; name another file`,
+          `${file}: another backup is being written there. Choose another file`,
         )
       await handle.close()
       await rename(part, file)
@@ -96,5 +96,5 @@ export async function readToEnd(
     if (header !== null) options.onProgress?.(header, count)
   }
   if (summary !== null) return summary
-  throw new GlynError('FILE_DAMAGED', `${name}: it has no end`)
+  throw new GlynError('FILE_DAMAGED', `${name}: its end is missing`)
 }

@@ -40,7 +40,7 @@ export async function* writeBackup(init: {
   if (sharedStoreLocation !== null) {
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `the events rest in ${sharedStoreLocation}, and not on the nodes; allowed: the backup of that database, or glyn-node export`,
+      `the events are in the shared store ${sharedStoreLocation}, not on the nodes. Back up that database, or use glyn-node export`,
     )
   }
   const partitions = Array.from({ length: init.settings().partitions }, (_, index) => index + 1)

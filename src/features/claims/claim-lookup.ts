@@ -72,7 +72,7 @@ export function createClaimLookup(needs: ClaimLookupNeeds, signal: AbortSignal):
       for (const partition of needs.dataPartitions()) {
         const head = heads.get(partition)
         if (head === undefined)
-          throw new GlynError('UNAVAILABLE', `how far partition ${partition} is is not known yet`)
+          throw new GlynError('UNAVAILABLE', `the head of partition ${partition} is not known yet`)
         const afterIndex = Math.floor((head * ((partition + round) % samplePointsMax)) / samplePointsMax)
         const range = { afterIndex, limit: 1, filter: { aggregateTypes: [type] } }
         const { events } = await feed.read(partition, range, { signal })

@@ -58,7 +58,7 @@ export function createClaimRegisters(init: {
     } catch (cause) {
       // A leader rejects these commands only if it does not know yet that this node is a member.
       if (!hasCode(cause, 'INVALID_ARGUMENT')) throw cause
-      throw new GlynError('UNAVAILABLE', `what is claimed cannot be reserved yet: ${cause.message}`, {
+      throw new GlynError('UNAVAILABLE', `the unique values cannot be reserved yet: ${cause.message}`, {
         cause,
       })
     }

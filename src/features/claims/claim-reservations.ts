@@ -79,25 +79,25 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
     }
     if (!isUnderWay) await advanceMarker(before)
     const why = hasCodeChanged
-      ? 'its `claims` are others now'
+      ? 'its `claims` function has changed'
       : unreserved === undefined
-        ? 'a node began to reserve its unique values anew, and none has ended that yet'
-        : `${type}/${unreserved.id} holds a unique value that is not reserved as \`claims\` says it now`
+        ? 'an earlier rebuild of its reservations has not finished'
+        : `${type}/${unreserved.id} holds a unique value that is not reserved under the current \`claims\``
     log.warn(
       { type },
-      `${type}: ${why}. All of this type are reserved anew; until then, commands that take one wait`,
+      `${type}: ${why}. The reservations of this type are being rebuilt; until then, commands that claim a value wait`,
     )
     const { count, pairs } = await reserver.reserveAll(type, reserved => {
       check.reserved = reserved
     })
     const stillUnreserved = await lookup.findUnreserved(definition)
     if (stillUnreserved !== undefined) {
-      const text = `${type}/${stillUnreserved.id} is led by a node with another \`claims\`; start all nodes with the same file`
+      const text = `${type}/${stillUnreserved.id} is led by a node with a different \`claims\` function; start all nodes with the same file`
       throw new GlynError('UNAVAILABLE', text)
     }
     // This is rejected if another node finished first.
     await advanceMarker(isUnderWay ? before : before + 1, { code, count, pairs })
-    log.info({ type }, `${type}: what ${check.reserved} aggregates hold is reserved`)
+    log.info({ type }, `${type}: reserved the unique values of ${check.reserved} aggregates`)
     if (count > 0)
       log.error(
         { type, conflicts: count },
@@ -133,8 +133,8 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
       const check = known === undefined || clock.now() >= known.retryAtMs ? begin(definition) : known
       const why = (): string =>
         check.reserved === null
-          ? `it is being looked whether what ${type} aggregates hold is reserved`
-          : `what ${type} aggregates hold is reserved anew, because their \`claims\` has changed or they are older: ${check.reserved} so far`
+          ? `the reservations of ${type} aggregates are being checked`
+          : `the reservations of ${type} aggregates are being rebuilt, because their \`claims\` function is new or has changed: ${check.reserved} so far`
       try {
         await withHardDeadline(clock, waitMs, () => check.result, {
           late: () => new GlynError('UNAVAILABLE', why()),
@@ -143,7 +143,7 @@ export function createClaimReservations(needs: ClaimReservationsNeeds): ClaimRes
       } catch (cause) {
         if (hasCode(cause, 'UNAVAILABLE')) throw cause
         const text = messageOf(cause)
-        throw new GlynError('UNAVAILABLE', `${why()}; it failed and is tried again: ${text}`, { cause })
+        throw new GlynError('UNAVAILABLE', `${why()}; that failed and will be retried: ${text}`, { cause })
       }
     },
     stop() {

@@ -87,7 +87,7 @@ export function trackDuplicateClaims(
           conflicts = found.flat()
         },
         // Keep the previous result until the next check.
-        (error: unknown) => log.debug({}, `claims: it is not known who holds the same: ${String(error)}`),
+        (error: unknown) => log.debug({}, `claims: the check for duplicate values failed: ${String(error)}`),
       )
       .finally(() => {
         nextCheckAtMs = clock.now() + recheckIntervalMs

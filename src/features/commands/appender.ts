@@ -88,7 +88,9 @@ export function createAppender(init: {
     const giveUp = (): void =>
       settle(one, () =>
         reject(
-          new GlynError('TIMEOUT', 'the caller gave up before the answer came', { cause: signal?.reason }),
+          new GlynError('TIMEOUT', 'the caller gave up before the response arrived', {
+            cause: signal?.reason,
+          }),
         ),
       )
     if (signal?.aborted === true) giveUp()
@@ -177,8 +179,8 @@ export function createAppender(init: {
       if (count + checked.length > waitingMax || bytes + more > waitingBytesMax) {
         throw new GlynError(
           'OVERLOADED',
-          `${count} appends of ${bytes} bytes wait on this node and ${checked.length} of ${more} bytes come; ` +
-            `allowed: ${waitingMax} of ${waitingBytesMax} bytes`,
+          `${count} appends of ${bytes} bytes are waiting on this node, and the call adds ${checked.length} ` +
+            `of ${more} bytes; allowed: ${waitingMax} of ${waitingBytesMax} bytes`,
         )
       }
       return await Promise.all(checked.map(one => enqueue(one, options)))

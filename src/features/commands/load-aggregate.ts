@@ -47,7 +47,7 @@ export function createLoadApi(needs: LoadNeeds): Pick<NodeApi, 'loadAggregate' |
       const left = Math.ceil(until - clock.now())
       if (left <= 0) {
         const text = `the events of ${aggregateName(aggregate)} could not be read within ${timeoutMs} ms`
-        throw new GlynError('TIMEOUT', `${text}; a longer timeoutMs allows more`)
+        throw new GlynError('TIMEOUT', `${text}; increase timeoutMs`)
       }
       return await router.route({
         partition,
@@ -100,8 +100,8 @@ export function createLoadApi(needs: LoadNeeds): Pick<NodeApi, 'loadAggregate' |
       }
       if (isCut || events.length === replayPageEvents) continue
       if ('timeMs' in point || loaded.sequence === last) return loaded
-      const text = `at is ${last}, and ${aggregateName({ type, id })} is at sequence ${loaded.sequence}`
-      throw new GlynError('INVALID_ARGUMENT', `${text}; allowed: 1 to that one, or a moment`)
+      const text = `at is ${last}, but ${aggregateName({ type, id })} is at sequence ${loaded.sequence}`
+      throw new GlynError('INVALID_ARGUMENT', `${text}; allowed: 1 to that sequence, or a time`)
     }
   }
 
@@ -143,7 +143,7 @@ const isCarryTombstone = ({ type, data }: StoredEvent): boolean =>
 const removedBefore = ({ aggregateType, aggregateId, timeMs }: StoredEvent, first: number): GlynError =>
   new GlynError(
     'INVALID_ARGUMENT',
-    `at names a state of ${aggregateName({ type: aggregateType, id: aggregateId })} whose events are removed; allowed: from ${first} on, or from ${new Date(timeMs).toISOString()}`,
+    `at refers to a state of ${aggregateName({ type: aggregateType, id: aggregateId })} whose events were removed; allowed: sequence ${first} or later, or a time from ${new Date(timeMs).toISOString()}`,
   )
 
 /** A point in an aggregate's history, by sequence or by time: `--at 3`, `?at=2026-03-01T12:00Z`. */
@@ -154,6 +154,6 @@ function parseHistoryPoint(at: unknown): HistoryPoint {
   const text = typeof at === 'number' ? String(at) : at
   if (typeof text === 'string' && /^\d{1,15}$/.test(text) && Number(text) > 0)
     return { sequence: Number(text) }
-  const allowed = 'a sequence from 1 on, or the text of a moment, such as 2026-03-01T12:00Z'
+  const allowed = 'a sequence of 1 or more, or a time as a string, such as 2026-03-01T12:00Z'
   return { timeMs: checkMoment('at', at, allowed) }
 }

@@ -14,7 +14,7 @@ const bounds = { max: 1000, leaseMs: 3_600_000, maxAttempts: 1_000_000 } as cons
 /** A validated definition, with its defaults filled in. */
 export type WantedConsumer = Required<Omit<NewConsumer, 'order'>> & Pick<NewConsumer, 'order'>
 
-export const allowedFrom = 'start, now, a token, or a time as 2026-12-24T18:00:00Z'
+export const allowedFrom = 'start, now, a position token, or a time such as 2026-12-24T18:00:00Z'
 
 export const invalid = (field: string, found: unknown, allowed: string): GlynError =>
   new GlynError(
@@ -35,7 +35,7 @@ export function checkNew(
   if (typeof from !== 'string' || from === '') throw invalid('from', from, allowedFrom)
   if (isTime(from)) {
     if (checkMoment('consumer: from', from, allowedFrom) > nowMs)
-      throw invalid('from', from, `${allowedFrom}, and no time that is to come`)
+      throw invalid('from', from, `${allowedFrom}, but not in the future`)
   } else if (from !== 'start' && from !== 'now') checkToken(from, partitions)
   const { aggregateTypes: _, eventTypes: __, ...more } = Object(filter) as EventFilter
   if (typeof filter !== 'object' || filter === null || Array.isArray(filter) || Object.keys(more).length > 0)

@@ -116,9 +116,7 @@ export function createConsumerLeaders(needs: ConsumerLeadersNeeds): ConsumerLead
       // A final attempt with too little time would only hide the real cause.
       if (clock.now() + retryDelayMs >= untilMs)
         throw noLeader(
-          'name' in body
-            ? `${('kind' in body && body.kind) || 'consumer'} ${body.name}`
-            : 'what was left behind',
+          'name' in body ? `${('kind' in body && body.kind) || 'consumer'} ${body.name}` : 'left-behind',
           failure,
           `, for partition ${[...missing].join(', ')}`,
         )

@@ -87,7 +87,7 @@ export function createConsumerList(needs: ConsumerListNeeds): ConsumerList {
       const { byName } = await load({})
       if (Object.hasOwn(byName, name) && byName[name] !== undefined) return byName[name]
       const allowed = Object.keys(byName).sort()
-      const text = `no consumer ${JSON.stringify(name)}; there are: ${allowed.join(', ') || 'none'}. Create it first`
+      const text = `no consumer ${JSON.stringify(name)}; existing consumers: ${allowed.join(', ') || 'none'}. Create it first`
       throw new GlynError('ENTITY_NOT_FOUND', text, { details: { allowed } })
     },
     async change(command, { timeoutMs = callTimeoutMs, signal }) {

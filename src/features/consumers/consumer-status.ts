@@ -33,7 +33,7 @@ export async function listStatuses(
   const found = await Promise.all(
     leaders.peers().map(peerId =>
       leaders.ask(peerId, 'report', {}, timeoutMs).catch((error: unknown): Answer<'report'> => {
-        log.debug({ peerId, error: String(error) }, 'consumers: a leader does not say how far they are')
+        log.debug({ peerId, error: String(error) }, 'consumers: a leader did not report their progress')
         return {}
       }),
     ),

@@ -41,7 +41,8 @@ export function createManagementApi(
   async function statusOf(name: string): Promise<ConsumerStatus> {
     await list.find(name)
     const found = (await listStatuses(needs, callTimeoutMs)).find(status => status.name === name)
-    if (found === undefined) throw new GlynError('ENTITY_NOT_FOUND', `consumer ${name} was removed meanwhile`)
+    if (found === undefined)
+      throw new GlynError('ENTITY_NOT_FOUND', `consumer ${name} was removed during the call`)
     return found
   }
 
@@ -52,7 +53,7 @@ export function createManagementApi(
     if (!canPark({ level: () => needs.state().level }))
       throw new GlynError(
         'UNAVAILABLE',
-        `consumer ${name}: backfill has to wait until all members run 0.4.0, and the level of the cluster has risen`,
+        `consumer ${name}: backfill is not available until all members run 0.4.0 or newer, and the cluster level has risen`,
       )
   }
 
@@ -64,11 +65,11 @@ export function createManagementApi(
     if (parked > 0)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `consumer ${name} has parked ${parked === 1 ? 'an event' : `${parked} events`}, and would forget that: retry or drop it first`,
+        `consumer ${name} has parked ${parked === 1 ? 'an event' : `${parked} events`}, which the reset would discard. Retry or drop its parked events first`,
       )
     if (token !== undefined) return token
     const where = unknown.length === 0 ? 'a node runs an earlier release' : `partition ${unknown.join(', ')}`
-    throw new GlynError('UNAVAILABLE', `consumer ${name}: nobody says how far it is: ${where}`)
+    throw new GlynError('UNAVAILABLE', `consumer ${name}: its checkpoint is not known: ${where}`)
   }
 
   /** Enables the global order. Throws if it is unavailable, or while a member does not support it. */
@@ -111,13 +112,17 @@ export function createManagementApi(
       if (differing === null) return await statusOf(name)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `consumer ${name} exists with ${differing}: it keeps what it was created with. Take another name, or remove it first`,
+        `consumer ${name} already exists with ${differing}. Choose another name, or remove the consumer first`,
       )
     },
     async reset(name, change, options = {}) {
       const { from, filter, backfill } = Object(change) as typeof change
       if (from === undefined && filter === undefined)
-        throw invalid('from', undefined, `${allowedFrom}; or only a filter, to go on where it is`)
+        throw invalid(
+          'from',
+          undefined,
+          `${allowedFrom}; or only a filter, to continue from the current checkpoint`,
+        )
       const found = await list.find(name)
       refuseProjection(found)
       const { maxAttempts, ...known } = found
@@ -126,7 +131,7 @@ export function createManagementApi(
         throw invalid(
           'backfill',
           backfill,
-          'only without an order: earlier events would come after later ones',
+          'only without an order, because earlier events would arrive after later ones',
         )
       if (backfill !== undefined) checkBackfill(name, { from, filter })
       if (from === undefined) checkBackfillDone(known, position)
@@ -159,6 +164,6 @@ function checkBackfillDone(
   if ([...parseToken(through)].some(([partition, index]) => (positions.get(partition) ?? 0) < index))
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `consumer ${name} is still getting what it has missed: let it come to the end of that first, or say with from where it begins`,
+      `consumer ${name} is still backfilling. Wait until it has finished, or set from to choose a new start`,
     )
 }

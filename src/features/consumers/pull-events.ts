@@ -54,7 +54,10 @@ export function createPullApi(needs: PullNeeds): Pick<ConsumersApi, 'pull' | 'ac
         } catch (error) {
           if (hasCode(error, 'ENTITY_NOT_FOUND') || signal?.aborted === true) throw error
           failure = error
-          log.debug({ consumer: name, peerId, error: String(error) }, 'consumers: a leader was asked in vain')
+          log.debug(
+            { consumer: name, peerId, error: String(error) },
+            'consumers: a request to a leader failed',
+          )
         }
       }
       const leftMs = untilMs - clock.now()
@@ -75,7 +78,7 @@ export function createPullApi(needs: PullNeeds): Pick<ConsumersApi, 'pull' | 'ac
     if (!(partition >= 1 && partition <= partitions))
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `lease is ${JSON.stringify(lease) ?? 'missing'}; allowed: what came with the events`,
+        `lease is ${JSON.stringify(lease) ?? 'missing'}; allowed: the lease that was returned with the events`,
       )
     const options = { timeoutMs: checkPositive('timeoutMs', timeoutMs ?? callTimeoutMs), signal }
     await leaders.settle({ name, partition, lease, settlement }, options)

@@ -104,7 +104,7 @@ export function createFailuresApi(needs: FailuresNeeds): FailuresApi {
     if (!found.some(isAny) && 'of' in selection) {
       const { kind, name, of } = selection
       const missing = silent.length === 0 ? '' : `; ${silent.join(', ')} did not answer`
-      const text = `${kind} ${name} has nothing of ${JSON.stringify(of)} to ${action}, or it is handled already${missing}`
+      const text = `${kind} ${name} has no failure of ${JSON.stringify(of)} to ${action}; it may have been handled already${missing}`
       throw new GlynError('ENTITY_NOT_FOUND', text)
     }
     return { handled, dropped, failed, nodes, silent }
@@ -161,6 +161,6 @@ function checkFailures(input: FailureSelection): FailureSelection {
   if (!kinds.includes(kind))
     throw new GlynError('INVALID_ARGUMENT', `kind is ${JSON.stringify(kind)}; allowed: ${kinds.join(', ')}`)
   if (typeof name !== 'string' || name === '')
-    throw new GlynError('INVALID_ARGUMENT', `name is ${JSON.stringify(name)}; allowed: that of a ${kind}`)
+    throw new GlynError('INVALID_ARGUMENT', `name is ${JSON.stringify(name)}; allowed: the name of a ${kind}`)
   return { kind, name, ...checkSelection(chosen, 'an entry, or the id of an aggregate') }
 }

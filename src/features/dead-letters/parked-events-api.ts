@@ -29,7 +29,7 @@ export function createParkedEventsApi(
     if (handled > 0 || 'all' in chosen) return { handled }
     throw new GlynError(
       'ENTITY_NOT_FOUND',
-      `${kind ?? 'consumer'} ${name} has parked nothing of ${JSON.stringify(chosen.of)}, or it is handled again now`,
+      `${kind ?? 'consumer'} ${name} has no parked event that matches ${JSON.stringify(chosen.of)}, or it is already being retried`,
     )
   }
 

@@ -82,7 +82,7 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
     if (opened?.isErased === true)
       throw new GlynError(
         'KEY_UNAVAILABLE',
-        `the command ${entry} was forgotten with the data of its event, or its key is not on this node; drop it if it was forgotten`,
+        `the command ${entry} was erased with the data of its event, or its key is not on this node; drop it if it was erased`,
       )
     const { sends, waits } = (opened ?? step?.data ?? {}) as Partial<Reacted>
     const sent = sends?.[ordinal]

@@ -30,7 +30,7 @@ export async function retryAfterReload(
       break
     } catch (error) {
       if (signal.aborted) return
-      const text = `process ${name}: events that it failed at are not told again yet: ${String(error)}`
+      const text = `process ${name}: its parked events could not be retried yet: ${String(error)}`
       log.debug({ process: name, attempt }, text)
       if (attempt === attemptsMax) {
         log.warn({ process: name }, `${text}; glyn-node processes retry ${name} --all`)
@@ -40,8 +40,5 @@ export async function retryAfterReload(
     }
   }
   if (retried > 0)
-    log.info(
-      { process: name, told: retried },
-      `process ${name}: told again of ${retried} events that it had failed at`,
-    )
+    log.info({ process: name, told: retried }, `process ${name}: retried ${retried} parked events`)
 }

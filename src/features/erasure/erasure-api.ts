@@ -77,7 +77,8 @@ export function createErasureApi(
   }: ReadOptions & { readonly forget: boolean }): Promise<LostKeys> {
     const find = (ending: AbortSignal): Promise<LostKeys> => erasure.lostKeys.find({ forget, signal: ending })
     return await withHardDeadline(clock, checkPositive('timeoutMs', timeoutMs), find, {
-      late: () => new GlynError('TIMEOUT', `the history could not be read for keys within ${timeoutMs} ms`),
+      late: () =>
+        new GlynError('TIMEOUT', `the history could not be scanned for keys within ${timeoutMs} ms`),
       outer: signal === undefined ? needs.closed : AbortSignal.any([needs.closed, signal]),
     })
   }
@@ -87,7 +88,7 @@ export function createErasureApi(
       if (subject === claimsSubject)
         throw new GlynError(
           'INVALID_ARGUMENT',
-          `subject is ${subject}, which keeps claims unique; allowed: yours`,
+          `subject is ${subject}, which is reserved for unique values; allowed: a subject of your application`,
         )
       const bounded = { ...options, timeoutMs: checkPositive('timeoutMs', timeoutMs) }
       return await reportOn(erasure.forget(subject, bounded), bounded)

@@ -153,12 +153,12 @@ export function createForgetting(
           if (!isMajority(known)) {
             throw new GlynError(
               'UNAVAILABLE',
-              `only ${count} of ${known.length} members said whether anything is encrypted for the subject ${JSON.stringify(subject)}; start the others, or force it`,
+              `only ${count} of ${known.length} members reported whether anything is encrypted for the subject ${JSON.stringify(subject)}. Start the others, or use --force`,
             )
           }
           throw new GlynError(
             'ENTITY_NOT_FOUND',
-            `nothing is encrypted for the subject ${JSON.stringify(subject)} on the ${count} of ${known.length} members that answered; look at how it is written, or force it`,
+            `nothing is encrypted for the subject ${JSON.stringify(subject)} on the ${count} of ${known.length} members that answered. Check the spelling, or use --force`,
           )
         }
       }

@@ -110,7 +110,10 @@ export function createKeyComparer(init: KeyComparerInit): KeyComparer {
       if (isStopped) return
       // A new node may be a member here before it knows that itself.
       const isExpected = hasCode(error, ...transientCodes)
-      log[isExpected ? 'debug' : 'warn']({ peerId, error: String(error) }, 'keys: they could not be compared')
+      log[isExpected ? 'debug' : 'warn'](
+        { peerId, error: String(error) },
+        'keys: the comparison with another member failed',
+      )
     } finally {
       peer.isComparing = false
     }

@@ -87,7 +87,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
     if (!isMajority) {
       log.warn(
         { asked: agreed.length, members: all.length },
-        'keys: too few members could be asked what was forgotten while this node was away; it goes on with what it knows, and asks when they are there',
+        'keys: too few members could be asked which subjects were erased while this node was down. It continues with its own list, and asks again when they are reachable',
       )
     }
     for (const wake of waiting.splice(0)) wake()
@@ -100,7 +100,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
         if (known.keys.length > 0) await join(known)
         if (store.find(key) !== undefined) return true
       } catch (error) {
-        log.debug({ peerId, error: String(error) }, 'keys: one could not be fetched')
+        log.debug({ peerId, error: String(error) }, 'keys: a key could not be fetched')
       }
     }
     return store.find(key) !== undefined

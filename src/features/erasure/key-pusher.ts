@@ -65,7 +65,9 @@ export function createKeyPusher(init: KeyPusherInit): KeyPusher {
   function put(peerId: string, key: SubjectKey): Promise<void> {
     const outbox = outboxes.get(peerId) ?? { queue: [], isSending: false }
     if (outbox.queue.length >= queueMax) {
-      return Promise.reject(new GlynError('OVERLOADED', `${queueMax} keys wait for ${peerId}`))
+      return Promise.reject(
+        new GlynError('OVERLOADED', `${queueMax} keys are waiting to be sent to ${peerId}`),
+      )
     }
     outboxes.set(peerId, outbox)
     return new Promise((resolve, reject) => {

@@ -81,7 +81,7 @@ export function createLostKeySearch(init: LostKeySearchInit): LostKeySearch {
       if (forget && notAsked.length > 0) {
         throw new GlynError(
           'UNAVAILABLE',
-          `${notAsked.join(', ')} cannot be asked, and may have the keys: start it, or remove it if it never comes back (glyn-node members remove)`,
+          `${notAsked.join(', ')} cannot be reached, and may have the keys. Start it, or remove it if it is permanently lost (glyn-node members remove)`,
           { details: { notAsked } },
         )
       }

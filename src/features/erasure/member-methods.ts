@@ -22,7 +22,7 @@ export function serveToMembers<Input, Output>(
   return members.method(name, handle, {
     authorize(from) {
       if (!listMembers().some(({ peerId }) => peerId === from))
-        throw new GlynError('UNAUTHORIZED', `${name}: ${from} is no member of this cluster`)
+        throw new GlynError('UNAUTHORIZED', `${name}: ${from} is not a member of this cluster`)
     },
   })
 }

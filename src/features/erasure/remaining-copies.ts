@@ -42,7 +42,7 @@ interface Sources {
 
 /** Every node reports these copies, because no node can locate them. */
 const untrackedCopies =
-  'logs, traces, error texts in `status` (until the node is restarted), exports (also unfinished ones, *.part), copies of the key files that you made, and what was sent to other systems: delete them yourself'
+  'logs, traces, error messages in `status` (until the node is restarted), exports (also unfinished ones, *.part), your copies of the key files, and data that was sent to other systems: delete them yourself'
 
 /**
  * Returns the aggregates that are deleted or have ended, and therefore get no event when a subject is forgotten. Covers
@@ -101,12 +101,12 @@ export async function listLocalRemainingCopies({
   }
   if (notified.length > 0)
     lines.push(
-      `read models of ${notified.join(', ')}: each gets ${forgottenEventType}, and its handle deletes what it has. Check that this is everything`,
+      `read models of ${notified.join(', ')}: each query receives ${forgottenEventType}, and its handle must delete the data. Check that it deletes everything`,
     )
   const notNotified = (await ended(aggregates)).map(aggregateName)
   if (notNotified.length > 0)
     lines.push(
-      `deleted or ended, and so without ${forgottenEventType}: ${notNotified.join(', ')}. On every node, readers keep what they have not deleted on ${removedEventType}: rebuild such queries, and tell other systems yourself`,
+      `deleted or ended, and so without ${forgottenEventType}: ${notNotified.join(', ')}. On every node, readers keep any data that they did not delete on ${removedEventType}: rebuild such queries, and notify other systems yourself`,
     )
   for (const path of readers.unclaimedReadModels())
     lines.push(
@@ -114,27 +114,27 @@ export async function listLocalRemainingCopies({
     )
   for (const file of readers.unloadedFiles())
     lines.push(
-      `${file} has not loaded, so it is not known what it has stored or sent to other systems. Correct the file, and ask again`,
+      `${file} has not loaded, so it is not known what it has stored or sent to other systems. Correct the file, and check again`,
     )
   for (const { kind, name, formerly, filter } of readers.reactions()) {
     if (!reads(filter)) continue
     if (kind === 'process')
       lines.push(
-        `process ${name}: what it keeps in its state and puts into commands is stored as it is, in ${instanceType(formerly)}; so is why its commands were rejected before all members ran this release, in ${keptOutcomeType}`,
+        `process ${name}: its state and the data of its commands are stored unencrypted in ${instanceType(formerly)}. So are the reasons for rejections from before all members ran this release, in ${keptOutcomeType}`,
       )
     else
       lines.push(
-        `handler ${name}: what it sent elsewhere${receivesForgotten(filter) ? '' : `; it is not told, because its filter leaves ${forgottenEventType} out`}`,
+        `handler ${name}: data that it sent to other systems${receivesForgotten(filter) ? '' : `; it is not notified, because its filter excludes ${forgottenEventType}`}`,
       )
   }
   for (const { name, filter } of await readers.reportedConsumers({ timeoutMs: consumersTimeoutMs }))
     if (reads(filter))
       lines.push(
-        `consumer ${name}: what its programs keep${receivesForgotten(filter) ? '' : `; they are not told, because its filter leaves ${forgottenEventType} out`}`,
+        `consumer ${name}: data that its workers keep${receivesForgotten(filter) ? '' : `; they are not notified, because its filter excludes ${forgottenEventType}`}`,
       )
   for (const owner of plainReasons(new Set(aggregates.map(aggregateName))))
     lines.push(
-      `${owner}: an earlier release stored why it failed as it was told, and that stays in the log and in backups`,
+      `${owner}: an earlier release stored its error messages unencrypted, and they stay in the log and in backups`,
     )
   return [...lines, untrackedCopies]
 }
@@ -159,15 +159,13 @@ async function describeKept(
   const { name, status } = query
   const versions = versionsReading(query, aggregates)
   if (versions.some(({ form }) => form === 'function'))
-    return [`query ${name} is a function: what it wrote anywhere is for it to delete, or for you`]
+    return [`query ${name} is a function: it must delete the data that it wrote, or you must`]
   if (versions.some(({ filter }) => !receivesForgotten(filter)))
     return [
-      `the read model of query ${name} keeps what it has: the filter leaves ${forgottenEventType} out. Add that to its eventTypes, and delete on it`,
+      `the read model of query ${name} keeps its data, because the filter excludes ${forgottenEventType}. Add that type to its eventTypes, and delete the data when the event arrives`,
     ]
   if (isQueryStalled(status))
-    return [
-      `the read model of query ${name} keeps what it has until the query goes on: it is ${status.state}`,
-    ]
+    return [`the read model of query ${name} keeps its data until the query continues: it is ${status.state}`]
   let parked: readonly AggregateKey[]
   try {
     parked = await query.parkedAggregates({ among: aggregates, timeoutMs: queryTimeoutMs })
@@ -179,7 +177,7 @@ async function describeKept(
   }
   return [...new Set(parked.map(aggregateName))].map(
     aggregate =>
-      `query ${name} has parked entries of ${aggregate}, and keeps what it has of it until you decide: glyn-node queries retry ${name} ${aggregate}, or drop`,
+      `query ${name} has parked entries of ${aggregate}, and keeps the data of that aggregate until you retry or drop them: glyn-node queries retry ${name} ${aggregate}`,
   )
 }
 
@@ -204,7 +202,7 @@ export function createRemainingCopies(needs: {
         const lines = await listCopies
           .on(peerId, { reference }, { timeoutMs: askTimeoutMs })
           .catch((error: unknown) => [
-            `what its queries, handlers and processes keep is not known: ${messageOf(error)}`,
+            `the data that its queries, handlers and process managers keep is not known: ${messageOf(error)}`,
           ])
         return { name, lines }
       })

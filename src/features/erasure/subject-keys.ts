@@ -74,7 +74,7 @@ export function createSubjectKeys(init: {
     await pause(clock, fetchRetryMs)
     throw new GlynError(
       'KEY_UNAVAILABLE',
-      `key ${key} is not on this node, and no member that was asked has it. Start the members that are away; if nobody has it any more, see glyn-node forget --lost-keys`,
+      `key ${key} is not on this node or on any member that answered. Start the members that are down. If the key is permanently lost, see glyn-node forget --lost-keys`,
       {
         details: { key },
       },
@@ -127,5 +127,5 @@ export function createSubjectKeys(init: {
 const forgotten = ({ type, id }: AggregateKey): GlynError =>
   new GlynError(
     'SUBJECT_FORGOTTEN',
-    `${type} ${id}: the subject of its events was forgotten, and nothing is stored for it any more; use another name for a subject that begins anew`,
+    `${type} ${id}: the subject of its events was forgotten, so no more events can be stored for it. Use a new subject name`,
   )

@@ -58,7 +58,7 @@ export function createTombstones(init: {
     clock.soon(() => {
       run()
         .catch((error: unknown) => {
-          log.warn({ error: String(error) }, 'forgetting: the keys cannot be read; tried again')
+          log.warn({ error: String(error) }, 'forgetting: the keys cannot be read; retrying')
           return false
         })
         .then(isDone => {
@@ -106,7 +106,7 @@ export function createTombstones(init: {
       if (hasCode(error, 'SHUTTING_DOWN')) return true
       // The next leader writes the tombstone. If that is this node, which does not serve yet, it must retry.
       if (hasCode(error, 'NOT_LEADER')) return !init.leads(init.partitionOf(aggregate))
-      const text = `forgetting: ${aggregate.type} ${aggregate.id} could not be told: ${String(error)}; tried again`
+      const text = `forgetting: the tombstone of ${aggregate.type} ${aggregate.id} could not be written: ${String(error)}; retrying`
       log[hasCode(error, 'OUTCOME_UNKNOWN', 'OVERLOADED', 'UNAVAILABLE') ? 'debug' : 'warn']({}, text)
       return false
     }

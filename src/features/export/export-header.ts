@@ -30,7 +30,7 @@ export function parseHeader(fields: Fields): ExportHeader {
     throw new Error(`version is ${String(version)}; this glyn-node reads ${exportVersion}`)
   const texts = { format, history, scope, from, startedAt }
   for (const [field, value] of Object.entries(texts))
-    if (typeof value !== 'string') throw new Error(`${field} is ${JSON.stringify(value)}; allowed: a text`)
+    if (typeof value !== 'string') throw new Error(`${field} is ${JSON.stringify(value)}; allowed: a string`)
   if (!Number.isSafeInteger(partitions)) throw new Error(`partitions is ${JSON.stringify(partitions)}`)
   return {
     ...texts,
@@ -53,7 +53,7 @@ export function differenceOf(found: ExportHeader, wanted: ExportHeader): string 
   if ((found.upcast ?? false) !== (wanted.upcast ?? false))
     return `its events are ${found.upcast === true ? 'upcast' : 'as they were stored'}`
   if (found.order !== wanted.order)
-    return `its events are ${found.order === undefined ? 'not ' : ''}in the order of the cluster`
+    return `its events are ${found.order === undefined ? 'not ' : ''}in global order`
   const isSame = formatToken(parseToken(found.from)) === formatToken(parseToken(wanted.from))
   return isSame ? null : `it begins after ${shown(found.from)}, not ${shown(wanted.from)}`
 }

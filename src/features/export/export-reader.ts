@@ -82,14 +82,14 @@ class ExportParser {
     }
     const other = state.type === 'header' ? otherKindOf(line.bytes) : undefined
     if (other !== undefined) throw this.#damaged(at, other)
-    if (!line.isWhole) throw this.#damaged(at, 'the file is cut off within it')
+    if (!line.isWhole) throw this.#damaged(at, 'the file is truncated within this line')
     if (state.type === 'header') return this.#takeHeader(line)
     const kind = state.format.controlOf(line.text)
     if (kind !== null) return this.#closeBlock(state, line, kind)
     state.lines.push(line)
     state.bytes += line.bytes.length
     if (state.lines.length > blockLinesMax || state.bytes > blockBytesMax)
-      throw this.#damaged(this.#progress.lines + 1, 'no line follows that proves it and those after it')
+      throw this.#damaged(this.#progress.lines + 1, 'no checksum line follows it')
     return null
   }
 
@@ -98,7 +98,7 @@ class ExportParser {
     if (this.#state.type === 'ended') return { type: 'end', progress: this.#progress }
     const last = this.#linesRead()
     if (last === 0) throw this.#damaged(1, 'the file is empty')
-    throw this.#damaged(last, 'the file is cut off after it: the line that says the end is missing')
+    throw this.#damaged(last, 'the file is truncated after this line: the end marker is missing')
   }
 
   #takeHeader(line: ByteLine): ExportPart {
@@ -106,7 +106,10 @@ class ExportParser {
     if (rewritten !== null) throw this.#damaged(1, rewritten)
     const format = this.#atLine(1, () => formatOfFirstLine(line.text))
     if (format === null)
-      throw this.#damaged(1, 'it does not begin an export of glyn-node; records of your own need --records')
+      throw this.#damaged(
+        1,
+        'it is not the header of a glyn-node export. To import your own records, use --records',
+      )
     const header = this.#atLine(1, () => parseHeader(format.parseControl(line.text)))
     const block: InBlock = { type: 'block', format, isUpcast: header.upcast === true, lines: [], bytes: 0 }
     this.#verifyControlLine(block, line, 'export')
@@ -135,7 +138,7 @@ class ExportParser {
       fields['events'] === progress.events &&
       fields['commands'] === progress.commands &&
       fields['hash'] === progress.content.text()
-    if (!isSame) throw this.#damaged(at, 'its counts or its hash do not fit the events before it')
+    if (!isSame) throw this.#damaged(at, 'its counts or its hash do not match the events before it')
     progress.positions = this.#atLine(at, () => new Map(parseToken(String(fields['token']))))
     const isLast = kind === 'end'
     this.#state = isLast ? { type: 'ended' } : { ...block, lines: [], bytes: 0 }
@@ -186,7 +189,7 @@ function findFirstDamagedLine(
   fields: Fields,
   at: number,
 ): [line: number, why: string] {
-  const notAsWritten = 'it is not as it was written'
+  const notAsWritten = 'it was changed after the export'
   const { lines: sums, block: count, line } = fields
   if (typeof sums !== 'string' || typeof count !== 'number' || sums.length !== count * 8)
     return [at, notAsWritten]
@@ -201,7 +204,8 @@ function findFirstDamagedLine(
     if (!sums.startsWith(lineChecksum(text), index * 8) || index >= count)
       return [at - block.length + index, notAsWritten]
   if (count > block.length) return [at, `${count - block.length} lines before it are missing`]
-  if (line !== at) return [at, `it was line ${String(line)}: lines before it are missing or too many`]
+  if (line !== at)
+    return [at, `it was exported as line ${String(line)}, so lines before it were removed or added`]
   return [at, notAsWritten]
 }
 
@@ -211,13 +215,13 @@ function findFirstDamagedLine(
  */
 function describeReencoding(text: string): string | null {
   const what = text.includes('\0')
-    ? 'it is UTF-16, as PowerShell writes what comes through a pipe'
+    ? 'it is UTF-16, which PowerShell writes when it redirects output'
     : text.startsWith('\ufeff')
       ? 'it begins with a byte order mark'
       : text.endsWith('\r')
-        ? 'its end is CR LF, and not LF'
+        ? 'it ends with CR LF instead of LF'
         : null
-  return what === null ? null : `${what}: another program has rewritten it; take the file as it was exported`
+  return what === null ? null : `${what}. Another program has rewritten the file; use the original export`
 }
 
 /** Copies the progress of a reader, so that a writer can resume from it. */

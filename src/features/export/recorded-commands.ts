@@ -38,7 +38,7 @@ function whyNotNext(last: EventEnvelope, event: EventEnvelope, isUpcast: boolean
   const isSameAggregate =
     last.aggregate.type === event.aggregate.type && last.aggregate.id === event.aggregate.id
   if (!isSameAggregate || last.commandId !== event.commandId)
-    return 'it has the position of the event before it, and another aggregate or command'
+    return 'it has the same position as the event before it, but a different aggregate or command'
   const isNext = isUpcast
     ? isBefore(partPositionOf(last), partPositionOf(event))
     : event.sequence === last.sequence + 1
@@ -49,12 +49,12 @@ function whyNotNext(last: EventEnvelope, event: EventEnvelope, isUpcast: boolean
 const partPositionOf = ({ id, sequence }: EventEnvelope): PartPosition => parseEventId(id) ?? { sequence }
 
 function checkEvent(event: EventEnvelope): void {
-  if (typeof event !== 'object' || event === null) throw new Error('it is no event')
+  if (typeof event !== 'object' || event === null) throw new Error('it is not an event')
   const { id, aggregate, sequence, position, type, version, metadata, commandId, time } = event
   if (typeof aggregate !== 'object' || aggregate === null) throw new Error('it has no aggregate')
   checkAggregateKey(aggregate)
   if (typeof type !== 'string' || type === '')
-    throw new Error(`type is ${JSON.stringify(type)}; allowed: a text`)
+    throw new Error(`type is ${JSON.stringify(type)}; allowed: a string`)
   checkName('commandId', commandId)
   for (const [field, value] of Object.entries({
     sequence,
@@ -67,14 +67,17 @@ function checkEvent(event: EventEnvelope): void {
   const { part } = parseEventId(String(id)) ?? {}
   const identity = { aggregateType: aggregate.type, aggregateId: aggregate.id, sequence, ...partIn({ part }) }
   if (id !== eventIdOf(identity))
-    throw new Error(`id is ${JSON.stringify(id)}; allowed: that of its aggregate and sequence`)
+    throw new Error(
+      `id is ${JSON.stringify(id)}; allowed: the id that is derived from its aggregate and sequence`,
+    )
   if (typeof time !== 'string' || !isIsoTime(time))
     throw new Error(`time is ${JSON.stringify(time)}; allowed: ISO 8601 in UTC`)
   const texts =
     typeof metadata === 'object' && metadata !== null && !Array.isArray(metadata)
       ? Object.values(metadata)
       : [0]
-  if (texts.some(text => typeof text !== 'string')) throw new Error('metadata is no flat object of texts')
+  if (texts.some(text => typeof text !== 'string'))
+    throw new Error('metadata is not a flat object of strings')
   if (event.data === undefined) throw new Error('it has no data')
 }
 

@@ -73,7 +73,7 @@ export async function exportToFile(
 
 export function refuseExisting(file: string): void {
   if (existsSync(file))
-    throw new GlynError('INVALID_ARGUMENT', `${file} is there already; name another file, or move it away`)
+    throw new GlynError('INVALID_ARGUMENT', `${file} already exists. Choose another file, or move it away`)
 }
 
 async function writeFile(source: EventSource, file: string, options: ExportOptions): Promise<ExportSummary> {
@@ -207,7 +207,7 @@ async function readPart(part: string, wanted: ExportHeader): Promise<ValidPrefix
         format = read.format
         const difference = differenceOf(read.header, wanted)
         if (difference === null) continue
-        const text = `${part} is the part of another export: ${difference}; move it away, or name another file`
+        const text = `${part} belongs to a different, unfinished export: ${difference}. Move it away, or choose another file`
         throw new GlynError('INVALID_ARGUMENT', text)
       }
       // The file is complete but was not renamed. It is rewritten, so that it includes newer events.
@@ -255,9 +255,13 @@ export function lockPart(part: string): () => void {
     if (!hasCode(error, 'ALREADY_RUNNING')) return () => {}
     const { pid } = error.details as { readonly pid: number | null }
     const who = pid === null ? 'another export' : `another export (process ${pid})`
-    throw new GlynError('INVALID_ARGUMENT', `${who} writes ${part}; wait for it, or name another file`, {
-      cause: error,
-    })
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `${who} is writing ${part}. Wait for it, or choose another file`,
+      {
+        cause: error,
+      },
+    )
   }
   return () => {
     // Remove the directory before releasing the lock, while no other process can hold it.

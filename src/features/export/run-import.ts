@@ -159,7 +159,7 @@ async function readContents(
       return { header, events, commands, hash: content.text(), token: formatToken(positions) }
     }
   }
-  throw new GlynError('FILE_DAMAGED', `${name}: it has no end`)
+  throw new GlynError('FILE_DAMAGED', `${name}: its end is missing`)
 }
 
 /** Retries transient failures. Commands that were already written are reported as duplicates. */
@@ -177,7 +177,7 @@ const appendRetrying = (
 function checkConsecutive(events: readonly EventEnvelope[], where: string): void {
   const odd = events.find(({ sequence }, at) => at > 0 && sequence !== (events[at - 1]?.sequence ?? 0) + 1)
   if (odd === undefined) return
-  const text = `${where}: ${odd.id} does not follow the event before it, because upcast has split or left out events of this command; export the history again without --upcast`
+  const text = `${where}: ${odd.id} does not follow the event before it, because upcast has split or dropped events of this command. Export the history again without --upcast`
   throw new GlynError('INVALID_ARGUMENT', text)
 }
 
@@ -193,7 +193,7 @@ function withLine(error: unknown, name: string, commands: readonly ImportCommand
   )
   if (failed === undefined) return error
   const { message } = withSuggestion({ UNKNOWN_AGGREGATE_TYPE: aggregate?.type ?? '' }, error) as GlynError
-  const text = `${name}, line ${failed.line}: ${message}${message.endsWith('?') ? '' : '.'} What fits may be written: correct the file, and import it again`
+  const text = `${name}, line ${failed.line}: ${message}${message.endsWith('?') ? '' : '.'} Valid events may already have been imported. Correct the file, and import it again`
   return new GlynError(error.code, text, { cause: error, details: error.details })
 }
 
@@ -202,9 +202,9 @@ function conflictError(name: string, conflicts: readonly [Conflict, ...Conflict[
   const more = conflicts.length > 1 ? `, and ${conflicts.length - 1} more aggregates like it` : ''
   const what =
     found === null
-      ? `command ${commandId} is there already with other events`
-      : `expected at sequence ${expected}, and is at ${found}`
-  const text = `${name}, line ${line}: ${aggregateName(aggregate)} in the store is not as in the file: ${what}${more}. Nothing of this command and what follows it was written there`
+      ? `command ${commandId} already exists with different events`
+      : `expected at sequence ${expected}, but it is at ${found}`
+  const text = `${name}, line ${line}: ${aggregateName(aggregate)} in the store differs from the file: ${what}${more}. This command and later ones were not written to that aggregate`
   return new GlynError('SEQUENCE_CONFLICT', text, {
     details: { conflicts: conflicts.slice(0, listedConflictsMax), count: conflicts.length },
   })

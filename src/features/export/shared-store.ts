@@ -32,7 +32,7 @@ export async function openBoundSharedStore(
     throw new GlynError(
       'INVALID_ARGUMENT',
       // The message omits the URL, which may contain a password.
-      'the store is of no known kind; allowed: postgres://user@host/database',
+      'the store has an unknown URL scheme; allowed: postgres://user@host/database',
     )
   const binding = { ...clusterDefaults, ...wanted }
   try {

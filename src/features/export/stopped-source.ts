@@ -51,7 +51,7 @@ export function openStoppedSource(directory: string): EventSource & { close(): v
       partition => (replicas.get(partition)?.lastIndex ?? 0) === 0 || givenUp.includes(partition),
     )
     if (missing.length > 0) {
-      const text = `${directory} holds no replica of partition ${missing.join(', ')}; export from a running node, which reads the others' too`
+      const text = `${directory} holds no replica of partition ${missing.join(', ')}. Export from a running node, which also reads the replicas of other nodes`
       throw new GlynError('INVALID_ARGUMENT', text, { details: { missing } })
     }
     const open = openerOf(keys)
@@ -80,8 +80,8 @@ export function openStoppedSource(directory: string): EventSource & { close(): v
         uncertain.length === 0
           ? []
           : [
-              `partition ${uncertain.join(', ')}: the last entries here are not known to be committed, and are left out; ` +
-                'start the nodes and export from one of them to have everything',
+              `partition ${uncertain.join(', ')}: the last entries here are not known to be committed, and were ` +
+                'omitted. For a complete export, start the nodes and export from one of them',
             ],
       close,
     }
@@ -105,7 +105,7 @@ function openerOf(keys: SqliteKeyReader | undefined): (row: StoredEvent) => Stor
       return openRow(here, row)
     } catch (error) {
       if (!hasCode(error, 'KEY_UNAVAILABLE')) throw error
-      const text = `${error.message}. Start it and export from it, so that other nodes are asked; or put keys.db and keys.bin back`
+      const text = `${error.message}. Start the node and export from it, so that it can fetch keys from other nodes, or restore keys.db and keys.bin`
       throw new GlynError('KEY_UNAVAILABLE', text, { cause: error, details: error.details })
     }
   }
@@ -128,7 +128,7 @@ function* eventsOf(
     for (const entry of page) {
       if (previous === undefined) throw corrupt(next - 1, 'it is missing')
       if (entry.index !== next || !isSame(hashEntry(previous, entry), entry.hash))
-        throw corrupt(next, 'its content, or the entry before it, does not fit its hash')
+        throw corrupt(next, 'its content, or the entry before it, does not match its hash')
       previous = entry.hash
       next += 1
       yield* rowsIn(partition, entry).map(row => toExactEnvelope(open(row)))

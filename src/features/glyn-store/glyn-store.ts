@@ -47,7 +47,7 @@ export function glynStore(
   checkName('topic', config.topic)
   checkName('scope', config.scope)
   if (isGlynStore(inner))
-    throw new GlynError('INVALID_ARGUMENT', 'inner store is a glynStore; allowed: what it wraps')
+    throw new GlynError('INVALID_ARGUMENT', 'inner store is a glynStore; allowed: the store that it wraps')
   const node = (): StoreOfNode => {
     const found = nodes.get(store)
     if (found !== undefined) return found
@@ -86,7 +86,7 @@ export const isGlynStore = (value: unknown): value is GlynStore =>
 /** Returns a function that detaches the node. Throws ALREADY_RUNNING if another node runs on the store. */
 export function attachNode(store: GlynStore, node: StoreOfNode): () => void {
   if (nodes.has(store)) {
-    throw new GlynError('ALREADY_RUNNING', 'another node runs on this glynStore; make one for each node')
+    throw new GlynError('ALREADY_RUNNING', 'another node runs on this glynStore; create one for each node')
   }
   nodes.set(store, node)
   return () => {

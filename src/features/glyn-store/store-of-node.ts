@@ -51,7 +51,7 @@ function checkPartitions(appends: readonly Append[], partitionOf: StoreOfNodeIni
   for (const [index, { partition, aggregate }] of appends.entries()) {
     const named = partitionOf(aggregate)
     if (partition === named) continue
-    const text = `append ${index}: partition is ${partition}; allowed: ${named}, the one that the hash of the aggregate names`
+    const text = `append ${index}: partition is ${partition}; allowed: ${named}, the partition that the aggregate hashes to`
     throw new GlynError('INVALID_ARGUMENT', text)
   }
 }
@@ -154,7 +154,7 @@ export function replicatedStoreOfNode(
       if (appends.length <= 1) return atomically(appends, await append(appends, signal))
       throw new GlynError(
         'TRANSACTION_FAILED',
-        `${appends.length} appends cannot be made all or none where the nodes replicate the events: partitions commit by themselves. Allowed: one, or a shared store`,
+        `${appends.length} appends cannot be atomic when the nodes replicate the events, because partitions commit independently. Send one append, or use a shared store`,
       )
     },
     readStream,

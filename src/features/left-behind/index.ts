@@ -35,7 +35,7 @@ export function startLeftBehind(needs: LeftBehindNeeds): LeftBehindApi {
     if (!canPark({ level: () => needs.state().level }))
       throw new GlynError(
         'UNAVAILABLE',
-        'what was left behind has to wait until all members run 0.4.0, and the level of the cluster has risen',
+        'left-behind is not available until all members run 0.4.0 or newer, and the cluster level has risen',
       )
     const found = await leaders.askAll('leftBehind', request, options)
     const owned = new Set(found.flatMap(one => one.owned))
@@ -57,7 +57,7 @@ export function startLeftBehind(needs: LeftBehindNeeds): LeftBehindApi {
     const allowed = all.map(one => `${one.kind} ${one.name}`)
     throw new GlynError(
       'ENTITY_NOT_FOUND',
-      `${kind} ${JSON.stringify(name)} has left nothing behind, or has a file; left behind: ${allowed.join(', ') || 'nothing'}`,
+      `${kind} ${JSON.stringify(name)} has left nothing behind, or still has a file; left behind: ${allowed.join(', ') || 'nothing'}`,
       { details: { allowed } },
     )
   }

@@ -156,7 +156,7 @@ export function createCutWaits(init: {
     const since = new Date(range.sinceMs).toISOString()
     log.info(
       { partition, since },
-      `order of events: effects come after their causes again, not so since ${since}`,
+      `global order: effects follow their causes again, which was not guaranteed since ${since}`,
     )
   }
 
@@ -183,7 +183,7 @@ export function createCutWaits(init: {
         through: range?.through ?? index,
         isBypassed: true,
       })
-      const text = `order of events: no cut has reached event ${partition}:${index} for ${patienceMs / 1000} s. Handlers and processes go on, and what they do may come before its cause`
+      const text = `global order: no ordering barrier has covered event ${partition}:${index} for ${patienceMs / 1000} s. Handlers and process managers continue, so their effects may be ordered before their causes`
       log.warn({ partition, why }, why === undefined ? text : `${text}: ${why}`)
     }
     for (const one of [...waits]) {
@@ -214,7 +214,7 @@ export function createCutWaits(init: {
         await Promise.all(open.map(position => wait(position, signal, true)))
         const [missing] = open.filter(position => !isReached(position))
         if (missing === undefined || !signal.aborted) return
-        const text = `the order of events has not reached ${missing.partition}:${missing.index}, after which the command is to come`
+        const text = `the global order has not reached ${missing.partition}:${missing.index}, which the command must follow`
         throw new GlynError('QUERY_LAGGING', why === undefined ? text : `${text}: ${why}`)
       })
     },

@@ -109,7 +109,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     const list = init.list()
     if (!init.isOn()) return null
     if (list === undefined)
-      throw new GlynError('UNAVAILABLE', 'the controller has had no leader since this node has started')
+      throw new GlynError('UNAVAILABLE', 'the controller has had no leader since this node started')
     if (lead(list) === undefined)
       throw new GlynError('NOT_LEADER', `this node does not lead partition ${cutsPartition}`)
     if (!hasBegun(list)) return null
@@ -148,7 +148,7 @@ export function createCutWriter(init: CutWriterInit): CutWriter {
     } catch (error) {
       if (stopped.signal.aborted) return
       const failures = pacer.writeFailed()
-      const text = `order of events: no cut could be written, and queries with \`order: 'cluster'\` wait for it: ${String(error)}`
+      const text = `global order: no ordering barrier could be written, so queries with \`order: 'cluster'\` are waiting: ${String(error)}`
       if (failures > 3) throttledLog(log, clock, text).warn({ partition: cutsPartition }, text)
     } finally {
       isWriting = false

@@ -61,7 +61,9 @@ export function createEventOrder(needs: EventOrderNeeds): EventOrder {
     notifiedAtMs = clock.now()
     markAwaited
       .on(leader, undefined, { timeoutMs: notifyTimeoutMs })
-      .catch((error: unknown) => log.debug({ leader, error: String(error) }, 'order of events: not told'))
+      .catch((error: unknown) =>
+        log.debug({ leader, error: String(error) }, 'global order: the leader could not be notified'),
+      )
   }
 
   return {

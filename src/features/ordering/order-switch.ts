@@ -44,7 +44,7 @@ export function createOrderSwitch({ clock, controller }: OrderSwitchNeeds): Orde
     }
     throw new GlynError(
       'UNAVAILABLE',
-      'the order of events was turned on, and this node has not heard of it yet',
+      'the global order was turned on, but the change has not reached this node yet',
     )
   }
 

@@ -100,7 +100,8 @@ export function checkTokenOrder(token: string, name: string): void {
   const plain = token.slice(0, -tokenOrder.length)
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `the place ${token} is of an order of events that has ended: the cluster was restored or recovered since. Begin with start; or, if all ` +
-      `that you had is still there, go on with ${plain}: what is behind it comes in the order of now`,
+    `the position token ${token} belongs to a global order that ended when the cluster was restored or ` +
+      'recovered. Begin with start. If the cluster still has every event that you processed, you can ' +
+      `instead continue with ${plain}, and receive the later events in the new order`,
   )
 }

@@ -19,7 +19,7 @@ export function createSqlApi(
       const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? sqlLimits.timeoutMs)
       const partial = checkPartial(options.partial)
       if (typeof text !== 'string')
-        throw new GlynError('INVALID_ARGUMENT', 'sql: the statement is not a text')
+        throw new GlynError('INVALID_ARGUMENT', 'sql: the statement is not a string')
       const path = host.readModelOf(name)
       if (path === null) {
         const why = `query ${name} keeps its read model in memory, where SQL cannot reach it`

@@ -26,7 +26,7 @@ export async function recoverDirectories(
     if (existsSync(join(path, 'glyn.db')) && existsSync(join(path, 'identity.key'))) continue
     throw new GlynError(
       'ENTITY_NOT_FOUND',
-      `${path} is no data directory of a node: it has no glyn.db and identity.key`,
+      `${path} is not the data directory of a node: it needs glyn.db and identity.key`,
     )
   }
   const opened: DataDirectory[] = []

@@ -156,7 +156,7 @@ function planGroups(
 
 function checkedCluster(survivors: readonly Survivor[]): { clusterId: string; partitions: number } {
   const [first] = survivors
-  if (first === undefined) throw new GlynError('INVALID_ARGUMENT', 'no data directory is given')
+  if (first === undefined) throw new GlynError('INVALID_ARGUMENT', 'no data directory was specified')
   const found = survivors.map(survivor => ({ survivor, settings: readClusterSettings(survivor.store) }))
   for (const { survivor, settings } of found) {
     if (settings === undefined)
@@ -228,7 +228,7 @@ function controllerState(survivors: readonly Survivor[], replicas: readonly Repl
   if (best === undefined) {
     throw new GlynError(
       'STORE_CORRUPT',
-      `${survivors.map(({ path }) => path).join(', ')}: no replica of the controller, so that nobody knows what belongs to the cluster`,
+      `${survivors.map(({ path }) => path).join(', ')}: no replica of the controller was found, so the members and settings of the cluster are unknown`,
     )
   }
   return foldController(best.survivor.store.log(controllerPartition), best.recovered.lastIndex).state
@@ -238,18 +238,21 @@ function checkMembers(state: ClusterState, survivors: readonly Survivor[]): void
   const seen = new Set<string>()
   for (const { peerId, path, store } of survivors) {
     if (seen.has(peerId))
-      throw new GlynError('INVALID_ARGUMENT', `${path} is given twice, or a copy of another one`)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `${path} is listed twice, or is a copy of another listed directory`,
+      )
     seen.add(peerId)
     const node: ClusterNode | undefined = state.nodes.get(peerId)
     if (node?.state === 'removed')
       throw new GlynError(
         'MEMBER_REMOVED',
-        `${path} is the directory of ${peerId}, which was removed for ever`,
+        `${path} is the directory of ${peerId}, which was permanently removed`,
       )
     if (node !== undefined && replicaIdOfNode(node) !== replicaId({ peerId, storageId: store.storageId }))
       throw new GlynError(
         'IDENTITY_MISMATCH',
-        `${path} has another database than ${peerIdOf(replicaIdOfNode(node))} had`,
+        `${path} does not contain the database with which ${peerIdOf(replicaIdOfNode(node))} is registered`,
       )
   }
 }

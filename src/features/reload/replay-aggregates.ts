@@ -56,10 +56,11 @@ export async function replayAggregates(
   const { aggregates, failures } = found
   const text = `${type}: the new code is live`
   if (aggregates === 0) log.info({}, text)
-  else if (failures === 0) log.info({}, `${text}, and fits the history (aggregates replayed: ${aggregates})`)
+  else if (failures === 0)
+    log.info({}, `${text}, and matches the history (aggregates replayed: ${aggregates})`)
   else
     log.error(
       {},
-      `${text}, and does not fit the history of ${failures} of ${aggregates} aggregates: see above`,
+      `${text}, but does not match the history of ${failures} of ${aggregates} aggregates: see above`,
     )
 }

@@ -88,10 +88,10 @@ export function watchCode(needs: ReloadNeeds): () => Promise<void> {
     for (const file of files) {
       if (warned.has(file)) continue
       warned.add(file)
-      const advice = 'start the node again, or develop with `glyn-node dev`'
+      const advice = 'restart the node, or develop with `glyn-node dev`'
       needs.log.warn(
         {},
-        `${file} has changed since this node started, and is not used as it is now: ${advice}`,
+        `${file} has changed since this node started, and the change is not loaded: ${advice}`,
       )
     }
   }
@@ -145,7 +145,7 @@ async function reloadAggregates(
   try {
     needs.check(next.bindings)
   } catch (error) {
-    log.error({}, `the former code stays: ${messageOf(error)}`)
+    log.error({}, `the previous code stays in use: ${messageOf(error)}`)
     return next.parts
   }
   await nameLinkedCode(next, needs.store)
@@ -163,10 +163,11 @@ async function reloadAggregates(
   for (const type of changed) {
     const binding = bindings.get(type)
     const isStale = (): boolean => stopped.aborted || bindings.get(type) !== binding
-    if (binding === undefined) log.warn({}, `${type}: no file defines it now, and its commands are refused`)
+    if (binding === undefined)
+      log.warn({}, `${type}: no file defines it any more, so its commands are refused`)
     else
       void replayAggregates(needs, type, isStale).catch((error: unknown) =>
-        log.warn({ error: String(error) }, `${type}: the new code is live, and its history was not replayed`),
+        log.warn({ error: String(error) }, `${type}: the new code is live, but its history was not replayed`),
       )
   }
   return next.parts
@@ -185,7 +186,7 @@ async function reloadProcesses(needs: ReloadNeeds, { generation, changed }: Code
     const { name } = hosted.definition
     try {
       reactions.reloadProcess(hosted)
-      log.info({}, `process ${name}: the code of its file is live`)
+      log.info({}, `process ${name}: the new code is live`)
       needs.onProcess(name)
     } catch (error) {
       log.error({}, messageOf(error))
@@ -200,7 +201,7 @@ function reloadHandlers({ reactions, log }: ReloadNeeds, { changed, view }: Code
   for (const plugin of view.files) {
     if (!changed.includes(plugin.file)) continue
     reactions.reloadHandler(plugin)
-    log.info({}, `handler ${basename(plugin.file)}: the code of its file is live`)
+    log.info({}, `handler ${basename(plugin.file)}: the new code is live`)
   }
   warnDeleted(log, changed)
   return filesOf(view.files)
@@ -209,7 +210,7 @@ function reloadHandlers({ reactions, log }: ReloadNeeds, { changed, view }: Code
 /** Warns about deleted handler and process files. */
 function warnDeleted(log: Log, changed: readonly string[]): void {
   for (const file of changed)
-    if (!existsSync(file)) log.warn({}, `${file} is gone, and its code runs until the node is started again`)
+    if (!existsSync(file)) log.warn({}, `${file} was deleted, but its code runs until the node is restarted`)
 }
 
 const filesOf = (files: readonly { readonly file: string; readonly contentHash: string }[]): Files =>

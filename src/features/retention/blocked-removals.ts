@@ -30,7 +30,7 @@ export const blockedBySharedStore = (
   clock: Clock,
 ): readonly BlockedRemoval[] =>
   [...new Set(rules.map(({ owner }) => owner))].map(owner =>
-    blockedByFailure(owner, 'nothing is removed from a shared store, so leave out keepFor', clock.wallTime()),
+    blockedByFailure(owner, 'nothing is removed from a shared store, so omit keepFor', clock.wallTime()),
   )
 
 /** Keeps the oldest of the most urgent removals of each owner. */

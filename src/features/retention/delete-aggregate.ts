@@ -90,7 +90,7 @@ export function createDeleteAggregate(needs: DeletionNeeds): DeleteAggregate {
     if (sequence === 0)
       throw new GlynError(
         'ENTITY_NOT_FOUND',
-        `${aggregateName(aggregate)} has no events; look at how it is written`,
+        `${aggregateName(aggregate)} not found. Check the type and the id`,
       )
     const [last] = await host.loadEvents(partition, aggregate, { fromSequence: sequence, limit: 1 })
     const ask = (aggregates: readonly AggregateKey[]): Promise<MemberAnswers> =>
@@ -139,7 +139,7 @@ export function createDeleteAggregate(needs: DeletionNeeds): DeleteAggregate {
     if (isSystemType(aggregate.type))
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `type is ${aggregate.type}, which is glyn-node's own; allowed: yours`,
+        `type is ${aggregate.type}, which is internal to glyn-node; allowed: an aggregate type of your application`,
       )
     await needs.controller.requireLevel(levelForRemovals, 'delete', 'UNAVAILABLE')
     const partition = partitionOf(aggregate)

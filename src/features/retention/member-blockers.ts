@@ -33,7 +33,9 @@ function reasonsOfMember(
 ): readonly Reason[] {
   if (typeof answer === 'string')
     return [
-      { text: `how far its queries are is not known (${answer}): start it, or remove it from the cluster` },
+      {
+        text: `the progress of its queries is not known (${answer}): start the node, or remove it from the cluster`,
+      },
     ]
   // A restored query will receive a deletion. Only its file can say whether it needs the events of ended aggregates.
   const unclaimed = purpose !== 'delete' && reads({}) ? answer.unclaimed : []
@@ -46,9 +48,9 @@ function reasonsOfMember(
   const planned = [
     ...unclaimed.map(
       path =>
-        `a query whose file is gone may come back and need them: its read model is kept for a day, unless you remove ${path}`,
+        `a query whose file was deleted may return and need the events: its read model is kept for a day, unless you remove ${path}`,
     ),
-    ...copies.map(({ name }) => `${name} is being made`),
+    ...copies.map(({ name }) => `${name} is in progress`),
   ]
   return [
     ...answer.queries.filter(({ filter }) => reads(filter)).flatMap(query => reasonsOfQuery(query, last)),
@@ -70,7 +72,7 @@ function reasonsOfQuery(
   if (!parked.some(one => isSameAggregateKey(one, aggregate))) return []
   return [
     {
-      text: `query ${name} has put events of it aside: glyn-node queries retry ${name} ${aggregate.id}, or drop`,
+      text: `query ${name} has parked events of this aggregate: glyn-node queries retry ${name} ${aggregate.id}, or drop`,
     },
   ]
 }

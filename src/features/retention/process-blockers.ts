@@ -79,10 +79,10 @@ export function createProcessBlockers(needs: ProcessBlockersNeeds): ProcessBlock
       if (!kept.some(one => isSameAggregateKey(one, aggregate))) return []
       const what =
         aggregate.type === type
-          ? `something of its instance ${aggregate.id}`
+          ? `inputs or commands of its instance ${aggregate.id}`
           : `events of ${aggregateName(aggregate)}`
       return [
-        `process ${name} has put ${what} aside: glyn-node processes refused ${name}, then retry or drop them`,
+        `process ${name} has parked ${what}: glyn-node processes refused ${name}, then retry or drop them`,
       ]
     }
   }

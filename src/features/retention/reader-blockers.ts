@@ -20,7 +20,7 @@ export async function reasonsOfLeader(
   if (processOf(last.aggregate.type) !== undefined) return await pending()
   const unloaded = readers
     .unloadedFiles()
-    .map(file => ({ text: `${file} has not loaded, and may want these events` }))
+    .map(file => ({ text: `${file} has not loaded, and may need these events` }))
   const found = await Promise.all([
     ...[...readers.reactions(), ...consumers].map(reader => reasonsOfLeaderReader(reader, last)),
     pending(),
@@ -33,7 +33,7 @@ async function reasonsOfLeaderReader(reader: LeaderReader, last: LastEvent): Pro
     case 'unknown':
       return [
         {
-          text: `${reader.kind} ${reader.name} begins on this partition just now: where it was is not known yet`,
+          text: `${reader.kind} ${reader.name} is starting on this partition, and its checkpoint is not known yet`,
           wait: 'lag',
         },
       ]
@@ -71,4 +71,4 @@ const describeBehind = ({ kind, name }: Reader, aggregate: AggregateKey): string
   `${kind} ${name} has not handled all events of ${aggregateName(aggregate)}`
 
 const describeParked = ({ kind, name }: Reader, aggregate: AggregateKey): string =>
-  `${kind} ${name} has put events of ${aggregateName(aggregate)} aside: ${parkedCommand(kind, name)}, then retry or drop them`
+  `${kind} ${name} has parked events of ${aggregateName(aggregate)}: ${parkedCommand(kind, name)}, then retry or drop them`

@@ -40,8 +40,8 @@ export function remainingDataOf(aggregate: AggregateKey, answers: MemberAnswers)
 
 function describeReadModel({ name, form, filter }: QueryRemovalProgress): string {
   if (form === 'function')
-    return `query ${name} is a function: what it wrote anywhere is for it to delete, or for you`
+    return `query ${name} is a function: it must delete the data that it wrote, or you must`
   return filter.eventTypes?.includes(removedEventType) === false
-    ? `the read model of query ${name} keeps what it has until it is built again: its filter leaves ${removedEventType} out`
-    : `the read model of query ${name}: it gets ${removedEventType}, and its handle has to delete what it has`
+    ? `the read model of query ${name} keeps its data until it is rebuilt, because its filter excludes ${removedEventType}`
+    : `the read model of query ${name}: the query receives ${removedEventType}, and its handle must delete the data`
 }

@@ -183,7 +183,7 @@ export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
       if (result.status === 'rejected')
         log.debug(
           { partition, index, error: String(result.reason) },
-          'removed events: a replica follows later',
+          'removed events: a replica could not be notified, and will remove them later',
         )
   }
 
@@ -200,7 +200,7 @@ export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
           await turns.run(scanAll)
         } catch (error) {
           if (stopped.signal.aborted) return
-          const text = 'removed events: the log cannot be looked through; tried again in a minute'
+          const text = 'removed events: the log cannot be scanned; retrying in a minute'
           log.warn({ error: String(error) }, text)
         }
       }

@@ -102,7 +102,7 @@ const unlessNeeded =
         ? []
         : {
             node,
-            text: `query ${name} needs them when it is built again, until it says needsEnded: false`,
+            text: `query ${name} needs them for a rebuild, until it declares needsEnded: false`,
           },
     )
     const by = groupByText(lines)
@@ -209,7 +209,7 @@ export const reportFormerEnds =
         { fromSequence: sequence - 1, limit: 1 },
       )
       if (before === undefined || before.sequence >= sequence) continue
-      const text = `it has ended and takes no commands, but its type no longer says ends: put that back, or glyn-node delete ${type} ${id}`
+      const text = `it has ended and accepts no commands, but its type no longer declares ends. Declare it again, or run glyn-node delete ${type} ${id}`
       blocked.push({ event, by: [{ text, nodes: [blockerFinder.ownName()] }] })
     }
     return blocked

@@ -68,7 +68,7 @@ export function createRunningCopies(needs: {
       if (outer?.aborted === true) return
       log.warn(
         { peer: peerId, error: fullMessage(error) },
-        `${name} begins, and a node has not said that its deletion is over. It fails if that deletion leaves it with only some events of an aggregate`,
+        `${name} is starting, but a node has not confirmed that its deletions have finished. It fails if a deletion leaves it with only some events of an aggregate`,
       )
     }
   }

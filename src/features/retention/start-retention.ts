@@ -45,7 +45,7 @@ export function startRetention(needs: RetentionNeeds): RunningRetention {
         if (isShared)
           throw new GlynError(
             'INVALID_ARGUMENT',
-            `the events rest in ${sharedLocation}, from which glyn-node deletes nothing; allowed: where the nodes keep the events themselves`,
+            `the events are in the shared store ${sharedLocation}, from which glyn-node deletes nothing. Deletion requires nodes that store the events themselves`,
           )
         return await deleteAggregate(
           { type, id },

@@ -114,7 +114,10 @@ class Sweeper {
         const sinceMs = this.#failing.get(partition)?.sinceMs ?? clock.now()
         this.#failing.set(partition, { text: failureOf(partition, error), sinceMs })
         // An election is enough to cause this. `status` reports lasting failures.
-        log.debug({ partition, error: String(error) }, 'retention: tried again with the next round')
+        log.debug(
+          { partition, error: String(error) },
+          'retention: the sweep failed; retrying in the next round',
+        )
       }
     }
   }

@@ -20,8 +20,8 @@ export function checkStoreMode(
   throw new GlynError(
     'CLUSTER_MISMATCH',
     shared === undefined
-      ? `${where} belongs to cluster ${settings.clusterId}, whose events rest in a shared store; start it with the --store of its other nodes, or use another data directory`
-      : `${where} belongs to cluster ${settings.clusterId}, whose events rest on its nodes, and not in ${shared.location}; start it without --store, or use another data directory and move the events with export and import`,
+      ? `${where} belongs to cluster ${settings.clusterId}, which keeps its events in a shared store. Start it with the same --store as the other nodes, or use another data directory`
+      : `${where} belongs to cluster ${settings.clusterId}, which keeps its events on its nodes, not in ${shared.location}. Start it without --store, or use another data directory and move the events with export and import`,
   )
 }
 
@@ -40,7 +40,7 @@ export function checkShareable(
     if (types.length === 0) return
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      `aggregate ${types.join(', ')} ${why} in a shared store (${shared.location}); run it on nodes with stores of their own (without --store), or leave out ${advice}`,
+      `aggregate ${types.join(', ')} ${why} in a shared store (${shared.location}). Run it on nodes with local stores (without --store), or remove ${advice}`,
       { details: { types } },
     )
   }

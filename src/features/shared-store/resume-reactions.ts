@@ -18,7 +18,7 @@ export function createResumeReactions(needs: ResumeNeeds): NodeApi['resumeReacti
     if (!needs.isShared) {
       throw new GlynError(
         'INVALID_ARGUMENT',
-        'the nodes of this cluster keep the events themselves: no loss of events has stopped its handlers and processes',
+        'this cluster does not use a shared store, so no loss of events has stopped its handlers and process managers',
       )
     }
     const command = { type: 'Resume', data: {} }

@@ -124,7 +124,7 @@ function checkBelongs({ location }: Located, clusterId: string): (found: string 
     const whose = found === null ? 'belongs to no cluster yet' : `belongs to cluster ${found}`
     throw new GlynError(
       'CLUSTER_MISMATCH',
-      `store ${location}: it ${whose}, and this node to cluster ${clusterId}, whose events rest in another one; start it with the --store of its other nodes: the same database and ?schema=`,
+      `store ${location}: it ${whose}, but this node belongs to cluster ${clusterId}, which uses a different store. Start the node with the same --store as the other nodes, including the database and ?schema=`,
       { details: { found, wanted: clusterId } },
     )
   }
@@ -139,7 +139,7 @@ function checkUnclaimed({ location }: Located, forming: string | undefined): (fo
     if (found === null || found === forming) return
     throw new GlynError(
       'CLUSTER_MISMATCH',
-      `store ${location}: it belongs to cluster ${found}, and this node, which has no --bootstrap and no data of that cluster, would form ${forming === undefined ? 'a new one' : `cluster ${forming}`}; join with --bootstrap, come back with the data directory, or take another --store or ?schema=. If all nodes of cluster ${found} are lost for good, docs/stores.md, "One cluster, one store", says how to hand the store over`,
+      `store ${location}: it belongs to cluster ${found}, but this node has no --bootstrap and no data of that cluster, so it would form ${forming === undefined ? 'a new one' : `cluster ${forming}`}. Join with --bootstrap, use the original data directory, or choose another --store or ?schema=. If all nodes of cluster ${found} are permanently lost, see docs/stores.md, "One cluster, one store"`,
       { details: { found, wanted: forming ?? null } },
     )
   }

@@ -159,7 +159,7 @@ export function createStoreGate(init: {
     problem() {
       const known = failing.writing ?? failing.reading
       if (known === undefined || clock.now() - known.sinceMs < troubleMs) return null
-      return `the store cannot be used: ${known.message}. Commands wait for it; this node goes on by itself when it is back`
+      return `the store cannot be used: ${known.message}. Commands wait for it, and this node resumes automatically when the store is back`
     },
   }
 }

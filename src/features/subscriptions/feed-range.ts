@@ -75,7 +75,7 @@ export function truncatedError(truncation: Truncation): GlynError {
   const { partition, keptIndex, lostIndex } = truncation
   return new GlynError(
     'HISTORY_TRUNCATED',
-    `${describeTruncation(truncation)}, which this subscription has read. What came in their place follows the token ${partition}:${keptIndex}`,
+    `${describeTruncation(truncation)}, which this subscription has read. To receive the events that replaced them, subscribe from the token ${partition}:${keptIndex}`,
     { details: { partition, keptIndex, lostIndex } },
   )
 }
@@ -91,7 +91,7 @@ export async function checkPositionExists(feed: Feed, partition: number, index: 
   if (!found || head >= index) return
   throw new GlynError(
     'HISTORY_TRUNCATED',
-    `there is no entry ${partition}:${index}: the store ends at ${partition}:${head}. It has lost events, or the token is of another history. Subscribe from start, now or a token of what is there`,
+    `there is no entry ${partition}:${index}: the store ends at ${partition}:${head}. Either the store has lost events, or the token belongs to another history. Subscribe from start, now or the token of an existing entry`,
     { details: { partition, index, head } },
   )
 }

@@ -185,7 +185,7 @@ export function createConsumerPartition(init: {
     const first = ended?.rows[0]
     if (ended === undefined || first === undefined) return
     if (blame(ended.rows.length).next === 'singly') reader.suspect(ended)
-    else await fail(first, ended, `nobody said within the lease of ${ended.leaseMs} ms what became of it`)
+    else await fail(first, ended, `it was not acknowledged within the lease of ${ended.leaseMs} ms`)
   }
 
   /**
@@ -207,10 +207,13 @@ export function createConsumerPartition(init: {
     const fields = { consumer: consumer.name, partition, index: row.index, attempt: attempts }
     retries.fail(row, attempts)
     if (next !== 'park') {
-      const tried = `${text}; tried again in ${retryDelayMs(attempts)} ms`
+      const tried = `${text}; retrying in ${retryDelayMs(attempts)} ms`
       throttledLog(log, clock, `${key}: ${message}`).warn(fields, tried)
     } else if (parked.count >= parkedMax) {
-      log.error(fields, `${text}; not parked, because ${parkedMax} events of partition ${partition} are`)
+      log.error(
+        fields,
+        `${text}; not parked, because the limit of ${parkedMax} parked events in partition ${partition} is reached`,
+      )
     } else {
       await parked.park(row, { message, attempts })
       log.error(fields, `${text}; parked: glyn-node consumers parked ${consumer.name}`)
@@ -421,11 +424,11 @@ export const emptyConsumerPartition = (consumer: StoredConsumer): ConsumerPartit
 export const leaseEnded = (lease: string): GlynError =>
   new GlynError(
     'LEASE_ENDED',
-    `lease ${JSON.stringify(lease)} has ended: its time was over, or another node leads the partition now. Its events are handed out again: ask for events`,
+    `lease ${JSON.stringify(lease)} has expired, or another node now leads the partition. Its events will be redelivered, so pull again`,
   )
 
 const leadershipLost = (partition: number): GlynError =>
   new GlynError(
     'OUTCOME_UNKNOWN',
-    `leadership of partition ${partition} was lost before it was known that the place of the consumer is stored`,
+    `leadership of partition ${partition} was lost before the checkpoint of the consumer was confirmed`,
   )

@@ -127,7 +127,7 @@ export const consumersAggregate: AnyAggregate = {
     const { consumer, replaces } = command.data
     if (!replaces && Object.hasOwn(byName, consumer.name)) return []
     if (!Object.hasOwn(byName, consumer.name) && Object.keys(byName).length >= consumersMax)
-      return reject('too_many', `there are ${consumersMax} consumers already; remove some first`)
+      return reject('too_many', `the limit of ${consumersMax} consumers is reached; remove some first`)
     return { type: 'Created', data: { ...consumer, generation: generation + 1 } }
   },
   apply: (consumers: Consumers, event: DomainEvent): Consumers =>

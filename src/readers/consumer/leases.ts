@@ -99,6 +99,6 @@ export function indexInLease(event: string, { rows }: Lease): number {
   const allowed = rows.map(eventIdOf)
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `event is ${JSON.stringify(event)}; allowed: one of the lease, from ${allowed[0]} to ${allowed.at(-1)}`,
+    `event is ${JSON.stringify(event)}; allowed: an event of the lease, from ${allowed[0]} to ${allowed.at(-1)}`,
   )
 }

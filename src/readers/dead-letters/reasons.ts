@@ -35,7 +35,7 @@ const resultOf = (event: string): StateIdentity => ({
 })
 
 /** Shown instead of a reason that cannot be decrypted. */
-const forgotten = 'the reason was forgotten with the data of the event, or its key is not on this node'
+const forgotten = 'the reason was erased with the data of the event, or its key is not on this node'
 
 export function createReasons(
   cipher: Pick<SubjectCipher, 'sealState' | 'openState'>,

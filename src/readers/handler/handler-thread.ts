@@ -147,13 +147,13 @@ export function createHandlerThread(init: {
     if (settings !== undefined && (settings.activity === undefined) !== (loaded.activity === undefined))
       throw new GlynError(
         'PLUGIN_FAILED',
-        `${file} has changed between a handler and an activity; start the node again to apply that`,
+        `${file} has changed between a handler and an activity; restart the node to apply that`,
       )
     for (const field of ['name', 'formerly', 'version'] as const) {
       if (settings === undefined || settings[field] === loaded[field]) continue
       throw new GlynError(
         'PLUGIN_FAILED',
-        `${file}: its ${field} is ${loaded[field]} now, and was ${settings[field]} when the node started; allowed: the same ${field} until the node starts again`,
+        `${file}: its ${field} is ${loaded[field]} now, but was ${settings[field]} when the node started. Restart the node to change the ${field}`,
       )
     }
   }
@@ -170,14 +170,14 @@ export function createHandlerThread(init: {
     call.isDispatched = true
     thread.post(call.message)
     call.stopTimer = clock.after(timeoutMs + graceMs, () => {
-      const message = `a call did not return within ${timeoutMs} ms, and holds its thread`
+      const message = `a call did not return within ${timeoutMs} ms, and blocks its thread`
       lose({ message, stack: null })
     })
   }
 
   function interrupt(id: number): void {
     thread.post({ type: 'abort', id })
-    const message = 'a call that was interrupted did not return, and holds its thread'
+    const message = 'an interrupted call did not return, and blocks its thread'
     interrupted.set(
       id,
       clock.after(graceMs, () => lose({ message, stack: null })),

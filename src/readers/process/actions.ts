@@ -195,7 +195,7 @@ export function at(
 
 function timerAt(moment: string | Date, sends: Send | readonly Send[] | Again, options: AtOptions): After {
   const text = moment instanceof Date && !Number.isNaN(moment.getTime()) ? moment.toISOString() : moment
-  const atMs = checkMoment('at: the date', text, 'a valid Date, or a text such as 2026-12-24T18:00:00Z')
+  const atMs = checkMoment('at: the date', text, 'a valid Date, or a string such as 2026-12-24T18:00:00Z')
   const { timeZone } = options
   if (timeZone === undefined) return timer('at', dated('at', atMs, options), sends, options)
   checkTimeZone('at', timeZone)
@@ -290,7 +290,11 @@ export function sortActions(actions: unknown): Actions {
     else throw invalid('an action', action, 'send(…), after(…), at(…), every(…), cancel(…), end()')
   }
   if (ends && timers.length > 0)
-    throw invalid('the actions', 'after(…) together with end()', 'one of them: the end forgets all timers')
+    throw invalid(
+      'the actions',
+      'after(…) together with end()',
+      'only one of them, because end() cancels all timers',
+    )
   const names = timers.flatMap(({ name }) => (name === null ? [] : [name]))
   if (new Set(names).size < names.length) throw invalid('the names of timers', names, 'each name once')
   return { sends, timers, cancelled, ends }

@@ -203,7 +203,11 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
   if (keepFor !== undefined && keepFor !== 'forever') {
     if (Number.isNaN(durationMs(keepFor))) complain('keepFor', keepFor, `${keepForAllowed}, or "forever"`)
     if (restartOn !== undefined)
-      complain('keepFor', keepFor, 'none together with restartOn: an instance that may start again stays')
+      complain(
+        'keepFor',
+        keepFor,
+        'none together with restartOn, because an instance that can restart must be kept',
+      )
   }
   if (rejected !== undefined && typeof rejected !== 'function')
     complain('rejected', rejected, 'a function (state, rejection) => { state?, do? }')

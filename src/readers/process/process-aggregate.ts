@@ -280,7 +280,7 @@ export function processAggregate(
   ): Step {
     const { state, actions } = normalizeReaction(reaction)
     if (event === undefined && actions.timers.some(({ again }) => again === true))
-      throw new Error('again() is for react: a rejection has no event with which it could be asked again')
+      throw new Error('again() can only be used in react, because a rejection has no event to deliver again')
     for (const timer of actions.timers) requireLevel(timer, level())
     const data: Reacted = {
       input,
@@ -321,7 +321,7 @@ const inputOf = ({ id, type }: Pick<EventEnvelope, 'id' | 'type'>): Reacted['inp
 
 function wait({ waiting = [] }: InstanceState, command: InstanceCommand): Step | readonly [] {
   if (waiting.length >= waitingMax)
-    throw new Error(`${waitingMax} events and timers wait behind one that was put aside: retry or drop it`)
+    throw new Error(`${waitingMax} events and timers are waiting behind a parked event: retry or drop it`)
   const data = waitingStep(command)
   return data === undefined ? [] : { type: reactedType, data }
 }

@@ -30,7 +30,7 @@ export function createProcessProgressWait(init: {
   const readProgress = members.method<ProgressRequest, ProcessProgress>(method, ({ process, partition }) => {
     const progress = init.reactions().progressOf(process, partition)
     if (progress !== undefined) return progress
-    const text = `it is not known yet how far process ${process} is on partition ${partition}`
+    const text = `the progress of process ${process} on partition ${partition} is not known yet`
     throw new GlynError('UNAVAILABLE', text)
   })
 

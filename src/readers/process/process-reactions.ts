@@ -147,7 +147,7 @@ export function processReactions(
 export function instanceOf(process: AnyProcess, event: EventEnvelope): string | null {
   const instance: unknown = process.correlate(event)
   if (instance === null || instance === undefined) return null
-  if (isPromise(instance)) throw new Error(`correlate returned a promise; allowed: an id, at once`)
+  if (isPromise(instance)) throw new Error('correlate returned a promise; it must return an id synchronously')
   checkName(`process ${process.name}: what correlate returned`, instance)
   return instance
 }

@@ -217,7 +217,7 @@ export async function listOrRecord(
   if (await list(context, listed, reason, performing)) return
   const { process, environment, isLast } = context
   if (isLast || !canPark(environment))
-    throw new Error(`${listed.what}: ${reason.message}; the list of refused commands has no room for it yet`)
+    throw new Error(`${listed.what}: ${reason.message}; the list of refused commands is full`)
   const { row, ...data } = performing.cause
   const envelope = {
     aggregate: { type: row.aggregateType, id: row.aggregateId },
@@ -256,7 +256,7 @@ export async function list(
   try {
     const { type } = await environment.send(envelope, { timeoutMs: sendTimeoutMs, signal })
     const isListed = type === 'accepted'
-    const note = isListed ? '' : `it is not listed, because ${refusedMax} commands are: `
+    const note = isListed ? '' : `it is not listed, because the list is full with ${refusedMax} commands: `
     log.warn(fields, `${text}; ${note}glyn-node processes refused ${name}`)
     return isListed
   } catch (error) {

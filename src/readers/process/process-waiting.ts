@@ -142,7 +142,7 @@ async function listParked(
   if (waits?.type !== 'event' || input.type !== 'event') return
   const instance = step.aggregateId
   const entry = outputEntry(instance, { sequence: step.sequence, ordinal: 0 })
-  const what = `instance ${instance} failed at ${input.event} (${input.id}), and waits`
+  const what = `instance ${instance} failed at ${input.event} (${input.id}), and is waiting`
   const { aggregate } = waits
   await listOrRecord(
     context,
@@ -166,12 +166,12 @@ export async function listUncorrelated(
     aggregate: keyOf(row),
     command: row.type,
     event: eventIdOf(row),
-    what: `correlate failed at ${row.type} (${eventIdOf(row)}), and its aggregate waits`,
+    what: `correlate failed at ${row.type} (${eventIdOf(row)}), and its aggregate is waiting`,
   }
   const reason = { code: 'AGGREGATE_FAILED', message, attempt: attempts + 1 }
   // Without a list entry, no operator would find the parked event.
   if (!(await list(context, listed, reason, performing)))
-    throw new Error(`${listed.what}, and the list of refused commands has no room for it`)
+    throw new Error(`${listed.what}, but the list of refused commands is full`)
 }
 
 /** Returns the command that removes a resolved entry from the list. */

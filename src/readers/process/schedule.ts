@@ -90,7 +90,7 @@ export function nextOccurrence(schedule: Schedule, afterMs: number, lastMs: numb
   }
   throw new GlynError(
     'INTERNAL',
-    `no turn of ${JSON.stringify(schedule)} follows ${new Date(afterMs).toISOString()}`,
+    `${JSON.stringify(schedule)} has no occurrence after ${new Date(afterMs).toISOString()}`,
   )
 }
 

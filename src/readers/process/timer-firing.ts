@@ -81,7 +81,7 @@ export function createTimerFiring(init: {
         break
       } catch (error) {
         if (isStopped()) break
-        const text = `process/${process}: timer ${name} of ${instance} is due: ${String(error)}; tried again`
+        const text = `process/${process}: timer ${name} of ${instance} could not be fired: ${String(error)}; retrying`
         if (attempt > 3) failing.set(key, { process, error: messageOf(error) })
         if (attempt > 3)
           throttledLog(log, clock, `process/${process}: ${String(error)}`).warn(
@@ -143,7 +143,7 @@ export async function timerEventOf(
   if (row !== undefined) return { event: toEventEnvelope(row), ...partIn(row) }
   const [process, instance] = [processOf(step.aggregateType), step.aggregateId]
   const event = `${aggregateName(reference.aggregate)}/${reference.sequence}`
-  const text = `process/${process}: timer ${name} of ${instance} does nothing: its event ${event} is removed, or left out by upcast`
+  const text = `process/${process}: timer ${name} of ${instance} is skipped: its event ${event} was removed, or dropped by upcast`
   log.warn({ process, instance }, text)
   return {}
 }

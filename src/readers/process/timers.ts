@@ -112,7 +112,7 @@ export function createTimers(init: {
       queue.isCatchingUp = false
       if (signal.aborted) return
       const why = messageOf(error)
-      const text = `process/${queue.process}: timers are due, and wait until it is known that it was told of all events: ${why}`
+      const text = `process/${queue.process}: timers are due, but wait until the process manager has received all events: ${why}`
       failing.set(`${queue.process} dated`, { process: queue.process, error: why })
       throttledLog(log, clock, text).warn({ process: queue.process, partition }, text)
     }

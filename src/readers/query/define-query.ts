@@ -131,7 +131,7 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
   checkQueryName(name)
   const isName = typeof formerly === 'string' && queryNamePattern.test(formerly)
   if (formerly !== undefined && !(isName && formerly !== name))
-    throw invalid('formerly', formerly, 'the name that it had first, which is not its name of now')
+    throw invalid('formerly', formerly, 'its original name, which must differ from its current name')
   if (version !== undefined && !(Number.isSafeInteger(version) && (version as number) > 0)) {
     throw invalid('version', version, 'a positive integer')
   }
@@ -149,7 +149,7 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
     throw invalid(
       'handle',
       handle,
-      'a synchronous one, because a transaction is open; the function form may be async',
+      'a synchronous function, because a transaction is open; only the function form of a query may be async',
     )
   }
   if (init !== undefined && typeof init !== 'function')
@@ -270,14 +270,11 @@ function checkFilter(filter: unknown): void {
 
 function checkAnswers(answer: unknown): void {
   if (answer === undefined) return
-  if (typeof answer !== 'object' || answer === null) throw invalid('answer', answer, 'functions by question')
+  if (typeof answer !== 'object' || answer === null)
+    throw invalid('answer', answer, 'an object with a function for each question')
   for (const [question, reply] of Object.entries(answer)) {
     if (reservedQuestions.includes(question)) {
-      throw invalid(
-        'answer',
-        question,
-        `any name but ${reservedQuestions.join(', ')}, which mean something else`,
-      )
+      throw invalid('answer', question, `any name except ${reservedQuestions.join(', ')}, which are reserved`)
     }
     if (typeof reply === 'function') continue
     if (typeof reply !== 'object' || reply === null) {

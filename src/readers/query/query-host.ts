@@ -260,13 +260,16 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     lifecycles.delete(lifecycle)
     notifyChanged()
     names.stopWaiting(lifecycle)
-    await lifecycle.close('its file is gone')
+    await lifecycle.close('its file was deleted')
     names.release(lifecycle)
     deleteUnusedCode()
     const file = lifecycle.file === null ? '' : basename(lifecycle.file)
     const kept =
       own === undefined ? '' : `; its read model is kept for ${Math.round(limits.graceMs / 3_600_000)} h`
-    log.info({ query: name, file: lifecycle.file }, `query ${name}: ${file} is gone, it stops${kept}`)
+    log.info(
+      { query: name, file: lifecycle.file },
+      `query ${name}: ${file} was deleted, so the query stops${kept}`,
+    )
     if (own !== undefined) retire(own)
   }
 
@@ -285,7 +288,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       }
       log.info(
         { query: plugin.name, file: plugin.file },
-        `query ${plugin.name}: ${basename(plugin.file)} is new, it starts`,
+        `query ${plugin.name}: ${basename(plugin.file)} is new, so the query starts`,
       )
       void begin(plugin).start()
     }
@@ -391,7 +394,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       if (init.connect !== undefined) {
         throw new GlynError(
           'INVALID_ARGUMENT',
-          `query ${name} has a simulated read model: it is not built again`,
+          `query ${name} has a simulated read model, which cannot be rebuilt`,
         )
       }
       lifecycle.rebuild()

@@ -24,7 +24,7 @@ export function whyRebuilt(built: QueryFingerprint, next: QueryFingerprint): str
   if (next.rebuildOn !== 'version' || !isSelectionKnown) {
     if (built.contentHash !== next.contentHash) return 'the code of the query has changed'
     if (built.linkedHash !== undefined && built.linkedHash !== (next.linkedHash ?? ''))
-      return 'code that the query imports by a name has changed'
+      return 'project code that the query imports by a package name has changed'
   }
   return isSelectionKnown && built.selection !== next.selection
     ? 'the filter or the order of the query has changed'

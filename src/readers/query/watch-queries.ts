@@ -35,7 +35,7 @@ export function watchQueries(init: {
     for (const { file, why } of now.ignored) {
       // Tests and files that start with . or _ are ignored on purpose, so they are not logged.
       if (!/extension|directory$/.test(why) || ignored.some(one => one.file === file)) continue
-      log.info({ file }, `${basename(file)} in the query folder is no query: ${why}`)
+      log.info({ file }, `${basename(file)} in the query folder is not a query: ${why}`)
     }
     failed = now.failed
     ignored = now.ignored

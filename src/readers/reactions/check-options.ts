@@ -35,7 +35,7 @@ export function checkReactionName(kind: Kind | 'consumer', name: unknown): asser
 export function checkFormerly(kind: Kind, formerly: unknown, name: unknown): void {
   if (formerly === undefined) return
   if (typeof formerly === 'string' && namePattern.test(formerly) && formerly !== name) return
-  throw invalidField(kind, 'formerly', formerly, 'the name that it had first, which is not its name of now')
+  throw invalidField(kind, 'formerly', formerly, 'its original name, which must differ from its current name')
 }
 
 /** Validates the list of missed event types to deliver. */

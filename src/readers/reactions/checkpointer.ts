@@ -167,7 +167,7 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
     } catch (error) {
       log.debug(
         { partition },
-        `reactions: places of partition ${partition} go into the log: ${String(error)}`,
+        `reactions: the checkpoints of partition ${partition} are written to the log instead: ${String(error)}`,
       )
       return false
     }

@@ -255,7 +255,7 @@ export function createHostedReactions(init: {
     const count = (passedOver.get(process) ?? 0) + 1
     passedOver.set(process, count)
     if (count > 1) return
-    const text = `process/${process}: instance ${instance} has ended, and ${event.type} (${event.id}) is passed over. If it should start the instance again, say so with restartOn; status counts further ones`
+    const text = `process/${process}: instance ${instance} has ended, so ${event.type} (${event.id}) is ignored. To restart the instance on such an event, set restartOn. Further ignored events are only counted, in status`
     environment.log.info({ process, instance, event: event.id }, text)
   }
 

@@ -99,11 +99,11 @@ export function createLaneAttempts(
     const what = `${reaction.key}: event ${attempts.event}: ${message}`
     const fields = { reaction: reaction.key, partition, index: row.index, attempt: attempts.count }
     if (next === 'skip') {
-      log.error(fields, `${what}; it is skipped, as onError says`)
+      log.error(fields, `${what}; skipped because of onError`)
       return { type: 'done' }
     }
     if (next === 'stop') {
-      log.error(fields, `${what}; stopped on this partition, as onError says`)
+      log.error(fields, `${what}; stopped on this partition because of onError`)
       return { type: 'stop' }
     }
     if (next === 'park') {
@@ -118,10 +118,7 @@ export function createLaneAttempts(
     )
     const leftMs = retryByMs - clock.wallTime()
     const delayMs = isPostponed ? wantedMs : Math.max(0, Math.min(wantedMs, leftMs))
-    throttledLog(log, clock, `${reaction.key}: ${message}`).warn(
-      fields,
-      `${what}; tried again in ${delayMs} ms`,
-    )
+    throttledLog(log, clock, `${reaction.key}: ${message}`).warn(fields, `${what}; retrying in ${delayMs} ms`)
     return { type: 'again', delayMs, isChosenDelay: (advice?.afterMs ?? 0) >= storedDelayMsMin }
   }
 
@@ -129,7 +126,7 @@ export function createLaneAttempts(
     lastError: () => errors.last,
     reportError(error) {
       errors.remember(toErrorText(error))
-      const text = `${reaction.key}: ${String(error)}; tried again`
+      const text = `${reaction.key}: ${String(error)}; retrying`
       throttledLog(log, clock, text).error({ reaction: reaction.key, partition }, text)
     },
     async attempt(lane, row) {

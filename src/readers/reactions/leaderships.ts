@@ -124,7 +124,10 @@ export function createLeaderships(init: {
       // A stopping node starts no reactions for a partition that it takes over, so there is nothing to hold.
       if (leadership === undefined && state === 'stopping') return () => {}
       if (leadership === undefined)
-        throw new GlynError('UNAVAILABLE', `nothing reacts to partition ${partition} on this node yet`)
+        throw new GlynError(
+          'UNAVAILABLE',
+          `the handlers and process managers of partition ${partition} have not started on this node yet`,
+        )
       leadership.isHeld = true
       return () => {
         leadership.isHeld = false

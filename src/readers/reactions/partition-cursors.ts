@@ -92,8 +92,11 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     lastIndexes.set(key, through)
     const first = names && firstNameOf(positions, names)
     if (names !== undefined && first !== undefined) {
-      const what = `${names.kind} ${names.name}: what it has done is stored under its first name, ${first}`
-      init.onMisnamed(key, `${what}: add formerly: '${first}' to its definition, or take a name that is new`)
+      const what = `${names.kind} ${names.name}: its progress is stored under its original name, ${first}`
+      init.onMisnamed(
+        key,
+        `${what}. Add formerly: '${first}' to its definition, or choose a name that was never used`,
+      )
       return
     }
     const mark = names === undefined || names.name === names.stored ? undefined : renamedMark(names)

@@ -43,7 +43,7 @@ export function describePendingSteps(
   const isDone = [timers, out, unlisted].every(
     key => (partition?.cursor(key)?.status().position ?? 0) >= index,
   )
-  const text = `process ${process} has not done all that its instance ${aggregate.id} has decided`
+  const text = `process ${process} has not completed all actions of its instance ${aggregate.id}`
   return isDone ? [] : [{ text, isLag: true }]
 }
 
@@ -59,7 +59,7 @@ export async function describeOrphans(
   if (init === undefined)
     return [
       {
-        text: 'it is not known yet where handlers and processes were that have no file on this node',
+        text: 'the checkpoints of handlers and process managers that have no file on this node are not known yet',
         isLag: true,
       },
     ]
@@ -82,7 +82,7 @@ export async function describeOrphans(
     if (!isUndone && owner.kind === 'handler') continue
     const why = isUndone ? 'has not handled all' : 'its instances may still need'
     pending.push({
-      text: `${text} has no file on this node, and ${why} events of ${aggregateName(aggregate)}: bring its file back, or see glyn-node left-behind`,
+      text: `${text} has no file on this node, and ${why} events of ${aggregateName(aggregate)}: restore its file, or see glyn-node left-behind`,
       isLag: false,
     })
   }

@@ -42,7 +42,7 @@ export function createReactionLeadership(init: {
         reactions.committed(partition, from.headOf(partition))
         return
       } catch (error) {
-        log.debug({ partition, error: String(error) }, 'reactions: the store cannot be asked yet')
+        log.debug({ partition, error: String(error) }, 'reactions: the store cannot be reached yet')
         await pause(clock, retryDelayMs)
       }
     }

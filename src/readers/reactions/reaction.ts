@@ -221,7 +221,7 @@ export function whyUnclear(
   if (eventTypes?.includes(type) !== false || aggregateTypes?.includes(aggregateType) !== true)
     return undefined
   const why = mayReactTo(row) ? whyUnread?.(aggregateType) : undefined
-  return why && `nobody can say what ${type} of ${aggregateType} is called now: ${why}`
+  return why && `the current name of ${type} of ${aggregateType} cannot be determined: ${why}`
 }
 
 /** Wraps a reaction so that such events wait until the aggregate's file has loaded. */

@@ -254,7 +254,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       if (unknown !== undefined)
         throw new GlynError(
           'UNAVAILABLE',
-          `${unknown} has not loaded, and may be the handler of what seems to be left behind: correct or remove it first`,
+          `${unknown} has not loaded, and may define a handler that appears to be left behind. Correct or remove the file first`,
         )
       return await handleLeft(order, {
         led: [...led.values()],

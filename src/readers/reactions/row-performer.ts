@@ -55,7 +55,7 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
 
   function reportError(error: unknown): void {
     lastError.remember(toErrorText(error))
-    const text = `${reaction.key}: ${String(error)}; tried again`
+    const text = `${reaction.key}: ${String(error)}; retrying`
     throttledLog(log, clock, text).error({ reaction: reaction.key, partition }, text)
   }
 
@@ -101,12 +101,12 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
     const what = `${reaction.key}: event ${eventIdOf(row)}: ${fullMessage(error)}`
     const fields = { reaction: reaction.key, partition, index: row.index, attempt: attempts }
     if (next === 'skip') {
-      log.error(fields, `${what}; it is skipped, as onError says`)
+      log.error(fields, `${what}; skipped because of onError`)
       return true
     }
     if (next === 'stop') {
       isStopped = true
-      log.error(fields, `${what}; stopped on this partition, as onError says`)
+      log.error(fields, `${what}; stopped on this partition because of onError`)
       return false
     }
     if (next === 'park' && (await park(lane, row, fullMessage(error)))) {
@@ -116,7 +116,7 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
     }
     const delayMs = Math.max(retryDelayMs(1), advice?.afterMs ?? retryDelayMs(attempts))
     const key = `${reaction.key}: ${fullMessage(error)}`
-    throttledLog(log, clock, key).warn(fields, `${what}; tried again in ${delayMs} ms`)
+    throttledLog(log, clock, key).warn(fields, `${what}; retrying in ${delayMs} ms`)
     const resume = (): void => {
       if (lane.wake !== resume) return
       delete lane.wake
@@ -133,7 +133,7 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
     const isAgain = lane.released?.event === eventIdOf(row)
     const attempts = isAgain ? lane.released.attempts + 1 : lane.attempts
     if (lane.released === undefined && parked.count >= parkedMax) {
-      reportError(new Error(`${parkedMax} events of partition ${partition} are parked, and no more can be`))
+      reportError(new Error(`${parkedMax} events of partition ${partition} are parked, which is the limit`))
       return false
     }
     const { promise: over, resolve: end } = Promise.withResolvers<void>()

@@ -115,5 +115,5 @@ select pg_logical_emit_message(true, 'glyn-node', ''),
 const unconfirmed = (location: string): GlynError =>
   new GlynError(
     'UNAVAILABLE',
-    `store ${location}: it has not confirmed a commit for ${confirmMsMax} ms. If it has synchronous standbys, one that it needs is away: start it, or take it out of synchronous_standby_names`,
+    `store ${location}: it has not confirmed a commit for ${confirmMsMax} ms. If it has synchronous standbys, a required one is down: start it, or remove it from synchronous_standby_names`,
   )

@@ -118,7 +118,7 @@ export function createConnections(settings: PostgresSettings): Connections {
     if (server.pool.waitingCount >= waitingMax) {
       throw new GlynError(
         'OVERLOADED',
-        `store ${location}: ${waitingMax} calls wait for a connection already`,
+        `store ${location}: ${waitingMax} calls are already waiting for a connection`,
       )
     }
     const client = await connect(server)

@@ -54,7 +54,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
       const code = codeOf(error) || 'it cannot be read'
       throw new GlynError(
         'INVALID_CONFIGURATION',
-        `store ${location}: the connection string cannot be used (${code}); allowed: postgres://user:password@host:5432/database, with files of sslrootcert, sslcert and sslkey that can be read`,
+        `store ${location}: the connection string cannot be used (${code}); allowed: postgres://user:password@host:5432/database, with readable files for sslrootcert, sslcert and sslkey`,
       )
     }
   }
@@ -176,7 +176,7 @@ function noPrimary(location: string, failures: ReadonlyMap<PostgresHost, Error>)
   const settled = errors.find(error => !hasCode(error, 'UNAVAILABLE'))
   const isHopeless = errors.every(error => !hasCode(error, 'UNAVAILABLE'))
   const each = errors.map(({ message }) => message.replace(/^store /, '')).join('; ')
-  const text = `store ${location}: none of the ${failures.size} servers is a primary that can be reached: ${each}`
+  const text = `store ${location}: none of the ${failures.size} servers is a reachable primary: ${each}`
   return new GlynError(
     isHopeless && hasCode(settled, 'INVALID_CONFIGURATION') ? settled.code : 'UNAVAILABLE',
     text,

@@ -33,7 +33,7 @@ export function leavesConnectionGood(error: unknown): boolean {
 export const standbyError = (location: string): GlynError =>
   new GlynError(
     'UNAVAILABLE',
-    `store ${location}: the server there is a standby. This passes when the address leads to the primary, or when the standby is promoted; if it stays, name the primary, or all servers (@db-1,db-2/), in the connection string`,
+    `store ${location}: the server is a standby. This resolves when the address points to the primary, or the standby is promoted. Otherwise name the primary, or all servers (@db-1,db-2/), in the connection string`,
   )
 
 /** Converts an error to a GlynError. `location` must not contain secrets. */
@@ -54,7 +54,7 @@ export function toStoreError(error: unknown, location: string): Error {
 
 type Explanation = readonly [pattern: RegExp, code: ErrorCode, explanation: string]
 
-const unexplained: Explanation = [/^/, 'EVENT_STORE_ERROR', 'PostgreSQL refused']
+const unexplained: Explanation = [/^/, 'EVENT_STORE_ERROR', 'PostgreSQL returned an error']
 
 /** The first match wins. Patterns apply to the code, or to the message if there is no code. */
 const explanations: readonly Explanation[] = [
@@ -81,7 +81,7 @@ const explanations: readonly Explanation[] = [
   [
     /^(ECONNRESET|EPIPE|ECONNABORTED)$/,
     'UNAVAILABLE',
-    'the connection was lost; an append under way may have been written',
+    'the connection was lost; an append in progress may have been written',
   ],
   [
     /^Connection terminated due to connection timeout|^timeout expired/,
@@ -91,64 +91,64 @@ const explanations: readonly Explanation[] = [
   [
     /^timeout exceeded when trying to connect/,
     'UNAVAILABLE',
-    'no connection of the pool became free in time; a larger poolSize, or a faster database, helps',
+    'no connection of the pool became free in time; increase poolSize, or check the load of the database',
   ],
-  [
-    /^Query read timeout/,
-    'UNAVAILABLE',
-    'a statement took too long and was given up; an append may have been written',
-  ],
+  [/^Query read timeout/, 'UNAVAILABLE', 'a statement timed out; an append may have been written'],
   [
     /^Connection terminated|^Client has encountered a connection error|^Client was closed|read ECONNRESET/,
     'UNAVAILABLE',
-    'the connection was lost; an append under way may have been written',
+    'the connection was lost; an append in progress may have been written',
   ],
   [
     /^The server does not support SSL/,
     'INVALID_CONFIGURATION',
-    'the server speaks no TLS; switch it on there, or leave sslmode out of the connection string',
+    'the server does not support TLS; enable it there, or remove sslmode from the connection string',
   ],
   [
     /^(DEPTH_ZERO_SELF_SIGNED_CERT|SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_|ERR_TLS_|CERT_|HOSTNAME_MISMATCH)/,
     'INVALID_CONFIGURATION',
-    'its certificate is not trusted; name the authority with sslrootcert=<file> in the connection string',
+    'its certificate is not trusted; specify the certificate authority with sslrootcert=<file> in the connection string',
   ],
   [
     /^(SASL|password must be)|client password must be a string/,
     'INVALID_CONFIGURATION',
-    'it wants a password, and the connection string has none',
+    'it requires a password, and the connection string has none',
   ],
   [/^28P01$/, 'INVALID_CONFIGURATION', 'user or password is wrong; check the connection string'],
   [
     /^28/,
     'INVALID_CONFIGURATION',
-    'it does not let this user in from here; check the user in the connection string, and pg_hba.conf',
+    'it does not allow this user to connect from this host; check the user in the connection string, and pg_hba.conf',
   ],
-  [/^3D000$/, 'INVALID_CONFIGURATION', 'the database does not exist; make it with createdb'],
-  [/^53100$/, 'STORE_FULL', 'the disk of the database is full; make room there'],
+  [/^3D000$/, 'INVALID_CONFIGURATION', 'the database does not exist; create it with createdb'],
+  [/^53100$/, 'STORE_FULL', 'the disk of the database is full; free disk space there'],
   [
     /^25006$/,
     'STORE_READ_ONLY',
-    'the database is read-only: a standby, or default_transaction_read_only is on; name the primary in the connection string, or set it off',
+    'the database is read-only: it is a standby, or default_transaction_read_only is on; name the primary in the connection string, or turn that setting off',
   ],
   [
     /^42501$/,
     'STORE_READ_ONLY',
-    'the user lacks a right; let the owner of the database open the store once, or grant create on the database, and all on the schema and its tables',
+    'the user lacks a privilege; let the owner of the database open the store once, or grant create on the database, and all on the schema and its tables',
   ],
   [/^53300$/, 'UNAVAILABLE', 'it has no connection left; raise max_connections there, or lower poolSize'],
   [/^53/, 'UNAVAILABLE', 'it lacks memory or another resource'],
-  [/^57014$/, 'UNAVAILABLE', 'a statement took too long and was given up'],
+  [/^57014$/, 'UNAVAILABLE', 'a statement timed out'],
   [/^57P03$/, 'UNAVAILABLE', 'it is starting up or shutting down'],
   [
     /^(08|57P|25P0[234])/,
     'UNAVAILABLE',
-    'the connection was lost; an append under way may have been written',
+    'the connection was lost; an append in progress may have been written',
   ],
-  [/^55P03$/, 'UNAVAILABLE', 'a lock was not free in time'],
-  [/^40/, 'TRANSACTION_FAILED', 'the transaction was given up again and again for the sake of others'],
-  [/^XX00[12]$/, 'STORE_CORRUPT', 'the database is damaged; look into its log, and restore a backup'],
-  [/^58/, 'EVENT_STORE_ERROR', 'the disk of the database failed; look into its log'],
+  [/^55P03$/, 'UNAVAILABLE', 'a lock could not be acquired in time'],
+  [
+    /^40/,
+    'TRANSACTION_FAILED',
+    'the transaction was rolled back repeatedly because of conflicts with other transactions',
+  ],
+  [/^XX00[12]$/, 'STORE_CORRUPT', 'the database is damaged; check its log, and restore a backup'],
+  [/^58/, 'EVENT_STORE_ERROR', 'the disk of the database failed; check its log'],
   [
     /^(42P01|3F000)$/,
     'EVENT_STORE_ERROR',

@@ -50,7 +50,7 @@ export function checkPostgresOptions(options: PostgresOptions): PostgresSettings
   if (typeof schema !== 'string' || !schemaName.test(schema) || schema.startsWith('pg_')) {
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      `postgres store: schema is ${JSON.stringify(schema)}; allowed: 1 to 63 lower-case letters, digits and _, not a digit first, not pg_ first`,
+      `postgres store: schema is ${JSON.stringify(schema)}; allowed: 1 to 63 lower-case letters, digits and _, not starting with a digit or pg_`,
     )
   }
   checkNumber('poolSize', poolSize, 500)
@@ -75,7 +75,7 @@ function checkHosts(connectionString: string): readonly PostgresHost[] {
   if (typeof connectionString !== 'string' || !/^postgres(ql)?:\/\//.test(connectionString)) {
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      'postgres store: connectionString is not one; allowed: postgres://user:password@host:5432/database',
+      'postgres store: connectionString is not a PostgreSQL URL; allowed: postgres://user:password@host:5432/database',
     )
   }
   const authority = connectionString.replace(/^postgres(ql)?:\/\//, '').split(/[/?#]/)[0] ?? ''
@@ -85,7 +85,7 @@ function checkHosts(connectionString: string): readonly PostgresHost[] {
   if (hosts === null) {
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      'postgres store: connectionString has other ports than hosts; allowed: one port for all hosts, or one for each',
+      'postgres store: connectionString has different numbers of ports and hosts; allowed: one port for all hosts, or one for each',
     )
   }
   if (hosts.length > 0 && hosts.every(host => parsed(host) !== null)) return hosts

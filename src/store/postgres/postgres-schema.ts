@@ -158,7 +158,7 @@ export async function openSchema(
   function occupied(error: unknown): GlynError {
     return new GlynError(
       'STORE_FORMAT',
-      `store ${location}: the schema ${schema} has tables of another program, or of an opening that was cut off; use an empty schema`,
+      `store ${location}: the schema ${schema} has tables of another program, or from an interrupted setup; use an empty schema`,
       { cause: error },
     )
   }
@@ -173,7 +173,7 @@ async function findStore(session: Session, schema: string): Promise<Found | null
   if (environment !== undefined && !/^utf-?8$/i.test(environment.encoding)) {
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      `postgres store: the database has the encoding ${environment.encoding}, which cannot keep every text; allowed: UTF8 (createdb --encoding=UTF8 --template=template0)`,
+      `postgres store: the database has the encoding ${environment.encoding}, which cannot store every character; allowed: UTF8 (createdb --encoding=UTF8 --template=template0)`,
     )
   }
   if (environment?.known !== true) return null

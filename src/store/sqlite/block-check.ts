@@ -72,7 +72,7 @@ export function* checkBlockIndexes(
       const isRight =
         found?.block === number && (found.end === first ? found.last === last : found.last > last)
       if (!isRight)
-        faults.push(`${where}: no index leads to event ${first} of ${aggregateName({ type, id })}`)
+        faults.push(`${where}: event ${first} of ${aggregateName({ type, id })} is missing from the index`)
     }
     const hashes = new Set<number>()
     for (const { aggregateType: type, aggregateId: id, commandId, offset } of events) {
@@ -80,13 +80,15 @@ export function* checkBlockIndexes(
       const hash = commandHash({ type, id }, commandId, commandBitsDefault)
       hashes.add(hash)
       if (hasCommand.get(hash, number) === undefined)
-        faults.push(`${where}: no index leads to command ${commandId} of ${aggregateName({ type, id })}`)
+        faults.push(
+          `${where}: command ${commandId} of ${aggregateName({ type, id })} is missing from the index`,
+        )
     }
     for (const payload of removedPayloads) {
       const hash = hashOfDigest(payload, commandBitsDefault)
       hashes.add(hash)
       if (hasCommand.get(hash, number) === undefined)
-        faults.push(`${where}: no index leads to a command whose events were removed`)
+        faults.push(`${where}: a command whose events were removed is missing from the index`)
     }
     expected.commands += hashes.size
     return number
@@ -103,7 +105,7 @@ export function* checkBlockIndexes(
     const found = { places: countPlaces.get(newest), commands: countCommands.get(newest) }
     if (found.places === expected.places && found.commands === expected.commands) return
     faults.push(
-      `the indexes of blocks have ${found.places} places and ${found.commands} commands; the blocks ${expected.places} and ${expected.commands}`,
+      `the block indexes have ${found.places} aggregate entries and ${found.commands} commands, but the blocks have ${expected.places} and ${expected.commands}`,
     )
   })
   if (faults.length === 0) compareCounts()

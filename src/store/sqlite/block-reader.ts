@@ -287,7 +287,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     if (Buffer.compare(entries.at(-1)?.hash ?? genesisHash, row.hash) === 0) return entries
     throw corrupt(
       location,
-      `partition ${partition}: the entries ${firstIndex} to ${row.lastIndex} do not fit the hash of their block`,
+      `partition ${partition}: the entries ${firstIndex} to ${row.lastIndex} do not match the hash of their block`,
     )
   }
 

@@ -120,7 +120,7 @@ export function createCheckpoints(components: {
 
   function waitForEnd(): void {
     if (Atomics.wait(isRunning, 0, 1, waitTimeoutMs) !== 'timed-out') return
-    const why = `a checkpoint of the WAL has not ended after ${waitTimeoutMs} ms`
+    const why = `a checkpoint of the WAL has not finished after ${waitTimeoutMs} ms`
     throw new GlynError('EVENT_STORE_ERROR', `store ${path}: ${why}`)
   }
 

@@ -91,7 +91,7 @@ export function startLockKeeper(options: {
     }
     started.on('error', error => onExit(error.message))
     started.on('exit', (code, signal) =>
-      onExit(reportedFailure ?? `it ended with ${signal ?? `code ${code}`}`),
+      onExit(reportedFailure ?? `it exited with ${signal ?? `code ${code}`}`),
     )
     for (const path of wanted.keys()) requestLock(path)
   }
@@ -175,11 +175,14 @@ export const noLockKeeper: LockKeeper = {
 }
 
 const aloneText = (directory: string, why: string): string =>
-  `the process that also holds the locks of ${directory} does not run (${why}); it is started again. Until it runs, nothing in the ` +
-  'process of this node may copy that folder or open its databases: that would end their locks'
+  `the process that also holds the locks of ${directory} is not running (${why}), and is being ` +
+  'restarted. Until it runs, no code in the process of this node may copy that folder or open its ' +
+  'databases, because that would release their locks'
 
 const droppedText = (paths: readonly string[]): string =>
-  `something in the process of this node has opened and closed ${paths.map(path => basename(path)).join(', ')} (a query or handler ` +
-  'that reads the database, a copy of the folder), which ended the locks of this process. Nothing is lost, because a second process ' +
-  'holds them, too; but what was read or copied may be wrong. Ask the node instead, copy with `glyn-node backup`, or read the ' +
-  'file from a program of its own. This stays until the node is started again'
+  'code in the process of this node has opened and closed ' +
+  `${paths.map(path => basename(path)).join(', ')}, which released the locks of this process. The ` +
+  'cause may be a query or handler that reads the database, or a copy of the folder. Nothing is ' +
+  'lost, because a second process also holds the locks, but the data that was read or copied may be ' +
+  'inconsistent. Use the API of the node, copy with `glyn-node backup`, or read the file from a ' +
+  'separate program. This warning stays until the node is restarted'

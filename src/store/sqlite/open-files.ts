@@ -48,15 +48,17 @@ export function watchOpenFiles({ path, wal }: { readonly path: string; readonly 
       folder?.sample()
       const isWhole = isSame(log)
       if (!isSame(path))
-        throw failure(path, 'was deleted, moved or replaced while the node runs', replacedAdvice)
+        throw failure(path, 'was deleted, moved or replaced while the node was running', replacedAdvice)
       if (isWhole && isSame(index)) return null
       const lost = isWhole ? index : log
       const isWritten = !isWhole && (statSync(log, { throwIfNoEntry: false })?.size ?? 0) > 0
       if (isWritten || !moveAll(wal)) {
-        const why = isWritten ? 'another program has written to the database since' : 'somebody reads in it'
-        throw failure(lost, `was deleted while the node runs, and ${why}`, writtenAdvice)
+        const why = isWritten
+          ? 'another program has written to the database since'
+          : 'another program is reading the database'
+        throw failure(lost, `was deleted while the node was running, and ${why}`, writtenAdvice)
       }
-      return failure(lost, 'was deleted while the node runs', movedAdvice)
+      return failure(lost, 'was deleted while the node was running', movedAdvice)
     },
   }
 }
@@ -120,12 +122,12 @@ const failure = (file: string, what: string, advice: string): GlynError =>
   new GlynError('EVENT_STORE_ERROR', `store: ${file} ${what}. ${advice}`)
 
 const movedAdvice =
-  'Nothing is lost: all that it contained is in the database file. Start the node again, and find out what deletes its files'
+  'Nothing is lost: its content is in the database file. Restart the node, and find out what deletes its files'
 const writtenAdvice =
-  'The last commands may be missing here; other nodes have them. End that program and start the node again'
+  'The last commands may be missing here; other nodes have them. Stop that program and restart the node'
 const replacedAdvice =
-  'What was written since is not in the folder. Put the right file there and start the node again; or start it with an empty ' +
-  'directory: other nodes have its history'
+  'Later writes are not in the folder. Put the right file there and restart the node, or start it ' +
+  'with an empty directory: other nodes have its history'
 
 /** Returns true once the database file has everything in the WAL. */
 function moveAll(wal: Wal): boolean {

@@ -12,7 +12,7 @@ export function toStoreError(error: unknown, location: string): Error {
     return new GlynError('EVENT_STORE_ERROR', `store ${location}: ${message}`, { cause: error })
   }
   if (code.startsWith('SQLITE_CONSTRAINT')) {
-    return new InvariantError(`store ${location}: a row that must be the only one exists already: ${message}`)
+    return new InvariantError(`store ${location}: a unique constraint was violated: ${message}`)
   }
   const text = explanations.find(([prefix]) => code.startsWith(prefix))
   const [, ours, explanation] = text ?? [code, 'EVENT_STORE_ERROR' as const, 'SQLite failed']
@@ -28,19 +28,19 @@ const explanations: readonly (readonly [prefix: string, code: ErrorCode, explana
   ['SQLITE_FULL', 'STORE_FULL', 'the disk is full'],
   ['SQLITE_READONLY', 'STORE_READ_ONLY', 'the file or its directory cannot be written'],
   ['SQLITE_PERM', 'STORE_READ_ONLY', 'the file or its directory cannot be written'],
-  ['SQLITE_CANTOPEN', 'STORE_READ_ONLY', 'the file cannot be opened or made; check the permissions'],
+  ['SQLITE_CANTOPEN', 'STORE_READ_ONLY', 'the file cannot be opened or created; check the permissions'],
   ['SQLITE_NOTADB', 'STORE_CORRUPT', 'the file is not a SQLite database'],
   [
     'SQLITE_CORRUPT',
     'STORE_CORRUPT',
-    'the file is damaged; keep it, and take its content from another replica',
+    'the file is damaged; keep it, and restore its content from another replica',
   ],
   [
     'SQLITE_IOERR',
     'EVENT_STORE_ERROR',
     'the disk failed; nothing since the last acknowledged write is certain',
   ],
-  ['SQLITE_BUSY', 'EVENT_STORE_ERROR', 'another program holds the database locked'],
+  ['SQLITE_BUSY', 'EVENT_STORE_ERROR', 'another program has locked the database'],
 ]
 
 /** Returns the code of a SqliteError, such as `SQLITE_IOERR_FSYNC`, or null for other errors. */

@@ -56,7 +56,7 @@ export async function openSqliteKeyStore(init: SqliteKeyStoreInit): Promise<KeyS
 
   function thread(): Promise<KeyThread> {
     if (closing !== undefined) {
-      return Promise.reject(new GlynError('SHUTTING_DOWN', `keys ${directory}: they are closed`))
+      return Promise.reject(new GlynError('SHUTTING_DOWN', `keys ${directory}: the key store is closed`))
     }
     // If opening fails, the next key tries again.
     opening ??= open(!hasKeyFiles(directory)).catch((error: unknown) => {
@@ -163,13 +163,13 @@ async function startKeyThread(directory: string, note: (changes: KeyChanges) => 
         break
       }
       case 'closed':
-        fail(new GlynError('SHUTTING_DOWN', `keys ${directory}: they are closed`))
+        fail(new GlynError('SHUTTING_DOWN', `keys ${directory}: the key store is closed`))
         break
     }
   })
   worker.on('error', error => fail(new GlynError('EVENT_STORE_ERROR', `keys ${directory}: ${error.message}`)))
   worker.on('exit', () =>
-    fail(failure ?? new GlynError('EVENT_STORE_ERROR', `keys ${directory}: their thread ended`)),
+    fail(failure ?? new GlynError('EVENT_STORE_ERROR', `keys ${directory}: the key store thread exited`)),
   )
   await opened.promise
 

@@ -218,8 +218,9 @@ export function openSqliteKeyWriter(directory: string): SqliteKeyWriter {
 const bytesMissing = (directory: string): GlynError =>
   new GlynError(
     'STORE_CORRUPT',
-    `keys ${keyBytesPath(directory)}: it is missing, or shorter than keys.db says; put back the two files that belong together, ` +
-      'or let this node join again with an empty directory: other nodes have all keys',
+    `keys ${keyBytesPath(directory)}: the file is missing, or shorter than keys.db expects. Restore ` +
+      'the two files from the same copy, or let this node join again with an empty directory: other ' +
+      'nodes have all keys',
   )
 
 interface KeyRow {

@@ -216,7 +216,7 @@ export function readLevel(database: Database, location: string): number {
   if (level <= newest) return level
   throw new GlynError(
     'STORE_FORMAT',
-    `store ${location}: its cluster writes what level ${level} allows; this version reads levels ${firstLevel} to ${newest}. Use a newer glyn-node`,
+    `store ${location}: its cluster is at level ${level}; this version reads levels ${firstLevel} to ${newest}. Use a newer glyn-node`,
     { details: { found: level, newest } },
   )
 }

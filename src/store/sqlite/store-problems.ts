@@ -69,7 +69,7 @@ export function createStoreProblems({
           loggedBytes = 0
           log.info(
             { store: path },
-            'no long read transaction keeps the write-ahead log of the store any more',
+            'the write-ahead log of the store is no longer blocked by a long read transaction',
           )
           return
         case 'not-packed':
@@ -108,23 +108,23 @@ const lockedText = (
   path: string,
   { forMs, by }: { readonly forMs: number; readonly by: readonly string[] },
 ): string =>
-  `${whoOf(by, 'another program, which cannot be seen from here,')} has kept ${path} locked for ${Math.round(forMs / 1000)} s: ` +
-  `this node acknowledges nothing until the lock is released. End that program or its transaction, and give it a copy: sqlite3 ${path} "vacuum into 'copy.db'"`
+  `${whoOf(by, 'an unidentified program')} has kept ${path} locked for ${Math.round(forMs / 1000)} s: this node acknowledges nothing until the lock is released. Stop that program or end its transaction, and give it a copy: sqlite3 ${path} "vacuum into 'copy.db'"`
 
 const walText = (
   path: string,
   { bytes, by }: { readonly bytes: number; readonly by: readonly string[] },
 ): string =>
-  `${path}-wal has grown to ${Math.round(bytes / 1024 ** 2)} MiB, because ${whoOf(by, 'a program, which cannot be seen from here,')} ` +
-  'reads the database in one long transaction. End that before the disk is full; the file shrinks by itself afterwards'
+  `${path}-wal has grown to ${Math.round(bytes / 1024 ** 2)} MiB, because ${whoOf(by, 'an unidentified program')} reads the database in one long transaction. End the transaction before the disk is full; the file then shrinks automatically`
 
 const faultText = (path: string, { partition, index }: PackingFault): string =>
-  `${path}: partition ${partition} is not compressed any further: its entry ${index} does not fit the hash that it was written with, or ` +
-  'could not be read back from its block. Nothing was deleted. `glyn-node doctor --deep` says whether the entry itself is damaged'
+  `${path}: compression of partition ${partition} has stopped: entry ${index} does not match its ` +
+  'hash, or could not be read back from its block. Nothing was deleted. Run `glyn-node doctor ' +
+  '--deep` to check whether the entry itself is damaged'
 
 const notDeletedText = (path: string, partition: number): string =>
-  `${path}: the log of partition ${partition}, whose replica moved away, cannot be deleted: the file is damaged there. Nothing is lost, and its ` +
-  'room stays taken. To end this, remove the node, and let it join again with an empty data directory'
+  `${path}: the log of partition ${partition}, whose replica moved away, cannot be deleted: the file ` +
+  'is damaged there. Nothing is lost, but the disk space is not freed. To fix this, remove the node, ' +
+  'and let it join again with an empty data directory'
 
 const rebuildingText = (path: string, tables: readonly string[]): string =>
   `${path}: damage was found in ${tables.join(', ')}, which this node is rebuilding. It acknowledges nothing until that is done`

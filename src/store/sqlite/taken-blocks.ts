@@ -82,7 +82,7 @@ export function createTakeBlocks(components: {
       const { opened, entries } = openSentBlock(partition, block, previousHash)
       const known = Math.min(written.hardState.commit, block.lastIndex)
       if (hasDiverged(partition, entries.slice(0, Math.max(0, known - after))))
-        return refuse(`entry ${known} is committed here, and another one`)
+        return refuse(`entry ${known} differs from the entry that is committed here`)
       const isHere =
         block.lastIndex <= written.lastIndex && isSame(localHash(partition, block.lastIndex), block.hash)
       after = block.lastIndex

@@ -168,10 +168,7 @@ export async function startWriterClient(options: {
   worker.on('message', (message: FromWriter) => {
     switch (message.type) {
       case 'migrating':
-        log.info(
-          { store: path, from: message.from, to: message.to },
-          'the store is brought to a newer format',
-        )
+        log.info({ store: path, from: message.from, to: message.to }, 'migrating the store to a newer format')
         begun.resolve('migrating')
         break
       case 'rebuilding':
@@ -220,7 +217,10 @@ export async function startWriterClient(options: {
   worker.on('exit', exitCode => {
     if (!isThreadDone) {
       fail(
-        new GlynError('EVENT_STORE_ERROR', `store ${path}: the writer thread ended by itself (${exitCode})`),
+        new GlynError(
+          'EVENT_STORE_ERROR',
+          `store ${path}: the writer thread exited unexpectedly (${exitCode})`,
+        ),
       )
     }
     closed.resolve()
@@ -251,7 +251,7 @@ export async function startWriterClient(options: {
   try {
     const isMigrating = (await inTime(begun.promise, openTimeoutMs, `store ${path}: opening`)) === 'migrating'
     const storageId = await (isMigrating
-      ? inTime(opened.promise, migrateTimeoutMs, `store ${path}: bringing it to a newer format`)
+      ? inTime(opened.promise, migrateTimeoutMs, `store ${path}: migrating it to a newer format`)
       : opened.promise)
     return {
       storageId,
@@ -295,7 +295,7 @@ export async function startWriterClient(options: {
           return Promise.reject(new GlynError('SHUTTING_DOWN', `store ${path}: it is closed`))
         }
         if (waiting.length >= waitingBatchesMax || waitingBytes >= waitingBytesMax) {
-          const full = `${waiting.length} batches of ${waitingBytes} bytes wait for the disk`
+          const full = `${waiting.length} batches of ${waitingBytes} bytes are waiting for the disk`
           const allowed = `${waitingBatchesMax} batches, ${waitingBytesMax} bytes`
           return Promise.reject(new GlynError('OVERLOADED', `store ${path}: ${full}; allowed: ${allowed}`))
         }

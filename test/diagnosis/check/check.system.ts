@@ -271,7 +271,7 @@ t.test('other broken releases', async t => {
     /already has events that are not grouped/,
   ])
   t.match(await failuresOf(edited(shop, ['queries', 'table if not exists', 'table'])), [
-    /init fails when it runs again/,
+    /init fails when it runs a second time/,
   ])
   t.match(
     await failuresOf(

@@ -37,7 +37,7 @@ t.test('a token is its hash for all but its holder, until somebody revokes it', 
   t.equal(tokens().size, 0)
   await t.rejects(one.revoke('billing'), {
     code: 'ENTITY_NOT_FOUND',
-    message: /no token "billing"; there are: none/,
+    message: /no token "billing"; existing tokens: none/,
   })
   await t.rejects(one.allow('billing', ['metrics']), { code: 'ENTITY_NOT_FOUND' })
 })
@@ -67,11 +67,11 @@ t.test('the name of a token that has expired can be taken again', async t => {
 t.test('what a token cannot be is named', async t => {
   const { one: api } = form(0)
   for (const [given, message] of [
-    [{ may: [] }, /may is \[\]; allowed: a list of 1 to 100 rights/],
+    [{ may: [] }, /may is \[\]; allowed: a list of 1 to 100 permissions/],
     [{ may: ['dance'] }, /the right is "dance"; allowed: /],
-    [{ may: ['metrics'], expires: 'soon' }, /expires is "soon"; allowed: a time to come/],
+    [{ may: ['metrics'], expires: 'soon' }, /expires is "soon"; allowed: a future time/],
     [{ may: ['metrics'], expires: '2031-02-29' }, /expires is "2031-02-29", a day that does not exist/],
-    [{ may: ['metrics'], expires: '1969-01-01' }, /expires is "1969-01-01"; allowed: a time to come/],
+    [{ may: ['metrics'], expires: '1969-01-01' }, /expires is "1969-01-01"; allowed: a future time/],
   ] as const)
     await t.rejects(api.create('a', given), { code: 'INVALID_ARGUMENT', message })
   await t.rejects(api.create('', { may: ['metrics'] }), { message: /the name of the token is ""/ })

@@ -49,7 +49,7 @@ t.test('a partition without a leader stays as it was, and the others go on', asy
   leaderless.add(3)
   log.grow(1, 5)
   log.grow(3, 5)
-  const told = { problem: /^nobody led partition 3, which is as it was before/ }
+  const told = { problem: /^partition 3 had no leader, and keeps its previous position/ }
   for (const archiver of [first, start()]) {
     log.grow(2, 5)
     await archiver.work()

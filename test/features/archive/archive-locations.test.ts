@@ -61,7 +61,7 @@ t.test('a bad upload that cannot be deleted does not block the archive', t =>
       bucket.fault = undefined
     }
     await payInRounds(world, node, 3)
-    t.match(world.logs.join('\n'), /was written .* but reading it returned/)
+    t.match(world.logs.join('\n'), /was reported as written .* but reading it returned/)
     t.match(await node.status(), { archive: { problem: null, completeUntil: String } })
     t.equal(await restoredEvents(world), 6)
   }),

@@ -135,7 +135,7 @@ t.test('a clock that was a year ahead for a moment: nobody gets an old state wit
   const archiver = startArchiver(place, log)
   log.grow(1, 2)
   await archiver.work()
-  t.match(archiver.state().problem, /has the time .* which is yet to come/)
+  t.match(archiver.state().problem, /has the time .* which is in the future/)
   t.match(await restored(place), { token: tokenOf(log) })
   t.match(await restored(place, { atMs: good.atMs }), { token: good.token })
   for (const atMs of [early, Date.now()])
@@ -162,7 +162,7 @@ t.test('an object whose parts are gone is not taken away because of one bad answ
     log.grow(1, 2)
     await archiver.work()
   }
-  t.match(archiver.state().problem, /cut off/)
+  t.match(archiver.state().problem, /is truncated/)
   t.match(await restored(place), { token: tokenOf(log) })
 })
 
@@ -187,7 +187,7 @@ t.test('a copy of the cluster that writes there, too: nobody gets its history by
   agoMs = 100_000
   log.grow(1, 5)
   await archiver.work()
-  t.match(archiver.state().problem, /series 2 was begun there by a copy of this cluster/)
+  t.match(archiver.state().problem, /series 2 was started there by a copy of this cluster/)
   const found = { code: 'INVALID_ARGUMENT', message: `--cluster ${clusterId}/1` }
   await t.rejects(restored(place), found)
   await t.rejects(restored(place, { atMs: Date.now() }), found)

@@ -27,7 +27,7 @@ t.test('each restore point can be restored, also after objects were joined', asy
   const [first] = points
   await t.rejects(restored(place, { atMs: (first?.atMs ?? 0) - 1 }), {
     code: 'ENTITY_NOT_FOUND',
-    message: /no restore point of/,
+    message: /no restore point at or before/,
   })
 })
 
@@ -106,7 +106,7 @@ t.test('an answer that says "written" proves nothing', async t => {
   log.grow(2, 50)
   place.fault.create = (_name, bytes) => bytes.subarray(0, bytes.length >> 1)
   await archiver.work()
-  t.match(archiver.state(), { problem: /it said that .* was written/, restorePoint: good })
+  t.match(archiver.state(), { problem: /.* was reported as written/, restorePoint: good })
   t.equal(place.objects.size, 1, 'what is half goes')
   place.fault = {}
   await archiver.work()
@@ -123,7 +123,7 @@ t.test('joining: a half one never replaces its parts', async t => {
     log.grow(1, 2)
     await archiver.work()
   }
-  t.match(archiver.state().problem, /cut off/)
+  t.match(archiver.state().problem, /is truncated/)
   t.equal(place.objects.size, 8)
   t.match(await restored(place), { token: tokenOf(log) })
   place.fault = {}
@@ -288,7 +288,7 @@ t.test('a folder: it has to be there, and what was seen in it must not be gone',
   const archiver = startArchiver(place, log)
   await archiver.work()
   t.match(archiver.state(), {
-    problem: /there is no folder .*archive: mount it, or make it/,
+    problem: /there is no folder .*archive: mount it or create it/,
     restorePoint: null,
   })
   t.notOk(existsSync(folder))

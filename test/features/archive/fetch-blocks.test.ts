@@ -83,7 +83,7 @@ t.test('a block comes back that ends within a run of removed entries of a repair
 
 t.test('a run that remembers other commands is not taken for the block', async t => {
   const { store } = await repairedWithRun(t, own => `not-${own}`)
-  await t.rejects(entriesOf(store), { message: /not those that this node had/ })
+  await t.rejects(entriesOf(store), { message: /differ from those that this node offloaded/ })
 })
 
 type Fetching = Parameters<typeof createBlockFetch>[0]
@@ -139,9 +139,9 @@ t.test('a damaged object is read less and less often, however many want it', asy
   })
   // Not the deadline of a reader, nor the time for which a list is remembered.
   const next = () => [...timers].find(([, ms]) => ms !== 1 && ms !== 60_000)
-  await t.rejects(entriesOf(node.store), { code: 'UNAVAILABLE', message: /cut off/ })
+  await t.rejects(entriesOf(node.store), { code: 'UNAVAILABLE', message: /is truncated/ })
   const before = reads
-  await t.rejects(entriesOf(node.store), { message: /cut off.*looked for again in 10 s/ })
+  await t.rejects(entriesOf(node.store), { message: /is truncated.*retrying in 10 s/ })
   t.equal(reads, before)
 
   const pauses: number[] = []

@@ -30,7 +30,7 @@ t.test('events are offloaded only when a voter keeps them, and all members and c
     await assertBlockedBy(/consumer slow has not read them/)
     await world.stop('c')
     await node.consumers.remove('slow')
-    await assertBlockedBy(/node c does not say how far it has read/)
+    await assertBlockedBy(/node c did not report its progress/)
     await world.start('c', offloading, tuning)
     await whileBusy(async () => ((await leftOf(node))?.entries ?? 0) > 40, 'the events are offloaded')
     t.equal(await leftOf(keeper), undefined)

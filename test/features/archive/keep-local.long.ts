@@ -112,7 +112,8 @@ t.test('one node whose archive is enough', async t => {
 
   await t.rejects(startNode(place.common('a')), {
     code: 'INVALID_ARGUMENT',
-    message: /archive is missing, and old events of .* rest in an archive only; allowed: --archive file:/,
+    message:
+      /archive is missing, but old events of .* were offloaded to an archive\. Start the node with --archive file:/,
   })
   const dataDirectory = place.common('a').dataDirectory ?? ''
   const stopped = openStoppedSource(dataDirectory)

@@ -104,7 +104,7 @@ t.test('nothing leaves to an archive that has another history, or has said "writ
   for (const partition of [1, 2]) stranger.grow(partition, 20)
   await startArchiver(other.archive, stranger).work()
   await other.leaving.work()
-  t.match(other.leaving.state().damage, /there is another one than on this node/)
+  t.match(other.leaving.state().damage, /differs from the entry on this node/)
   t.equal(archivedIn(other.store), 0)
 
   const { store, place, archive, entries, leaving } = await nodeWithArchive(t, { events: 20 })
@@ -115,7 +115,7 @@ t.test('nothing leaves to an archive that has another history, or has said "writ
   for (const object of readdirSync(folder))
     truncateSync(join(folder, object), statSync(join(folder, object)).size - 40)
   await leaving.work()
-  t.match(leaving.state().damage, /cut off/)
+  t.match(leaving.state().damage, /is truncated/)
   t.equal(archivedIn(store), 0)
 })
 
@@ -189,10 +189,10 @@ t.test('a node from which nothing could ever leave is refused, with what to do',
   const whole = { topic: 'x', dataDirectory: t.testdir(), keepLocalMs: 86_400_000 }
   const archive = 'file:///mnt/archive'
   const refusals: readonly (readonly [NodeOptions, RegExp])[] = [
-    [{ ...whole, compressAfter: 0 }, /is 24 h, and there is no archive.*--archive file:/],
-    [{ ...whole, archive }, /only compressed events can leave.*--compress-after/],
-    [{ ...whole, archive, compressAfter: 0, dataDirectory: null }, /rest in memory/],
-    [{ ...whole, store: createMemorySharedStore() }, /not on the nodes; allowed: left out/],
+    [{ ...whole, compressAfter: 0 }, /is 24 h, but there is no archive.*--archive file:/],
+    [{ ...whole, archive }, /only compressed events can be offloaded\. Add.*--compress-after/],
+    [{ ...whole, archive, compressAfter: 0, dataDirectory: null }, /are kept in memory/],
+    [{ ...whole, store: createMemorySharedStore() }, /in the shared store .*\. Omit keepLocalMs/],
     [{ ...whole, keepLocalMs: 0 }, /keepLocalMs is 0; allowed: a whole number of milliseconds above 0/],
     [{ ...whole, keepLocalMs: '30d' as unknown as number }, /keepLocalMs is "30d"; allowed/],
     [{ ...whole, archiveAlone: 'false' as unknown as boolean }, /archiveAlone is "false"; allowed/],

@@ -53,7 +53,7 @@ t.test('a flipped bit is found wherever it is, and the entry is named', async t 
   damaged[at + 6] = '9'.charCodeAt(0)
   await t.rejects(summaryOf(damaged), {
     code: 'FILE_DAMAGED',
-    message: /, partition 1, index 59: its checksum is another$/,
+    message: /, partition 1, index 59: its checksum does not match$/,
   })
 })
 
@@ -66,7 +66,7 @@ t.test('a cut one is refused, and says where it ends', async t => {
   const frame = bytes.readUInt32BE(19) + 8
   await t.rejects(
     summaryOf(bytes.subarray(0, 19 + frame)),
-    /partition 1, index 1: the backup is cut off: its end is missing/,
+    /partition 1, index 1: the backup is truncated: its end is missing/,
   )
 })
 
@@ -80,7 +80,7 @@ t.test('what fails on the way is told to the reader, and leaves no file', async 
   t.match(await verifyBackup(file), { entries: 317 })
   await t.rejects(saveBackup(pieces(bytes), file, { signal }), {
     code: 'INVALID_ARGUMENT',
-    message: /is there already/,
+    message: /already exists/,
   })
   await t.rejects(verifyBackup(join(file, 'no')), { code: 'INVALID_ARGUMENT' })
 })
@@ -95,7 +95,7 @@ t.test('of two that write the same file one ends, and what it leaves is whole', 
     yield bytes.subarray(5000)
   }
   const first = saveBackup(slow(), file, { signal })
-  const refused = t.rejects(first, { code: 'INVALID_ARGUMENT', message: /another one writes/ })
+  const refused = t.rejects(first, { code: 'INVALID_ARGUMENT', message: /another backup is being written/ })
   await eventually(() => existsSync(`${file}.part`), 'the first has begun')
   await saveBackup(pieces(bytes), file, { signal })
   gate.resolve()

@@ -27,7 +27,7 @@ t.test('every night', { timeout: 120_000 }, async t => {
   t.equal((await run('fixed.backup')).code, 0)
   const again = await run('fixed.backup')
   t.equal(again.code, 2)
-  t.match(again.err, /is there already.*\{date\}.*folder/)
+  t.match(again.err, /already exists.*\{date\}.*folder/)
   t.match((await run('fixed.backup', '--keep', '3')).err, /--keep needs a folder/)
   t.match((await run('backups', '--keep', 'all')).err, /--keep is all; allowed: a whole number from 1/)
 
@@ -62,7 +62,7 @@ t.test('every night', { timeout: 120_000 }, async t => {
       (second.summary?.file ?? '').slice(-18),
     ].sort(),
   )
-  t.match(second.err, /bank-000003.backup stays: .*does not begin as a backup/)
+  t.match(second.err, /bank-000003.backup was kept: .*does not have the header of a glyn-node backup/)
   t.equal(second.summary?.removed.length, 4)
 
   const { lastBackup } = (await served.node.status()).cluster

@@ -147,7 +147,7 @@ for (const through of ['a', 'b'] as const) {
 t.test('a deletion that takes long asks again, and waits for the backup that has begun meanwhile', t =>
   onVirtualTime(t, async world => {
     const { deletion } = await copyInGap(world, 'b', api => api.backup(), { gapMs: 2100 })
-    t.match(deletion, { isDeleted: false, waitsFor: [{ text: 'a backup is being made', nodes: ['b'] }] })
+    t.match(deletion, { isDeleted: false, waitsFor: [{ text: 'a backup is in progress', nodes: ['b'] }] })
   }),
 )
 
@@ -198,7 +198,7 @@ t.test('a copy begins with a warning when who has asked is gone, and asks nobody
   t.equal(copies.list().length, 2)
   t.match(warnings, {
     length: 1,
-    0: [{ peer: 'a', error: /it is gone/ }, /^a backup begins.*only some events/],
+    0: [{ peer: 'a', error: /it is gone/ }, /^a backup is starting.*only some events/],
   })
 })
 

@@ -86,7 +86,7 @@ t.test('sealed data on the move', { timeout: 300_000 }, async t => {
     await t.rejects(bare.node.loadEvents('customer', '1', { timeoutMs: 2000 }))
     const { code, err } = await runCli(folder, ['export', 'bare.ndjson', '--data-dir', 'r'])
     t.equal(code, 4, 'an export ends, and does not wait for ever')
-    t.match(err, /error: key .* is not on this node, and no member/)
+    t.match(err, /error: key .* is not on this node or on any member/)
     await bare.node.execute('counter', 'c', { type: 'Add', data: { by: 1 } })
     t.match((await bare.node.loadAggregate('counter', 'c')).state, {}, 'what is about nobody goes on')
     t.equal(
@@ -99,7 +99,7 @@ t.test('sealed data on the move', { timeout: 300_000 }, async t => {
     t.equal(stopped.code, 4)
     t.match(
       stopped.err,
-      /error: event customer\/\d\/1: its key .* is not on this node.*put keys.db and keys.bin back/,
+      /error: event customer\/\d\/1: its key .* is not on this node.*restore keys.db and keys.bin/,
     )
     for (const file of ['keys.db', 'keys.bin']) copyFileSync(join(folder, 'a', file), join(folder, 'r', file))
     const whole = await serveNode(t, join(folder, 'r'), { aggregates })

@@ -50,7 +50,7 @@ t.test('with such a reader, the command is ordered after its token or is not exe
     const error = await node.execute('counter', 'a', add, far).catch((error: unknown) => error)
     t.ok(hasCode(error, 'QUERY_LAGGING'))
     t.match(error, {
-      message: /^the order of events has not reached [12]:999999, after which the command is to come$/,
+      message: /^the global order has not reached [12]:999999, which the command must follow$/,
     })
     const again = { commandId: 'x', retry: true }
     t.match(await node.execute('counter', 'a', add, again), { replayed: false }, 'nothing was done')

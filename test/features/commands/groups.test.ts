@@ -79,7 +79,7 @@ t.test('one command changes several aggregates of a group, and every node finds 
     await t.rejects(send(leader, 'ann', give(['ann/trips'], 1), { commandId: 'y' }), {
       code: 'INVALID_ARGUMENT',
       message:
-        'the command id y was sent to purse/ann/trips before, which this command changes, too; send it with an id of its own',
+        'the command id y was already sent to purse/ann/trips, which this command also changes. Use a new command id',
     })
 
     t.match(await send(leader, 'ann/rent', give(['ann/trips', 'ann'], 45)), { type: 'accepted' })
@@ -107,7 +107,7 @@ t.test('a type that already has events cannot become grouped', t =>
     })
     const refused = {
       code: 'INVALID_ARGUMENT',
-      message: /^counter is declared with `grouped: true`, and had events before, which are not grouped/,
+      message: /^counter is declared with `grouped: true`, but already has ungrouped events/,
     }
     const add = { type: 'Add', data: { by: 1 } }
     await t.rejects(send(again, 'ann/rent', add, { type: 'counter' }), refused)
@@ -128,7 +128,7 @@ t.test('while a member runs an older release, nothing is written that it would n
     await world.until(() => node.parts.state().nodes.get('a')?.level === 3, 'the upgrade is known')
     await t.rejects(send(node, 'ann', give(['ann/rent'], 1)), {
       code: 'INVALID_ARGUMENT',
-      message: /group-type is new, and old \(old\) still runs a release that does not understand it/,
+      message: /group-type is new, and old \(old\) still runs a release that does not support it/,
     })
   }),
 )

@@ -238,7 +238,7 @@ t.test('a subscription resumes after each part', t =>
     await t.rejects(runImport(file(), 'now.ndjson', node, { signal, timeoutMs: 1000 }), {
       code: 'INVALID_ARGUMENT',
       message:
-        /now\.ndjson, line 2: order\/a\/1#2 does not follow .* export the history again without --upcast/,
+        /now\.ndjson, line 2: order\/a\/1#2 does not follow .*\. Export the history again without --upcast/,
     })
   }),
 )

@@ -26,9 +26,9 @@ t.test('creating a consumer is idempotent, and invalid names and options are ref
     await t.rejects(consumers.create('first', { from: 'start', maxAttempts: 3 }), {
       code: 'INVALID_ARGUMENT',
       message:
-        /consumer first exists with filter \{"aggregateTypes":\["counter"\]\} and not \{\}, maxAttempts 10 and not 3/,
+        /consumer first already exists with filter \{"aggregateTypes":\["counter"\]\} and not \{\}, maxAttempts 10 and not 3/,
     })
-    const missing = { code: 'ENTITY_NOT_FOUND', message: /no consumer "frist"; there are: first/ }
+    const missing = { code: 'ENTITY_NOT_FOUND', message: /no consumer "frist"; existing consumers: first/ }
     await t.rejects(consumers.pull('frist'), missing)
     await t.rejects(
       node.consume('frist', () => {}),
@@ -36,10 +36,10 @@ t.test('creating a consumer is idempotent, and invalid names and options are ref
     )
     await t.rejects(consumers.remove('frist'), missing)
     for (const [given, message] of [
-      [{ from: 'yesterday' }, /from is "yesterday"; allowed: start, now, a token, or a time/],
+      [{ from: 'yesterday' }, /from is "yesterday"; allowed: start, now, a position token, or a time/],
       [{ from: '3:1' }, /from is "3:1"/],
       [{ from: '2026-02-29' }, /from is "2026-02-29", a day that does not exist; allowed: start/],
-      [{ from: '9999-01-01' }, /from is "9999-01-01"; .* no time that is to come/],
+      [{ from: '9999-01-01' }, /from is "9999-01-01"; .* but not in the future/],
       [{ frm: 'now' }, /frm is "now"; allowed: from, filter, order, maxAttempts/],
       [{ filter: { types: ['x'] } }, /filter is .*types.*; allowed: \{ aggregateTypes\?, eventTypes\? \}/],
       [{ filter: { aggregateTypes: ['counter'], aggregateId: 'a' } }, /filter is .*"aggregateId":"a"/],
@@ -48,7 +48,9 @@ t.test('creating a consumer is idempotent, and invalid names and options are ref
       await t.rejects(consumers.create('other', given as object), { code: 'INVALID_ARGUMENT', message })
     await t.rejects(consumers.create('Other'), { message: /consumer: name is "Other"; allowed: lower-case/ })
     await t.rejects(consumers.pull('first', { max: 5000 }), { message: /max is 5000; allowed: 1 to 1000/ })
-    await t.rejects(consumers.ack('first', 'lease'), { message: /lease is "lease"; allowed: what came with/ })
+    await t.rejects(consumers.ack('first', 'lease'), {
+      message: /lease is "lease"; allowed: the lease that was returned with/,
+    })
     await t.rejects(consumers.ack('first', '1.1.1.1'), { code: 'LEASE_ENDED' })
     t.strictSame(
       (await consumers.list()).map(({ name }) => name),
@@ -75,7 +77,7 @@ t.test('a consumer cannot be reset in place while a leader does not know its pos
   t.match(await api.list(), [{ token: undefined, unknown: [2] }])
   await t.rejects(api.reset('mail', { filter: { eventTypes: ['Other'] } }), {
     code: 'UNAVAILABLE',
-    message: /nobody says how far it is: partition 2/,
+    message: /its checkpoint is not known: partition 2/,
   })
   t.strictSame(changes, [])
 })
@@ -115,7 +117,7 @@ t.test('a consumer keeps its position when its filter or its name changes', t =>
     await consumers.reset('growing', { filter: wanted, backfill: ['Added'] })
     await t.rejects(
       consumers.reset('growing', { filter }),
-      { message: /still getting what it has missed/ },
+      { message: /still backfilling\. Wait until it has finished/ },
       'it would get once more what it had before',
     )
     const missed = ['counter/g1/1', 'counter/g2/1', 'counter/g3/1']
@@ -135,10 +137,11 @@ t.test('a consumer keeps its position when its filter or its name changes', t =>
     await consumers.nack('parking', failed.lease ?? '', { error: 'no' })
     await t.rejects(consumers.reset('parking', { filter }), {
       code: 'INVALID_ARGUMENT',
-      message: /parking has parked an event, and would forget that: retry or drop it first/,
+      message:
+        /parking has parked an event, which the reset would discard\. Retry or drop its parked events first/,
     })
     await t.rejects(consumers.reset('parking', {}), {
-      message: /from is missing; allowed: start, now, a token/,
+      message: /from is missing; allowed: start, now, a position token/,
     })
     for (const name of ['growing', 'grown', 'parking']) await consumers.remove(name)
   }),

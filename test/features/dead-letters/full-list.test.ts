@@ -51,7 +51,9 @@ t.test('others go on, more than are read at a time, and what waits is listed whe
   world.happen('well')
   await leader.settle()
   t.strictSame(world.eventsOf('well'), ['Placed', 'Greet'])
-  t.match(leader.reactions.status(), [{ state: 'retrying', lastError: { message: /x0 failed .* no room/ } }])
+  t.match(leader.reactions.status(), [
+    { state: 'retrying', lastError: { message: /x0 failed .* refused commands is full/ } },
+  ])
   t.strictSame(listed(), [])
   await settle('e-1')
   await settle('e-2')
@@ -77,7 +79,9 @@ t.test('a command that nobody can take holds up nothing, either', async t => {
   await leader.settle(60)
   world.happen('lost')
   await leader.settle()
-  t.match(leader.reactions.status(), [{ lastError: { message: /Greet of lost to odrer\/lost .* no room/ } }])
+  t.match(leader.reactions.status(), [
+    { lastError: { message: /Greet of lost to odrer\/lost .* refused commands is full/ } },
+  ])
   await settle('e-1')
   await settle('e-2')
   await leader.settle(60)

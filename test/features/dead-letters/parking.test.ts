@@ -244,7 +244,7 @@ t.test('nothing is parked before all members know of it, nor when there is no ro
   t.match(full.cursor.status(), {
     state: 'retrying',
     parked: parkedMax,
-    lastError: { message: /no more can be/ },
+    lastError: { message: /which is the limit/ },
   })
   facts.bad.clear()
   t.equal(await full.settle(400), 'a1 a2')

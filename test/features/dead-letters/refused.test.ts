@@ -94,7 +94,7 @@ t.test('an event for an instance that has ended is skipped and logged', t =>
     t.equal(await sequenceOf(node, 'o-1'), 0)
     t.match(
       world.logs.filter(line => line.includes('restartOn')),
-      [/ info .*packing: instance o-1 has ended, and Put \(order\/o-1\/2\) is passed over/],
+      [/ info .*packing: instance o-1 has ended, so Put \(order\/o-1\/2\) is ignored/],
     )
   }),
 )

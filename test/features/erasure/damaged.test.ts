@@ -74,14 +74,14 @@ t.test('a dead letter forgets with the key, and what that does not reach is name
   const { notReached } = await node.forget('person-1', { timeoutMs: 60_000 })
   t.ok(notReached.every(({ nodes }) => nodes.join() === 'node-0'))
   const expected = [
-    /^query audit is a function: what it wrote/,
-    /^the read model of query deaf keeps what it has: the filter leaves glyn\.Forgotten out/,
-    /^query picky has parked entries of customer\/1, .*: glyn-node queries retry picky customer\/1, or drop$/,
-    /^the read model of query resting keeps what it has until the query goes on: it is paused$/,
-    /^read models of told: each gets glyn\.Forgotten/,
+    /^query audit is a function: it must delete the data that it wrote/,
+    /^the read model of query deaf keeps its data, because the filter excludes glyn\.Forgotten/,
+    /^query picky has parked entries of customer\/1, .*: glyn-node queries retry picky customer\/1$/,
+    /^the read model of query resting keeps its data until the query continues: it is paused$/,
+    /^read models of told: each query receives glyn\.Forgotten/,
     /queries\/gone\.db, the read model of a query that is not loaded: delete the file/,
-    /^handler mail: what it sent elsewhere; it is not told/,
-    /^process greeting: .* in glyn\.process\.greeting; so is why .* glyn\.outcome$/,
+    /^handler mail: data that it sent to other systems; it is not notified/,
+    /^process greeting: .* in glyn\.process\.greeting\. So are the reasons for rejections from .* glyn\.outcome$/,
     /^logs, traces, .*exports/,
   ]
   t.match(

@@ -83,7 +83,7 @@ t.test('a subject that it has no key of: members that are silent are asked once 
     return erasure.forget('person', { timeoutMs: 600 })
   }
   await t.rejects(forgetAfter(1), { code: 'ENTITY_NOT_FOUND', message: /on the 2 of 2 members/ })
-  await t.rejects(forgetAfter(2), { code: 'UNAVAILABLE', message: /^only 1 of 2 members said/ })
+  await t.rejects(forgetAfter(2), { code: 'UNAVAILABLE', message: /^only 1 of 2 members reported/ })
 })
 
 t.test('while nobody leads an aggregate, its log does not say so yet', async t => {

@@ -48,7 +48,7 @@ t.test('keys that are declared lost hold up nobody any more', async t => {
   const lost = { keys: Number, events: 2, aggregates: [{ type: 'customer', id: '1' }] }
   t.match(await node.lostKeys(), { ...lost, notAsked: [] })
   await learner.close()
-  await t.rejects(node.forgetLostKeys(), { code: 'UNAVAILABLE', message: /node-\d cannot be asked/ })
+  await t.rejects(node.forgetLostKeys(), { code: 'UNAVAILABLE', message: /node-\d cannot be reached/ })
   t.match(await node.lostKeys(), { ...lost, notAsked: [/node-\d/] })
   await learner.reopen()
 

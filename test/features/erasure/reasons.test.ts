@@ -31,10 +31,10 @@ t.test('why a consumer failed is read by people, and forgotten with the data of 
   t.same(filesWith(directory, 'secretname'), [])
   const { notReached } = await node.forget('person-1', { timeoutMs: 60_000 })
   const told = notReached.map(({ text }) => text).join('\n')
-  t.match(told, /^consumer mail: what its programs keep$/m)
-  t.notMatch(told, /an earlier release stored why/)
+  t.match(told, /^consumer mail: data that its workers keep$/m)
+  t.notMatch(told, /an earlier release stored its error messages unencrypted/)
   const [left] = await node.consumers.parked('mail')
-  t.match(left, { message: /^the reason was forgotten with the data of the event/ })
+  t.match(left, { message: /^the reason was erased with the data of the event/ })
   t.notOk(left !== undefined && 'sealed' in left, 'nobody is shown what is encrypted')
 })
 

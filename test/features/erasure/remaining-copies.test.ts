@@ -23,7 +23,7 @@ t.test('a query that cannot list its parked entries is named, and hides no other
   }
   t.match(await copiesWith({ queries }), [
     /^query busy has parked entries and cannot list them \(no answer within 2500 ms\)/,
-    /^read models of list: each gets/,
+    /^read models of list: each query receives/,
     /^logs, traces/,
   ])
 })
@@ -38,10 +38,10 @@ t.test('a version that is being built is reported by its own filter', async t =>
     })
   const orders = { aggregateTypes: ['order'] }
   const withoutForgotten = { eventTypes: ['Registered'] }
-  const keeps = /^the read model of query list keeps what it has: the filter leaves glyn\.Forgotten out/
+  const keeps = /^the read model of query list keeps its data, because the filter excludes glyn\.Forgotten/
   t.match(
     await copiesOf(orders, {}),
-    [/^read models of list: each gets/],
+    [/^read models of list: each query receives/],
     'only the new version reads customers',
   )
   t.match(await copiesOf({}, withoutForgotten), [keeps], 'the new version will not delete')

@@ -154,7 +154,7 @@ t.test('moving house', { timeout: 300_000 }, async t => {
     t.match(error, {
       code: 'SEQUENCE_CONFLICT',
       message:
-        /^later\.ndjson, line 2: counter\/acc-3 in the store is not as in the file: expected at sequence 15, and is at 0\./,
+        /^later\.ndjson, line 2: counter\/acc-3 in the store differs from the file: expected at sequence 15, but it is at 0\./,
       details: {
         count: 1,
         conflicts: [{ aggregate: { type: 'counter', id: 'acc-3' }, line: 2, expected: 15, found: 0 }],
@@ -228,7 +228,7 @@ t.test('moving house', { timeout: 300_000 }, async t => {
     )
     const { code, err } = await runCli(folder, ['import', 'bad.ndjson', '--data-dir', 'f'])
     t.equal(code, 1)
-    t.match(err, 'bad.ndjson, line 251: it is not as it was written')
+    t.match(err, 'bad.ndjson, line 251: it was changed after the export')
     t.strictSame(await gather(f.node.subscribe({ from: 'start', until: 'now' })), [])
   })
 

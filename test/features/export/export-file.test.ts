@@ -114,7 +114,7 @@ for (const format of exportFormats) {
           { code: 'FILE_DAMAGED' },
           `cut at ${bytes}`,
         )
-      await t.rejects(read('hello\n'), /does not begin an export/)
+      await t.rejects(read('hello\n'), /is not the header/)
       await t.resolves(read(whole))
     },
   )
@@ -125,9 +125,9 @@ t.test('empty lines behind the end are nothing; what another program has rewritt
   t.match((await read(`${text}\n\r\n  `)).at(-1), { type: 'end' })
   for (const [changed, why] of [
     [gzipSync(text), /line 1: it is a gzip file; allowed: text, so unpack it first/],
-    [`\ufeff${text}`, /line 1: it begins with a byte order mark.*take the file as it was exported/],
-    [text.replaceAll('\n', '\r\n'), /line 1: its end is CR LF.*take the file as it was exported/],
-    [Buffer.from(`\ufeff${text}`, 'utf16le'), /line 1: it is UTF-16.*take the file as it was exported/],
+    [`\ufeff${text}`, /line 1: it begins with a byte order mark.*use the original export/],
+    [text.replaceAll('\n', '\r\n'), /line 1: it ends with CR LF.*use the original export/],
+    [Buffer.from(`\ufeff${text}`, 'utf16le'), /line 1: it is UTF-16.*use the original export/],
   ] as const)
     await t.rejects(read(changed), { code: 'FILE_DAMAGED', message: why, details: { line: 1 } })
 })
@@ -267,7 +267,7 @@ t.test('while one export writes a file, another one is refused it', async t => {
   const first = exportToFile(slow, file, options)
   await begun.promise
   const later = exportToFile(sourceOf(someEvents({ commands: 800 })), file, options)
-  await t.rejects(later, { code: 'INVALID_ARGUMENT', message: /another export .*process \d+.* writes/ })
+  await t.rejects(later, { code: 'INVALID_ARGUMENT', message: /another export .*process \d+.* is writing/ })
   held.resolve()
   t.match(await first, { events: events.length })
   t.match((await read(readFileSync(file))).at(-1), { type: 'end' })

@@ -81,7 +81,7 @@ t.test('a statement that is invalid, writes, or exceeds a limit fails', async t 
     code: 2,
     err: /it would write: the history/,
   })
-  t.match(await sql(endless, '--timeout', '200ms'), { err: /did not end within 200 ms/ })
+  t.match(await sql(endless, '--timeout', '200ms'), { err: /did not finish within 200 ms/ })
   const large = endless.replace('count(*)', 'length(group_concat(hex(zeroblob(10000))))')
   t.match(await sql(large, '--timeout', '60s'), { code: 2, err: /more than 256 MiB of memory/ })
 })

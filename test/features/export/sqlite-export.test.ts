@@ -54,7 +54,7 @@ t.test('the table has every event, and the summary is that of a text export', as
     summary,
     await exportToFile(sourceOf(events), join(folder, 'text'), { ...all, format: 'ndjson' }),
   )
-  await t.rejects(exportToSqlite(sourceOf(events), file, all), /is there already/)
+  await t.rejects(exportToSqlite(sourceOf(events), file, all), /already exists/)
 })
 
 t.test('integers beyond 2^53 keep their digits', async t => {

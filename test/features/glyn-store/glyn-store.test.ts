@@ -77,7 +77,7 @@ for (const kind of ['memory', 'sqlite', 'shared'] as const) {
       ])
       await t.rejects(store.append([given('a', (partition % 4) + 1, 2, 'z')]), {
         code: 'INVALID_ARGUMENT',
-        message: /allowed: \d, the one/,
+        message: /allowed: \d, the partition/,
       })
       t.match(await node.loadAggregate('counter', 'a'), { sequence: 2, state: { total: 3 } })
       const [first] = results
@@ -208,17 +208,17 @@ t.test('a cluster keeps its kind of store', async t => {
   })
   await t.rejects(second, {
     code: 'CLUSTER_MISMATCH',
-    message: /rest in a shared store; start the joining node with/,
+    message: /keeps its events in a shared store\. Start the joining node with/,
   })
   await first.close()
   await t.rejects(createNode({ topic: 'a', store: sqliteStore({ path }) }), {
     code: 'CLUSTER_MISMATCH',
-    message: /whose events rest in a shared store; start it with the --store of its other nodes/,
+    message: /which keeps its events in a shared store\. Start it with the same --store as the other nodes/,
   })
   const other = t.testdir({ other: {} })
   await (await createNode({ topic: 'a', store: sqliteStore({ path: other }), timing, partitions: 2 })).close()
   await t.rejects(createNode({ topic: 'a', dataDirectory: other, store: createMemorySharedStore() }), {
     code: 'CLUSTER_MISMATCH',
-    message: /whose events rest on its nodes, and not in memory; start it without --store/,
+    message: /which keeps its events on its nodes, not in memory\. Start it without --store/,
   })
 })

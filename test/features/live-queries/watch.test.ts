@@ -227,7 +227,7 @@ t.test('a watch continues across a rebuild, without an older answer', t => {
       if (count === 5) await node.queries.rebuild('totals')
       await world.advance(150)
     }
-    t.match(world.logs.join('\n'), /the read model was built again/)
+    t.match(world.logs.join('\n'), /the read model was rebuilt/)
     t.same(seen.answers.slice(-10), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
     t.notOk(seen.isOver)
   })

@@ -112,7 +112,7 @@ t.test('without cuts, events go on after two seconds, and it is said since when 
   t.same([first.isOver, second.isOver], [true, true], 'who came later does not wait another two seconds')
   const since = { sinceMs: 1_700_000_002_000, partitions: [2], why: 'partition 1 has no leader' }
   t.same(unordered(), since)
-  t.match(world.lines, [/no cut has reached event 2:5 for 2 s.*partition 1 has no leader$/])
+  t.match(world.lines, [/no ordering barrier has covered event 2:5 for 2 s.*partition 1 has no leader$/])
   t.equal(whenReached({ partition: 2, index: 7 }, world.signal), undefined, 'nor does what follows')
 
   world.failure = undefined
@@ -124,7 +124,7 @@ t.test('without cuts, events go on after two seconds, and it is said since when 
   t.equal(later.isOver, false, 'there are cuts again, and they are waited for')
   await world.cut(2, 8)
   t.same([later.isOver, unordered()], [true, null])
-  t.match(world.lines[1], /effects come after their causes again/)
+  t.match(world.lines[1], /effects follow their causes again/)
 })
 
 t.test('a command with after never goes on without a cut', async t => {
@@ -145,7 +145,10 @@ t.test('a command with after never goes on without a cut', async t => {
   await world.clock.advance(249)
   t.same(late, { isOver: false, error: undefined }, 'though events of that partition go on')
   await world.clock.advance(1)
-  t.match(late.error, { code: 'QUERY_LAGGING', message: /has not reached 2:6, after which/ })
+  t.match(late.error, {
+    code: 'QUERY_LAGGING',
+    message: /has not reached 2:6, which the command must follow/,
+  })
 })
 
 t.test('who gives up is not waited for', async t => {

@@ -139,7 +139,7 @@ t.test('while a member cannot read cuts, none are written, and the query says wh
     await world.until(async () => (await statusOf(node))?.state === 'retrying', 'the query waits')
     t.match(
       (await statusOf(node))?.reason,
-      /^`order: 'cluster'` is new, and .* still runs a release that does not understand it/,
+      /^`order: 'cluster'` is new, and .* still runs a release that does not support it/,
     )
     t.equal(node.parts.state().settings?.cuts, undefined)
   }),

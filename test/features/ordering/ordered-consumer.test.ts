@@ -165,7 +165,7 @@ t.test(
       await world.restore('b', { archive })
       const restored = await startMember(world, 'b')
       await t.rejects(restored.consumers.create('third', { from, order: 'cluster' }), {
-        message: /order of events that has ended/,
+        message: /order that ended/,
       })
       t.match(await restored.consumers.create('second', { from, order: 'cluster' }), { from })
     }),

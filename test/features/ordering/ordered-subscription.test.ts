@@ -219,7 +219,7 @@ t.test('a position in an order that has ended is refused, and the error says how
     const from = token.replace(/@.*/, '@old')
     await t.rejects(gather(follow(one, { from, until: 'now' })), {
       code: 'INVALID_ARGUMENT',
-      message: `go on with ${token.replace(/@.*/, '')}:`,
+      message: `continue with ${token.replace(/@.*/, '')},`,
     })
     await write(one, 'b', 20)
     const rest = await gather(follow(one, { from: token.replace(/@.*/, ''), until: endOf(world) }))
@@ -232,7 +232,7 @@ t.test('the subscription fails while a member runs a release without the global 
     const one = await startMember(world, 'a', {}, atLevel(3))
     await t.rejects(gather(follow(one, { until: 'now' })), {
       code: 'INVALID_ARGUMENT',
-      message: /^`order: 'cluster'` is new, and .* does not understand it/,
+      message: /^`order: 'cluster'` is new, and .* does not support it/,
     })
   }),
 )

@@ -36,7 +36,7 @@ t.test('an endless statement is stopped, and blocks neither commands nor the que
   isOver = true
   await working
   t.equal(code, 4)
-  t.match(err, /the statement did not end within 3000 ms, and was ended: with recursive/)
+  t.match(err, /the statement did not finish within 3000 ms, and was cancelled: with recursive/)
   t.ok(commands > 5, `${commands} commands were decided and seen meanwhile`)
   const signal = AbortSignal.timeout(500)
   await t.rejects(node.queries.sql('sums', endless, {}, { signal }), { name: 'TimeoutError' })

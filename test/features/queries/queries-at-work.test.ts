@@ -102,7 +102,7 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
       )
       await t.rejects(node.query('sums', 'top', { limit: 0 }), {
         code: 'INVALID_ARGUMENT',
-        message: /^query sums: top got parameters that do not fit: limit: /,
+        message: /^query sums: top received invalid parameters: limit: /,
         details: { issues: [{ path: 'limit', message: String }] },
       })
       const http = await post('/v1/queries/sums/top', { limit: 1, from: { id: 7 } })
@@ -174,12 +174,15 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     const cases: [string, RegExp][] = [
       [
         'delete from sums',
-        /sql: delete is not for read models: their query alone writes them; allowed: one select .*; in: delete from sums/,
+        /sql: delete is not allowed, because only its query may write to a read model; allowed: one select .*; in: delete from sums/,
       ],
-      ['/* hm */ -- well\n DROP table sums', /drop is not for read models/],
+      [
+        '/* hm */ -- well\n DROP table sums',
+        /drop is not allowed, because only its query may write to a read model/,
+      ],
       [`attach '/etc/passwd' as x`, /attach is not/],
       ['pragma journal_mode = delete', /pragma is not/],
-      ['with x as (select 1) delete from sums', /it would write: only its query writes a read model/],
+      ['with x as (select 1) delete from sums', /it would write: only its query may write to a read model/],
       ['select 1; delete from sums', /there is more than one statement/],
       ['', /there is no statement/],
       ['select amont from sums', /no such column: amont; in: select amont from sums/],
@@ -203,7 +206,7 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     })
     t.match(await post('/v1/queries/sums/sql', { sql: 'select :x', parameters: { x: {} } }), {
       status: 400,
-      body: { error: { message: /parameter x is \{\}; allowed: a text, a number/ } },
+      body: { error: { message: /parameter x is \{\}; allowed: a string, a number/ } },
     })
     t.match(await node.query('sums', 'get', { id: 'a' }), { total: 6 }, 'and everything is there')
   })

@@ -199,8 +199,8 @@ t.test('a rolling deployment', async t => {
   })
 
   for (const [release, problem] of [
-    ['throwing', /query orders: its new version does not get further: .*cannot read an old order/],
-    ['parking', /query orders: its new version does not take over: it has parked 1 entries/],
+    ['throwing', /query orders: its new version is stalled: .*cannot read an old order/],
+    ['parking', /query orders: its new version cannot take over: it has parked 1 entries/],
   ] as const)
     await t.test(`a ${release} query stops the rollout, and a rollback needs no rebuild`, async t => {
       const before = await summaryOn('a')

@@ -331,7 +331,7 @@ t.test('invalid sets of survivors are refused with the reason', t =>
       planRecovery([a, b]).groups.every(({ action, holder }) => action === 'keep' && holder === null),
       'two of three are a majority: nothing to do',
     )
-    t.throws(() => planRecovery([a, a]), { code: 'INVALID_ARGUMENT', message: /given twice/ })
+    t.throws(() => planRecovery([a, a]), { code: 'INVALID_ARGUMENT', message: /listed twice/ })
     const strange = createMemoryStore()
     t.throws(() => planRecovery([{ path: 'x', peerId: 'x', store: strange }]), { code: 'INVALID_ARGUMENT' })
     await strange.write({

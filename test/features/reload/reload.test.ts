@@ -67,7 +67,7 @@ t.test('with reload, what lies in the folders is what runs', async t => {
 
   await t.test('a file that an aggregate imports: states are made anew', async t => {
     write('factor.ts', 'export const factor = 10')
-    await told('counter: the new code is live, and fits the history')
+    await told('counter: the new code is live, and matches the history')
     t.equal(await totalOf(node, 'a'), 20)
     await add(node, 'a', 1)
     t.equal(await totalOf(node, 'a'), 30)
@@ -75,7 +75,7 @@ t.test('with reload, what lies in the folders is what runs', async t => {
 
   await t.test('a file that does not load: commands say why, and where', async t => {
     write('aggregates/counter.ts', 'export default {\n  type: (((\n}')
-    await told('counter: no file defines it now')
+    await told('counter: no file defines it any more')
     await t.rejects(add(node, 'a', 1), {
       code: 'UNKNOWN_AGGREGATE_TYPE',
       message: /counter\.ts: syntax error at line 3/,
@@ -90,9 +90,9 @@ t.test('with reload, what lies in the folders is what runs', async t => {
     'code that does not fit the history: which aggregate, which event, and where it threw',
     async t => {
       write('aggregates/counter.ts', counter('{\n    throw new Error("not so")\n  }'))
-      await told('counter: the new code is live, and does not fit the history of 1 of 1')
+      await told('counter: the new code is live, but does not match the history of 1 of 1')
       const quarantined =
-        /counter "a" is quarantined, because event 1 \(Added v1\) does not fit: .*not so \(counter\.ts:8\)/
+        /counter "a" is quarantined, because event 1 \(Added v1\) does not match the code: .*not so \(counter\.ts:8\)/
       t.ok(
         lines.some(line => quarantined.test(line)),
         lines.join('\n'),
@@ -112,24 +112,24 @@ t.test('with reload, what lies in the folders is what runs', async t => {
     await told('other: the new code is live')
     t.match(await node.execute('other', 'x', { type: 'Add', data: { by: 1 } }), { type: 'accepted' })
     remove('aggregates/other.ts')
-    await told('other: no file defines it now')
+    await told('other: no file defines it any more')
   })
 
   await t.test('handlers and processes', async t => {
     await told('first 2')
     write('handlers/teller.ts', handler('second'))
-    await told('teller.ts: the code of its file is live')
+    await told('teller.ts: the new code is live')
     await add(node, 'b', 7)
     await told('second 7')
     write('processes/copier.ts', process('other-copy'))
-    await told('process copier: the code of its file is live')
+    await told('process copier: the new code is live')
     await add(node, 'watched', 5)
     await eventually(async () => (await totalOf(node, 'other-copy')) === 50, 'the new process sends')
     t.equal(await totalOf(node, 'copy'), 0)
     write('handlers/new.ts', handler('third').replace('teller', 'new'))
     write('processes/new.ts', process('third-copy').replace('copier', 'new'))
-    await told('process new: the code of its file is live')
-    await told('handler new.ts: the code of its file is live')
+    await told('process new: the new code is live')
+    await told('handler new.ts: the new code is live')
     await add(node, 'watched', 6)
     await told('third 6')
     await eventually(async () => (await totalOf(node, 'third-copy')) > 0, 'a new process sends')

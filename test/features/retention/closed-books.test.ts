@@ -23,7 +23,7 @@ t.test('an earlier state can be read only from the remaining events', t =>
     for (const place of [1, 2, 3, '2020-01-01T00:00Z'])
       await t.rejects(at(place), {
         code: 'INVALID_ARGUMENT',
-        message: /events are removed; allowed: from 4 on/,
+        message: /events were removed; allowed: sequence 4 or later/,
       })
     t.match(await at(4), { sequence: 4, state: { balance: 2 } })
     t.match(await at(5), { sequence: 5, state: { balance: 3 } })

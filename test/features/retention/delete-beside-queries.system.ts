@@ -61,6 +61,6 @@ t.test('a deletion does not load parked events', async t => {
   t.match(await node.deleteAggregate('till', 'early'), { isDeleted: true })
   t.match(await tryToDelete(node, 'till', 'poisoned'), {
     isDeleted: false,
-    waitsFor: [{ text: /^query tills has put events of it aside/ }],
+    waitsFor: [{ text: /^query tills has parked events of this aggregate/ }],
   })
 })

@@ -62,8 +62,8 @@ t.test('an aggregate is deleted once every reader has handled its events', t =>
     const report = await node.deleteAggregate('till', 'a')
     t.match(report, { isDeleted: true, waitsFor: [] })
     const notReached = report.notReached.map(({ text }) => text).join('\n')
-    t.match(notReached, /query count keeps what it has/)
-    t.match(notReached, /query tills: it gets glyn\.Removed/)
+    t.match(notReached, /query count keeps its data/)
+    t.match(notReached, /query tills: the query receives glyn\.Removed/)
     t.match(
       (await node.loadEvents('till', 'a')).map(({ type, sequence, data }) => [type, sequence, data]),
       [['glyn.Removed', 3, { through: 2 }]],

@@ -161,7 +161,7 @@ t.test('a paused query, the archive and a member that is down each block the rem
     await shop.untilBlockedBy(/the archive does not have entry/)
     world.kill(follower.peerId)
     world.bucket(archive).fault = () => undefined
-    await shop.untilBlockedBy(/how far its queries are is not known/)
+    await shop.untilBlockedBy(/the progress of its queries is not known/)
     await world.advance(120_000)
     await shop.someRounds()
     t.same(shop.typesOf('order', 'o1'), [`Delivered ${gone}`])

@@ -136,10 +136,13 @@ t.test('an aggregate that ended before its type lost `ends` keeps its events, an
     await world.stop('a')
 
     const node = await world.start('a', { aggregates: [endless], partitions: 1 })
-    t.match(await whyItStays(world, node, 'order', 'o1'), /no longer says ends.*glyn-node delete order o1/)
+    t.match(
+      await whyItStays(world, node, 'order', 'o1'),
+      /no longer declares ends.*glyn-node delete order o1/,
+    )
     await t.rejects(tell(node, 'order', 'o1', 'Returned'), { code: 'AGGREGATE_ENDED' })
     t.match(await node.deleteAggregate('order', 'o1'), { isDeleted: true })
-    t.match(await whyItStays(world, node, 'order', 'o2'), /no longer says ends/)
+    t.match(await whyItStays(world, node, 'order', 'o2'), /no longer declares ends/)
     await world.stop('a')
 
     const back = await world.start('a', { aggregates: [orderKeptFor('0s')], partitions: 1 })
@@ -164,6 +167,6 @@ t.test('a timer logs that it does nothing because its event was deleted', t =>
       const steps = await node.loadEvents('glyn.process.reminder', 'o1')
       return steps.some(({ data }) => (data as Reacted).input.type === 'timer')
     }, 'it has fired')
-    t.match(world.logs.join('\n'), /timer ask of o1 .*order\/o1\/1 is removed/)
+    t.match(world.logs.join('\n'), /timer ask of o1 .*order\/o1\/1 was removed/)
   }),
 )

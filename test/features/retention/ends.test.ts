@@ -120,7 +120,7 @@ t.test('a reader blocks only the aggregate that it has not finished, and is name
     await tell(node, 'promised', 'Promised', 'Delivered')
     await tell(node, 'free', 'Delivered')
     await has(world, node, 'order', 'free', 'glyn.Removed')
-    await says(world, node, /events of order unsent stay.*handler mail has put events of order\/unsent aside/)
+    await says(world, node, /events of order unsent stay.*handler mail has parked events of order\/unsent: /)
     isBroken = false
     await node.handlers.retryParked('mail', { all: true })
     await has(world, node, 'order', 'unsent', 'glyn.Removed')
@@ -139,7 +139,7 @@ t.test('a running backup or export blocks the removal', t =>
     const events = node.subscribe({ from: 'start', until: 'now' })[Symbol.asyncIterator]()
     await events.next()
     await tell(node, 'first', 'Delivered')
-    await notes(world, node, /events of order first stay.*a backup is being made.*an export is being made/)
+    await notes(world, node, /events of order first stay.*a backup is in progress.*an export is in progress/)
     t.equal(await typesOf(node, 'order', 'first'), 'Placed Delivered glyn.Removed')
     await backup.return?.()
     await events.return?.()

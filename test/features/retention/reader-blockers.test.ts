@@ -12,8 +12,8 @@ t.test('a reader whose checkpoint is unknown blocks', async t => {
     consumerList: { load: async () => ({ byName: { shipping: { name: 'shipping', filter: {} } } }) },
   })
   t.match(await reasonsOfLeader(readers, last, await readers.consumers('current')), [
-    { text: /^handler mail .* where it was is not known yet/, wait: 'lag' },
-    { text: /^consumer shipping .* where it was is not known yet/, wait: 'lag' },
+    { text: /^handler mail .* its checkpoint is not known yet/, wait: 'lag' },
+    { text: /^consumer shipping .* its checkpoint is not known yet/, wait: 'lag' },
   ])
 })
 

@@ -49,7 +49,7 @@ t.test('a deletion names a member that does not answer', t =>
     world.network.mute('q', 'a')
     t.match(await node.deleteAggregate('order', 'o-1', { timeoutMs: 4000 }), {
       isDeleted: false,
-      waitsFor: [{ text: /start it, or remove it/, nodes: ['q'] }],
+      waitsFor: [{ text: /start the node, or remove it/, nodes: ['q'] }],
     })
   }),
 )

@@ -50,7 +50,7 @@ t.test('a query whose file is gone keeps what has ended, for as long as its read
   await tell(node, 'order', 'o1', 'Delivered')
   await tell(node, 'order', 'o2', 'Placed')
   rmSync(join(place.folder, 'config', 'queries', 'revenue.ts'))
-  t.match(await whyItStays(node, 'order', 'o1', 'notes'), /a query whose file is gone.*revenue\.db/)
+  t.match(await whyItStays(node, 'order', 'o1', 'notes'), /a query whose file was deleted.*revenue\.db/)
   t.match(await node.deleteAggregate('order', 'o2'), {
     isDeleted: true,
   })

@@ -37,7 +37,9 @@ t.test('a node that joins with an empty or foreign store is refused and claims n
     await t.rejects(
       start(world, 'c', empty, { bootstrap }),
       mismatch(
-        new RegExp(`belongs to no cluster yet, and this node to cluster ${first.clusterId}.*--store.*schema`),
+        new RegExp(
+          `belongs to no cluster yet, but this node belongs to cluster ${first.clusterId}.*--store.*schema`,
+        ),
       ),
     )
     t.equal(empty.cluster, null)
@@ -46,7 +48,9 @@ t.test('a node that joins with an empty or foreign store is refused and claims n
     await t.rejects(
       start(world, 'e', others, { bootstrap }),
       mismatch(
-        new RegExp(`belongs to cluster ${other.clusterId}, and this node to cluster ${first.clusterId}`),
+        new RegExp(
+          `belongs to cluster ${other.clusterId}, but this node belongs to cluster ${first.clusterId}`,
+        ),
       ),
     )
     const second = await start(world, 'f', memory, { bootstrap })
@@ -77,20 +81,23 @@ t.test('a claimed store cannot form a new cluster until it is released', t =>
     await t.rejects(
       start(world, 'b', memory),
       mismatch(
-        new RegExp(`belongs to cluster ${first.clusterId}.*would form a new one; join with --bootstrap`),
+        new RegExp(`belongs to cluster ${first.clusterId}.*would form a new one\\. Join with --bootstrap`),
       ),
     )
     t.equal(memory.cluster, first.clusterId)
     memory.cluster = null
     await t.rejects(start(world, 'c', memory, { role: 'query' }), {
       code: 'INVALID_ARGUMENT',
-      message: /it forms none/,
+      message: /A query node cannot form a cluster/,
     })
     t.equal(memory.cluster, null, 'who may not form a cluster claims nothing')
     const next = await start(world, 'd', memory)
     t.not(next.clusterId, first.clusterId)
     t.match(await add(next), { type: 'accepted', sequence: 2 })
-    await t.rejects(start(world, 'a', memory), mismatch(/belongs to cluster .*, and this node to cluster/))
+    await t.rejects(
+      start(world, 'a', memory),
+      mismatch(/belongs to cluster .*, but this node belongs to cluster/),
+    )
   }),
 )
 

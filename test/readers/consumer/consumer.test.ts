@@ -147,7 +147,7 @@ t.test('events come in order, to one at a time, and the place is stored before t
   await t.rejects(consumer.settle(second.lease, { type: 'ack' }), { code: 'LEASE_ENDED' })
   await t.rejects(consumer.settle(third.lease, { type: 'ack', through: idOf('a2') }), {
     code: 'INVALID_ARGUMENT',
-    message: /event is "thing\/a\/2"; allowed: one of the lease, from thing\/a\/3 to thing\/b\/2/,
+    message: /event is "thing\/a\/2"; allowed: an event of the lease, from thing\/a\/3 to thing\/b\/2/,
   })
   await consumer.settle(third.lease, { type: 'ack' })
   t.match(await consumer.status(), { lag: 0, isLeased: false })
@@ -202,7 +202,12 @@ t.test(
       if (attempt < 3) await clock.advance(400)
     }
     t.match(facts.parked, [
-      { event: idOf('b1'), attempts: 3, state: 'parked', message: /nobody said within the lease of 1000 ms/ },
+      {
+        event: idOf('b1'),
+        attempts: 3,
+        state: 'parked',
+        message: /it was not acknowledged within the lease of 1000 ms/,
+      },
     ])
   },
 )

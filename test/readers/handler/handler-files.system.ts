@@ -150,7 +150,7 @@ t.test('an event that ends the thread costs no other event its attempts', async 
   const node = await place.start({ partitions: 4 })
   const ids = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
   await Promise.all(['poison', ...ids].map(id => add(node, id)))
-  const skipped = () => place.lines.filter(({ message }) => /it is skipped/.test(message))
+  const skipped = () => place.lines.filter(({ message }) => /skipped because of onError/.test(message))
   // It is not behind, either, as long as it has not begun.
   await eventually(
     () => skipped().length > 0 && new Set(place.notes('shared')).size >= ids.length,

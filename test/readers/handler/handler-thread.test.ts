@@ -37,7 +37,7 @@ t.test('a call that goes on after its leadership is ended, and blamed on no othe
   speed = 1
   await t.rejects(bad, { code: 'UNAVAILABLE' })
   await t.resolves(call('good', new AbortController().signal))
-  t.match(thread.lastError(), { message: /that was interrupted did not return/ })
+  t.match(thread.lastError(), { message: /an interrupted call did not return/ })
 })
 
 t.test('the node is told to which aggregates a handler in a thread sends commands', async t => {

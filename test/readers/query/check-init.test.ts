@@ -26,17 +26,17 @@ t.test('an init that finds its own tables the next time passes', async t => {
 
 t.test('one that does not says what to write', async t => {
   const again =
-    /^init fails when it runs again, which it does each time the query is loaded: .*; write `create table if/
+    /^init fails when it runs a second time, and it runs each time the query is loaded: .*\. Use `create table if/
   for (const [sql, message] of [
     ['create table a (n)', again],
     ['create table if not exists a (n unique); insert into a values (1)', again],
     [
       'drop table if exists a; create table a (n)',
-      /^init makes its table a anew each time .* is lost; write/,
+      /^init recreates its table a each time .* loses its rows\. Use/,
     ],
     [
       'drop table if exists a; create table a (n, m); insert into a values (1, 2)',
-      /^init makes its table a anew each time/,
+      /^init recreates its table a each time/,
     ],
     ['create tabel a (n)', /^near "tabel": syntax error/],
   ] as const)
@@ -51,7 +51,9 @@ t.test('the read model of the former code is there until the new one can be made
   model.close()
   const beforeNew = () => checkInit(db => db.exec('create table moves (n)'))
   const changed = { ...identity, contentHash: 'new' }
-  t.throws(() => openReadModel(path, changed, { beforeNew }), { message: /init fails when it runs again/ })
+  t.throws(() => openReadModel(path, changed, { beforeNew }), {
+    message: /init fails when it runs a second time/,
+  })
   const { model: same } = openReadModel(path, identity, { beforeNew })
   t.equal(same.db.prepare('select n from moves').pluck().get(), 7)
   same.close()

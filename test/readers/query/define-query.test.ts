@@ -13,7 +13,7 @@ t.test('what is no query is refused with the name of the field and what is allow
     [{ name: '../x', handle }, /name is "..\/x"/],
     [{ name: 'a'.repeat(65), handle }, /at most 64/],
     [{ name: 'x' }, /handle is missing; allowed: a function/],
-    [{ name: 'x', handle: async () => {} }, /handle is an async function; allowed: a synchronous one/],
+    [{ name: 'x', handle: async () => {} }, /handle is an async function; allowed: a synchronous function/],
     [{ name: 'x', handle, init: 1 }, /init is 1/],
     [{ name: 'x', handle, init: async () => {} }, /init is an async function/],
     [{ name: 'x', handle, version: 0 }, /version is 0; allowed: a positive integer/],
@@ -37,7 +37,7 @@ t.test('what is no query is refused with the name of the field and what is allow
     [{ name: 'x', handle, onError: 'stop', afterParked: 'hold' }, /afterParked is "hold"; allowed: only/],
     [
       { name: 'x', handle, answer: { parked: () => 1 } },
-      /answer is "parked"; allowed: any name but parked, sql/,
+      /answer is "parked"; allowed: any name except parked, sql/,
     ],
     [
       { name: 'x', handle, answer: { top: { parameters: {}, answer: () => 1 } } },

@@ -169,7 +169,7 @@ t.test('a new version that does not load changes nothing, and says why, until it
 
   life.put('sum.ts', sumQuery(7).replace('create table if not exists', 'create table'))
   const failure = () => life.status('sum').building?.lastError?.message ?? ''
-  await until(() => /init fails when it runs again.*write `create table if/.test(failure()), {
+  await until(() => /init fails when it runs a second time.*\. Use `create table if/.test(failure()), {
     see: life.host.status,
   })
   t.strictSame(await life.sum(), { sum: 3, events: 2 }, 'one that would fail after the next restart')
@@ -219,7 +219,7 @@ t.test('a new version that stops on an error leaves the old one as it is', async
   life.put('sum.ts', sumQuery(1))
   await until(() => life.status('sum').building === null, { see: life.host.status })
   t.ok(
-    life.lines.some(({ message }) => /its code is again that of the version that answers/.test(message)),
+    life.lines.some(({ message }) => /its code matches the running version again/.test(message)),
     'the old text again: there is nothing to build',
   )
 })
@@ -258,7 +258,7 @@ t.test('a file that is gone stops its query; back in time it goes on, and later 
   t.equal(life.source.reads.count, 0, 'nothing was read again')
   life.remove('sum.ts')
   await until(() => !existsSync(path))
-  t.ok(life.lines.some(({ message }) => /its read model is removed/.test(message)))
+  t.ok(life.lines.some(({ message }) => /removed its read model/.test(message)))
 })
 
 t.test('a disk that takes no notes ends neither the node nor the watch: all is done later', async t => {
@@ -275,7 +275,7 @@ t.test('a disk that takes no notes ends neither the node nor the watch: all is d
   await until(() => has(life, 'other') && life.status('other').lag === 0, { see: life.host.status })
   t.strictSame(await life.sum('other'), { sum: 2, events: 1 }, 'a new file starts all the same')
   await until(() => !existsSync(path))
-  t.ok(life.lines.some(({ message }) => /cannot be tidied away: EISDIR/.test(message)))
+  t.ok(life.lines.some(({ message }) => /cannot be removed: EISDIR/.test(message)))
   rmdirSync(obstacle)
   t.strictSame(await life.sum('other'), { sum: 2, events: 1 })
 })
@@ -327,12 +327,12 @@ t.test('a question that a swap or the end of its file leaves without answer is t
   const wait = () => life.host.ask('sum', 'wait', {}, { timeoutMs: 60_000 })
   const first = t.rejects(wait(), {
     code: 'UNAVAILABLE',
-    message: /a new version has taken its place; ask again/,
+    message: /a new version has replaced it; retry the call/,
   })
   life.put('sum.ts', waits(2))
   await first
   await sums(life, 2)
-  const second = t.rejects(wait(), { code: 'UNAVAILABLE', message: /its file is gone/ })
+  const second = t.rejects(wait(), { code: 'UNAVAILABLE', message: /its file was deleted/ })
   life.remove('sum.ts')
   await second
 })
@@ -374,12 +374,12 @@ t.test('what cannot run says so, each for itself, and disturbs nobody', async t 
     ],
     ['No Name.ts', /name is "No Name"; allowed: lower-case letters/],
     ['bad.ts', /name is "Bad Name"; allowed: lower-case letters/],
-    ['twin.ts', /query sum is also defined by .*\/sum\.ts, which was there first and goes on/],
+    ['twin.ts', /query sum is also defined by .*\/sum\.ts, which was loaded first and keeps running/],
   ]
   await until(() => claims.every(([name, text]) => text.test(messageOf(name))), { see: life.host.status })
   await until(() =>
     life.lines.some(({ message }) =>
-      /notes\.txt in the query folder is no query: its extension/.test(message),
+      /notes\.txt in the query folder is not a query: its extension/.test(message),
     ),
   )
   const index = life.source.append(1, { id: 'a', events: [deposit(4)] })
@@ -408,7 +408,7 @@ t.test('a file that loads slowly does not make the others begin: who was there f
   life.put('twin.ts', sumQuery(2))
   const twin = () => life.host.status().find(({ file }) => file?.endsWith('twin.ts') === true)
   await until(() => twin()?.state === 'failed', { see: life.host.status })
-  t.match(twin()?.lastError?.message, /query sum is also defined by .*sum\.ts, which was there first/)
+  t.match(twin()?.lastError?.message, /query sum is also defined by .*sum\.ts, which was loaded first/)
   t.match(life.status('slow'), { state: 'loading' })
   t.strictSame(await life.sum(), { sum: 0, events: 0 })
 })
@@ -584,7 +584,7 @@ t.test(
     await until(
       () =>
         again.status('sum').building === null &&
-        again.lines.some(({ message }) => /was built again/.test(message)),
+        again.lines.some(({ message }) => /was rebuilt/.test(message)),
       {
         see: again.host.status,
       },

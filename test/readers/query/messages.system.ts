@@ -112,7 +112,7 @@ t.test('a query behind its bound loses messages, and counts them; its events all
   t.strictSame(await host.ask('listener', 'seen', {}, ask), { count: 20 })
   t.match(
     lines.filter(({ message: text }) => /dropped/.test(text)),
-    [{ level: 'warn', message: /behind its bound of 5 messages$/ }],
+    [{ level: 'warn', message: /its queue of 5 messages is full$/ }],
   )
   host.deliver(message(99))
   await until(() => status('listener').messages?.handled === 6)

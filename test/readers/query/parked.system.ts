@@ -174,7 +174,7 @@ t.test('what is not parked, or held behind another, is refused by name', async t
   })
   await t.rejects(parking.retry({ of: 'bad' }), {
     code: 'INVALID_ARGUMENT',
-    message: 'bad may be any of bank_account/bad, other/bad; name its type too',
+    message: 'bad is ambiguous: it matches bank_account/bad, other/bad. Add the aggregate type',
   })
   parking.mend()
   t.match(await parking.retry({ of: 'other/bad' }), { handled: 1 })
@@ -238,7 +238,7 @@ for (const [what, poison, message] of [
     await t.rejects(parking.retry({ all: true }), { code: 'QUERY_FAILED', message: new RegExp(message) })
     t.match(await parking.parked(), {
       counts: { failed: 1 },
-      entries: [{ attempts: 3, message: 'the thread ended while it was handled again' }],
+      entries: [{ attempts: 3, message: 'the thread exited while the entry was retried' }],
     })
     parking.mend()
     t.match(await parking.retry({ all: true }), { handled: 1, counts: { failed: 0 } })
@@ -272,7 +272,10 @@ t.test(
     for (let i = 0; i < 3; i += 1) source.append(1, { id: 'bad', events: [deposit(i)] })
     source.append(2, { id: 'other', events: [deposit(1)] })
     await until(
-      () => /2 entries are parked, the most that is kept/.test(status('count').lastError?.message ?? ''),
+      () =>
+        /2 entries are parked, which is the limit, so the query is waiting/.test(
+          status('count').lastError?.message ?? '',
+        ),
       {
         see: () => status('count'),
       },

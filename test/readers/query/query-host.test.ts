@@ -98,7 +98,7 @@ t.test('asking', async t => {
   t.test('an answer cannot write', async t => {
     await ask('count', {}, new Map([[9, source.append(9, { id: 'z', events: [deposit(1)] })]]))
     const before = await ask('count')
-    await t.rejects(ask('write'), { code: 'QUERY_FAILED', message: /answers only read/ })
+    await t.rejects(ask('write'), { code: 'QUERY_FAILED', message: /an answer must only read/ })
     t.strictSame(await ask('count'), before)
   })
   t.test('after waits until the query has seen the positions', async t => {

@@ -23,7 +23,7 @@ t.test('one row that is larger than an answer may be is refused; many small ones
   const { sql } = given(t)
   await t.rejects(sql(`select 1 union all select hex(zeroblob(6000))`), {
     code: 'INVALID_ARGUMENT',
-    message: /row 2 has 12\d{3} bytes as JSON; allowed: 10000: select less of it/,
+    message: /row 2 has 12\d{3} bytes as JSON; allowed: 10000\. Select less of it/,
   })
   const numbers = `with recursive n(i) as (select 1 union all select i + 1 from n limit 90)`
   const { rows, truncated } = await sql(`${numbers} select i, hex(zeroblob(200)) as zeros from n`)
@@ -38,7 +38,7 @@ t.test('a statement that takes too much memory is ended, and told why', async t 
   const sizes = 'select length(a) + length(b) + length(c) + length(d) as bytes from t'
   await t.rejects(sql(`with t as materialized (select ${texts.join()}) ${sizes}`), {
     code: 'INVALID_ARGUMENT',
-    message: /the statement needs more than 256 MiB of memory: select less/,
+    message: /the statement needs more than 256 MiB of memory: select fewer rows/,
   })
   t.strictSame((await sql('select length(hex(zeroblob(50000000))) as bytes')).rows, [{ bytes: 100_000_000 }])
 })

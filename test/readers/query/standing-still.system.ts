@@ -81,9 +81,9 @@ t.test('a thread that says nothing more is started again, and sees what it has m
   t.equal(runners.length, 2)
   t.match(
     lines.join('\n'),
-    /query sum: it stood still for 60000 ms, 1 entries behind, while the log moved; its thread is started again/,
+    /query sum: it was stalled for 60000 ms with a lag of 1 entries, while the log grew; its thread is started again/,
   )
-  t.match(supervisor.status(), { state: 'retrying', lag: 1, lastError: { message: /^it stood still/ } })
+  t.match(supervisor.status(), { state: 'retrying', lag: 1, lastError: { message: /^it was stalled/ } })
   open()
   t.match(
     runners.at(-1)?.heard.find(({ type }) => type === 'heads'),
@@ -175,7 +175,7 @@ export default {
   // Else it might see the next event before it loops.
   await until(() => existsSync(join(directory, 'data', 'looped-on')))
   source.append(1, { id: 'a', events: [deposit] })
-  await until(() => lines.some(({ message }) => /it stood still for 2000 ms/.test(message)), {
+  await until(() => lines.some(({ message }) => /it was stalled for 2000 ms/.test(message)), {
     see: host.status,
   })
   await until(() => status('sum').lag === 0, { see: host.status })

@@ -75,7 +75,7 @@ t.test('a version that is built beside it is told of when it fails', async t => 
   const building = { ...build, state: 'failed', reason: 'a typo', lastError: failed('a typo') } as const
   t.match(describeQueryStall({ ...statusOf({}), building }), {
     because: 'a typo',
-    todo: /the old one goes on/,
+    todo: /the old one keeps answering/,
   })
   const { reason: _, ...fine } = building
   t.equal(describeQueryStall({ ...statusOf({}), building: { ...fine, state: 'catching-up' } }), null)

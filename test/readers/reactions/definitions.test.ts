@@ -182,7 +182,10 @@ t.test('dates of timers are dates', async t => {
     () => at('2026-02-30', sent),
     invalid(/at: the date is "2026-02-30", a day that does not exist; allowed/),
   )
-  t.throws(() => at(new Date('x'), sent), invalid(/at: the date is a Date; allowed: a valid Date, or a text/))
+  t.throws(
+    () => at(new Date('x'), sent),
+    invalid(/at: the date is a Date; allowed: a valid Date, or a string/),
+  )
   t.throws(() => at('2026-03-01', []), invalid(/at: what to do: found \[\]; allowed: send/))
   t.throws(
     () => at('2026-03-01', sent, { late: 'ever' }),

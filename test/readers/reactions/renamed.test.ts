@@ -67,7 +67,7 @@ t.test('a renamed process without its original name in formerly is stopped and r
         'it is stopped',
       )
       const { problems } = await node.status()
-      t.match(problems.join('\n'), /stored under its first name, a: add formerly: 'a' to its definition/)
+      t.match(problems.join('\n'), /stored under its original name, a\. Add formerly: 'a' to its definition/)
     }
     const right = await deploy(world, { processes: [deadline('c', 'a')] })
     await world.until(async () => (await reactionOf(right, 'c'))?.timers === 1, 'its timer waits')

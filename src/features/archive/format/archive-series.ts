@@ -51,7 +51,7 @@ async function listUntilStable(
     if (names === before) return objects
     before = names
   }
-  throw new GlynError('UNAVAILABLE', `${store.location}: what is there changed ${listsMax} times in a row`)
+  throw new GlynError('UNAVAILABLE', `${store.location}: the listing changed ${listsMax} times in a row`)
 }
 
 export async function readArchive(
@@ -73,7 +73,7 @@ export async function readArchive(
     const single = objectName({ cluster, series }, { first: number, last: number })
     let fault = new GlynError(
       'FILE_DAMAGED',
-      `${store.location}: ${single} is missing, and no other one holds it`,
+      `${store.location}: ${single} is missing, and no other object contains that increment`,
     )
     // A damaged original is older than its repaired copy, so a lifecycle rule moves it to cold storage first.
     const holders = objectsWith(objects(series), number).toSorted(

@@ -129,11 +129,11 @@ export async function decodeObject(
   for (let step = await frames.next(); ; step = await frames.next()) {
     if (step.done === true) {
       if (step.value !== null && !(isBeginning && increments.length > 0))
-        throw damaged(step.value.offset, 'it is cut off there, or no part of an archive')
+        throw damaged(step.value.offset, 'the object is truncated here, or is not part of an archive')
       break
     }
     const { kind, body, offset, isChecksumValid } = step.value
-    if (!isChecksumValid) throw damaged(offset, 'its checksum is another')
+    if (!isChecksumValid) throw damaged(offset, 'its checksum does not match')
     const last = increments.at(-1)
     if (kind === 'packed' && last?.packed.length === 0)
       increments[increments.length - 1] = { ...last, packed: body }
@@ -143,7 +143,7 @@ export async function decodeObject(
       if (increment === null || increment.number !== number)
         throw damaged(offset, `it is not increment ${number}`)
       increments.push(increment)
-    } else throw damaged(offset, 'it is no frame that belongs there')
+    } else throw damaged(offset, 'unexpected frame')
   }
   if (!isBeginning && increments.at(-1)?.number !== span.last)
     throw damaged(bytes.length, `it ends before increment ${span.last}`)
@@ -186,7 +186,7 @@ export async function* framesOf(
     throw damagedIn(increment, name, `its entries cannot be inflated: ${(error as Error).message}`)
   }
   for await (const { body, isChecksumValid } of readFrames([backupMagic, bytes])) {
-    if (!isChecksumValid) throw damagedIn(increment, name, 'the checksum of its entries is another')
+    if (!isChecksumValid) throw damagedIn(increment, name, 'the checksum of its entries does not match')
     yield decodeEntries(body)
   }
 }
@@ -217,7 +217,7 @@ export async function* unpack(
         throw damagedIn(
           increment,
           name,
-          `partition ${partition}, index ${index + 1}: index ${entry.index} stands in its place`,
+          `partition ${partition}, index ${index + 1}: found index ${entry.index} instead`,
         )
       index = entry.index
       hash = hashEntry(hash, entry)
@@ -232,7 +232,7 @@ export async function* unpack(
       throw damagedIn(
         increment,
         name,
-        `partition ${partition}, index ${index}: its content, or what is before it, does not fit its hash`,
+        `partition ${partition}, index ${index}: its content, or the entry before it, does not match its hash`,
       )
   }
 }

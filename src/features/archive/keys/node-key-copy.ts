@@ -16,7 +16,7 @@ export async function openKeyLocation(
   if (archive === undefined)
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `keysTo is ${location}, and there is no archive. Add --archive, or leave --keys-to out`,
+      `keysTo is ${location}, but there is no archive. Add --archive, or omit --keys-to`,
     )
   if (await overlaps(store.location, archive.location))
     throw new GlynError(

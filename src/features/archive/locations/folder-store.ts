@@ -43,7 +43,7 @@ export function openFolderStore(url: URL): ObjectStore {
   async function checkRoot(): Promise<void> {
     const found = await stat(root).catch(nullFor('ENOENT'))
     if (found?.isDirectory() === true) return
-    throw new GlynError('INVALID_ARGUMENT', `there is no folder ${root}: mount it, or make it`)
+    throw new GlynError('INVALID_ARGUMENT', `there is no folder ${root}: mount it or create it`)
   }
 
   async function clearTemporaryFiles(): Promise<void> {
@@ -129,7 +129,7 @@ export function openFolderStore(url: URL): ObjectStore {
         if (hasCode(error, 'EPERM', 'ENOTSUP', 'ENOSYS', 'EOPNOTSUPP', 'EMLINK'))
           throw new GlynError(
             'INVALID_ARGUMENT',
-            `the file system of ${root} has no hard links, and two nodes could overwrite each other's files there; allowed: one that has them, such as ext4, XFS, ZFS, NFS`,
+            `the file system of ${root} has no hard links, so two nodes could overwrite each other's files. Use a file system that has them, such as ext4, XFS, ZFS or NFS`,
             { cause: error },
           )
         throw error

@@ -8,7 +8,7 @@ import { openFolderStore } from './folder-store.ts'
 import type { ObjectStore } from './object-store.ts'
 import { isBucket, keyPrefixOf, openS3Store } from './s3-store.ts'
 
-export const archiveLocations = 'a folder that is there, such as file:///mnt/archive, or s3://bucket/prefix'
+export const archiveLocations = 'an existing folder, such as file:///mnt/archive, or s3://bucket/prefix'
 
 function isFolder(url: URL): boolean {
   const { protocol, host, pathname, search, hash } = url

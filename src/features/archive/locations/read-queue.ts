@@ -21,7 +21,7 @@ export function queueReads(
   let calls = 0
   const enqueue = async <Result>(call: () => Promise<Result>): Promise<Result> => {
     if (calls >= callsMax)
-      throw new GlynError('UNAVAILABLE', `${calls} reads wait for the archive ${store.location}`)
+      throw new GlynError('UNAVAILABLE', `${calls} reads are waiting for the archive ${store.location}`)
     calls += 1
     try {
       return await queue.run(call)

@@ -86,7 +86,7 @@ export function createBlockFetch(init: BlockFetchInit): BlockFetch {
   function onFailure(blocks: readonly OffloadedBlock[], why: string): void {
     listing.expire()
     if (problem() !== why && !closed.aborted)
-      log.warn({ location: archive.location }, `archive: old events cannot be read there: ${why}`)
+      log.warn({ location: archive.location }, `archive: offloaded events cannot be read: ${why}`)
     const damage = damaged.among(blocks)
     state = { type: damage === undefined ? 'down' : 'damaged', why }
     cancelRetry()
@@ -118,7 +118,7 @@ export function createBlockFetch(init: BlockFetchInit): BlockFetch {
       const damage = damaged.among(blocks.slice(0, 1))
       if (damage !== undefined) {
         const pause = formatDuration(Math.max(1000, damage.untilMs - clock.now()))
-        const why = `${damage.why}; it is looked for again in ${pause}`
+        const why = `${damage.why}; retrying in ${pause}`
         throw archiveFailure(why, undefined, { isLost: damage.isLost })
       }
       begin(blocks)

@@ -83,5 +83,5 @@ export const missingEntriesError = (
 ): GlynError =>
   new GlynError(
     'FILE_DAMAGED',
-    `the entries ${firstIndex} to ${lastIndex} of partition ${partition} are not where they were, from increment ${number} of series ${series} on`,
+    `the entries ${firstIndex} to ${lastIndex} of partition ${partition} were not found in increment ${number} of series ${series} or later`,
   )

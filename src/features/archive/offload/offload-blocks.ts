@@ -139,7 +139,7 @@ export function createOffloader(init: {
     }
     state = { ...state, damage: null }
     if (offloadedCount > 0)
-      log.info({ blocks: offloadedCount }, `archive: old events rest in ${archive.location} only from now on`)
+      log.info({ blocks: offloadedCount }, `archive: started to offload old events to ${archive.location}`)
   }
 
   function reportFailure(error: unknown): void {
@@ -156,7 +156,8 @@ export function createOffloader(init: {
     const heldUpBy = hasCode(error, 'STORE_CORRUPT')
       ? why
       : `they cannot be compared with ${location}: ${why}`
-    if (state.heldUpBy !== heldUpBy) log.warn({ location }, `archive: old events stay here: ${heldUpBy}`)
+    if (state.heldUpBy !== heldUpBy)
+      log.warn({ location }, `archive: old events are not offloaded: ${heldUpBy}`)
     state = { ...state, heldUpBy }
   }
 

@@ -124,18 +124,18 @@ export function createOffloadBounds(needs: OffloadBoundsNeeds): (partition: numb
     )
     const copies: (ReplicaReport & { readonly node: string })[] = []
     for (const { node, copy } of answers) {
-      if (typeof copy === 'string') return nothing(`node ${node} does not say how far it has read: ${copy}`)
+      if (typeof copy === 'string') return nothing(`node ${node} did not report its progress: ${copy}`)
       copies.push({ ...copy, node })
     }
     const kept = needs.isArchiveEnough ? committed : Math.max(0, ...copies.map(copy => copy.keepsThrough))
     if (kept === 0)
       return nothing(
-        `no other voter of partition ${partition} keeps all events: run one without --keep-local, or say that the archive is enough with --archive-alone`,
+        `no other voter of partition ${partition} keeps all events. Run one without --keep-local, or set --archive-alone to rely on the archive only`,
       )
     const ofLeader = copies.map(({ lastReader }) => lastReader).find(reader => reader !== null)
     if (ofLeader === undefined)
       return nothing(
-        `the leader of partition ${partition} does not say yet how far handlers and processes are`,
+        `the leader of partition ${partition} has not reported the progress of handlers and process managers yet`,
       )
     // Tombstones are never looked up in the archive, so they must be processed first.
     const marked = await needs.removalMarks.scan(partition)

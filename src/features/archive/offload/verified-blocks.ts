@@ -41,7 +41,7 @@ export function verifyChain(
   if (Buffer.compare(hash, block.hash) === 0) return entries
   throw new GlynError(
     'FILE_DAMAGED',
-    `${location}: the entries ${firstIndex} to ${lastIndex} of partition ${partition} there are not those that this node had`,
+    `${location}: the archived entries ${firstIndex} to ${lastIndex} of partition ${partition} differ from those that this node offloaded`,
   )
 }
 

@@ -27,7 +27,7 @@ export async function chooseCluster(
   const found = sortObjects(await store.list(cluster === undefined ? '' : `${cluster}/`, signal))
   const [only, ...others] = found.keys()
   if (only === undefined) {
-    const what = cluster === undefined ? 'no archive of a cluster' : `nothing of cluster ${cluster}`
+    const what = cluster === undefined ? 'no archive of a cluster' : `no archive of cluster ${cluster}`
     throw new GlynError('ENTITY_NOT_FOUND', `there is ${what} at ${store.location}`)
   }
   if (others.length === 0) return only

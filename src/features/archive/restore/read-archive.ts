@@ -126,7 +126,7 @@ async function findPoint(
     const beginning = archive.first(series, first)
     earliest = (await (skipsDamage ? beginning.catch(ignoreDamage) : beginning))?.madeAt ?? earliest
   }
-  const when = atMs === null ? '' : ` of ${iso(atMs)} or before; the first one is of about ${earliest}`
+  const when = atMs === null ? '' : ` at or before ${iso(atMs)}; the first one is from about ${earliest}`
   throw new GlynError('ENTITY_NOT_FOUND', `${location} has no restore point${when}`)
 }
 
@@ -170,7 +170,7 @@ async function lastIncrementStartedBy(
   // Times only increase, so a damaged object is later than the increment before it.
   const before = last === 0 ? undefined : (await archive.read({ series, number: last })).at(-1)
   if (before !== undefined && Date.parse(before.madeAt) >= atMs) return last
-  const hint = before === undefined ? '' : `. What is before it is whole: --at ${before.madeAt}`
+  const hint = before === undefined ? '' : `. The archive is intact before that point: --at ${before.madeAt}`
   throw new GlynError('FILE_DAMAGED', `${(fault as Error).message}${hint}`, { cause: fault })
 }
 
@@ -198,7 +198,7 @@ async function checkSingleHistory(
       if (!isAheadOfClock(Date.parse(increment.madeAt), Date.parse(madeAt))) break
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${location}: two copies of cluster ${archive.cluster} have written there at the same time: series ${series} begins at ${madeAt}, and series ${other} went on until ${increment.madeAt}; name one: --cluster ${archive.cluster}/${series}, or --cluster ${archive.cluster}/${other}`,
+        `${location}: two copies of cluster ${archive.cluster} have written there at the same time: series ${series} begins at ${madeAt}, and series ${other} continued until ${increment.madeAt}. Choose one: --cluster ${archive.cluster}/${series}, or --cluster ${archive.cluster}/${other}`,
       )
     }
   }
@@ -223,7 +223,7 @@ async function checkTimes(
   if (found === undefined || !isAheadOfClock(Date.parse(found.madeAt), Date.now())) return
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${location}: what came after ${increment.madeAt} has the time ${found.madeAt}, because a clock was wrong, so nobody can tell what of it was there at ${iso(atMs)}; allowed: --at ${increment.madeAt}, or before; or no --at, for the newest restore point`,
+    `${location}: the restore point after ${increment.madeAt} has the time ${found.madeAt}, because a clock was wrong, so the state at ${iso(atMs)} cannot be determined. Use --at ${increment.madeAt} or earlier, or omit --at for the newest restore point`,
   )
 }
 
@@ -258,7 +258,7 @@ async function* entriesThrough(
       }
   } catch (error) {
     if (!hasCode(error, 'FILE_DAMAGED') || lastIntactTime === null) throw error
-    const text = `${error.message}. What is before it is whole: --at ${lastIntactTime}`
+    const text = `${error.message}. The archive is intact before that point: --at ${lastIntactTime}`
     throw new GlynError('FILE_DAMAGED', text, { cause: error, details: error.details })
   }
 }

@@ -109,7 +109,7 @@ export async function* walkArchive(init: {
         if (entry === undefined || Buffer.compare(entry.hash, hash) !== 0)
           throw new GlynError(
             'FILE_DAMAGED',
-            `${init.archive.location}: entry ${lastIndex} of partition ${partition} there is another one than on this node`,
+            `${init.archive.location}: entry ${lastIndex} of partition ${partition} differs from the entry on this node`,
           )
         noteTime(partition, entries.slice(0, lastIndex - first.index + 1))
         while ((starts[1]?.index ?? Number.POSITIVE_INFINITY) <= firstIndex) starts.shift()

@@ -157,7 +157,7 @@ async function upload(context: WriterContext, tail: Tail, frames: readonly Buffe
   const result = found === null ? 'it is not there' : `reading it returned ${found.length} different bytes`
   throw new GlynError(
     'FILE_DAMAGED',
-    `it said that ${name} was written (${bytes.length} bytes), but ${result}`,
+    `${name} was reported as written (${bytes.length} bytes), but ${result}`,
   )
 }
 

@@ -185,10 +185,10 @@ export function createArchiveWriter(
 
   function warning({ series, madeAtMs }: Tail): string | null {
     if (state.newestSeries > series)
-      return `series ${state.newestSeries} was begun there by a copy of this cluster, while this cluster writes series ${series}. Give the copy another location. Until then, restore asks which history you want`
+      return `series ${state.newestSeries} was started there by a copy of this cluster, while this cluster writes series ${series}. Give the copy another location. Until then, restore asks which history you want`
     // Times only rise within a series, so later restore points inherit a time that is too far ahead.
     if (!isAheadOfClock(madeAtMs, clock.wallTime())) return null
-    return `its newest restore point has the time ${new Date(madeAtMs).toISOString()}, which is yet to come, because the clock of a node is or was wrong. Until that time, newer events can be restored only without --at. To start again, use another location`
+    return `its newest restore point has the time ${new Date(madeAtMs).toISOString()}, which is in the future, because the clock of a node is or was wrong. Until that time, newer events can be restored only without --at. To start again, use another location`
   }
 
   return {

@@ -41,5 +41,5 @@ export async function nextPoint(
   const rest = led.length === 0 || others.length === 0 ? fullPoint : await restorePoints.make(led, closed)
   if (rest.type === 'none')
     throw new GlynError('UNAVAILABLE', `no restore point could be made: ${fullPoint.why}`)
-  return { ...rest, lacks: `nobody led partition ${formatIds(others)}, which is as it was before` }
+  return { ...rest, lacks: `partition ${formatIds(others)} had no leader, and keeps its previous position` }
 }

@@ -160,7 +160,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
         if (asks.size >= init.asksMax) {
           throw new GlynError(
             'OVERLOADED',
-            `query ${name} has ${asks.size} questions waiting, the most it takes`,
+            `query ${name} has ${asks.size} questions waiting, which is its limit`,
           )
         }
         lastId += 1
@@ -225,7 +225,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     },
     workOf(id) {
       const ask = asks.get(id)
-      if (ask === undefined) return 'its answer to a question that nobody waits for any more'
+      if (ask === undefined) return 'its answer to an abandoned question'
       if (ask.kind === 'watch') return 'its answer to a watched question'
       return ask.kind === 'question' ? `its answer to ${ask.question}` : 'its handler'
     },

@@ -56,7 +56,7 @@ export function createMessageQueue(init: MessageQueueInit): MessageQueue {
     if (clock.now() - dropReportedAt < warnIntervalMs) return
     dropReportedAt = clock.now()
     const { query } = init.fields()
-    const why = isFull ? `it is behind its bound of ${limits.messagesMax} messages` : 'it does not run now'
+    const why = isFull ? `its queue of ${limits.messagesMax} messages is full` : 'it is not running'
     const text = `query ${query}: ${droppedUnreported} messages were dropped, because ${why}`
     log.warn({ ...init.fields(), dropped: droppedUnreported }, text)
     droppedUnreported = 0

@@ -36,7 +36,7 @@ export class NameClaims {
     if (incumbent !== undefined) {
       this.#wanted.set(lifecycle, own)
       throw new Error(
-        `query ${shared} is also defined by ${originOf(incumbent)}, which was there first and goes on; this one does not run`,
+        `query ${shared} is also defined by ${originOf(incumbent)}, which was loaded first and keeps running; this one does not run`,
       )
     }
     const before = this.#claimed.get(lifecycle)

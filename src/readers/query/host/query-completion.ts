@@ -101,7 +101,7 @@ export class QueryCompletion {
 
   /** Explains `hasTooManyParked`. */
   describeParked(): string {
-    return `it has parked ${this.#init.parked().failed} entries, and the read model that it replaces ${this.parkedAllowed()}`
+    return `it has parked ${this.#init.parked().failed} entries, while the read model that it replaces has parked ${this.parkedAllowed()}`
   }
 
   /** Returns null if the read model is complete. */

@@ -96,7 +96,7 @@ class Failures implements QueryFailures {
       isLagging: () => progress.lag() > 0 && !init.isIdle(),
       isBusy: () => this.#begun.size > 0 || this.#isWaitingToRetry(),
       onStall: () => {
-        const text = `it stood still for ${stallMsMax} ms, ${progress.lag()} entries behind, while the log moved`
+        const text = `it was stalled for ${stallMsMax} ms with a lag of ${progress.lag()} entries, while the log grew`
         this.crashed({ message: text, stack: null })
       },
     })
@@ -140,7 +140,7 @@ class Failures implements QueryFailures {
     this.#init.onChange()
     // A parked entry is logged when the runner reports it as parked.
     if (isGivenUp) return
-    const text = `${identity.label()}: ${error.message}; tried again in ${delayMs} ms`
+    const text = `${identity.label()}: ${error.message}; retrying in ${delayMs} ms`
     const fields = { ...identity.fields(), partition, attempt, stack: error.stack }
     throttledLog(log, clock, `${identity.label()}: ${error.message}`).warn(fields, text)
   }
@@ -170,7 +170,7 @@ class Failures implements QueryFailures {
 
   #stop(error: ErrorText): void {
     const { identity, thread, log } = this.#init
-    const text = `${identity.label()} is stopped, as its onError says: ${error.message}`
+    const text = `${identity.label()} is stopped because of onError: ${error.message}`
     log.error({ ...identity.fields(), stack: error.stack }, text)
     void thread.stop(new GlynError('QUERY_FAILED', text))
   }

@@ -273,16 +273,16 @@ class Lifecycle implements QueryLifecycle {
     const { state, reason } = supervisor.status()
     if (state === 'failed') {
       const why = reason === undefined ? '' : `: ${reason}`
-      throw new GlynError('QUERY_FAILED', `query ${name} does not load, so it cannot be built again${why}`)
+      throw new GlynError('QUERY_FAILED', `query ${name} does not load, so it cannot be rebuilt${why}`)
     }
     if (state === 'loading')
-      throw new GlynError('UNAVAILABLE', `query ${name} is loading; try again when it has`)
+      throw new GlynError('UNAVAILABLE', `query ${name} is loading; try again when it has loaded`)
     if (this.#init.isPaused(this)) {
-      throw new GlynError('INVALID_ARGUMENT', `query ${name} is paused; resume it, then build it again`)
+      throw new GlynError('INVALID_ARGUMENT', `query ${name} is paused; resume it, then rebuild it`)
     }
     this.#init.log.info(
       this.#fields(),
-      `query ${name}: it is built again beside its read model, which answers until then`,
+      `query ${name}: rebuilding; the current read model answers until the new one is ready`,
     )
     this.#build(plugin, { isRebuild: true })
   }
@@ -314,13 +314,10 @@ class Lifecycle implements QueryLifecycle {
     if (this.#building !== null) {
       if (isOnDisk(this.#building, latest)) return
       if (isOnDisk(this.#serving, latest)) {
-        this.#init.log.info(
-          this.#fields(),
-          `query ${this.name}: its code is again that of the version that answers`,
-        )
+        this.#init.log.info(this.#fields(), `query ${this.name}: its code matches the running version again`)
         this.#cancelBuild()
       } else {
-        this.#logChanged('the new version is built anew')
+        this.#logChanged('the build of the new version starts over')
         this.#cancelBuild()
         this.#build(plugin, { isRebuild: false })
       }
@@ -331,12 +328,12 @@ class Lifecycle implements QueryLifecycle {
       this.#logChanged('the new version is built beside the old one, which answers until then')
       this.#build(plugin, { isRebuild: false })
     } else {
-      this.#logChanged('it is loaded again')
+      this.#logChanged('it is reloaded')
       const old = this.#serving
       const next = this.#create(plugin, { isServing: true, isRebuild: false })
       this.#serving = next
       this.#enqueue(async () => {
-        await old.supervisor.close('its file has changed; ask again')
+        await old.supervisor.close('its file has changed; retry the call')
         if (!this.#isClosed) void next.supervisor.start()
       })
     }
@@ -410,7 +407,7 @@ class Lifecycle implements QueryLifecycle {
     this.#serving = next
     this.#building = null
     this.#enqueue(async () => {
-      await Promise.all(old.map(version => version?.supervisor.close('its file has changed; ask again')))
+      await Promise.all(old.map(version => version?.supervisor.close('its file has changed; retry the call')))
       if (!this.#isClosed) await next.supervisor.start()
     })
   }
@@ -476,7 +473,7 @@ class Lifecycle implements QueryLifecycle {
       this.#building === null
     ) {
       this.#hasResumed = true
-      this.#init.log.info(this.#fields(), `query ${this.name}: the rebuild that was under way goes on`)
+      this.#init.log.info(this.#fields(), `query ${this.name}: resuming the interrupted rebuild`)
       this.#build(version.plugin, { isRebuild: true })
       return
     }
@@ -549,7 +546,7 @@ class Lifecycle implements QueryLifecycle {
       )
       if (!isDone) return
       const seconds = ((this.#init.clock.now() - next.startedAtMs) / 1000).toFixed(1)
-      const what = next.isRebuild ? 'the read model was built again' : 'the new version answers'
+      const what = next.isRebuild ? 'the read model was rebuilt' : 'the new version answers'
       this.#init.log.info(this.#fields(), `query ${this.name}: ${what}, after ${seconds} s`)
     } finally {
       this.#isSwapping = false

@@ -82,15 +82,15 @@ function read(path: string | null): Content {
   try {
     const { paused, retired } = JSON.parse(text) as Partial<Content>
     if (!Array.isArray(paused) || typeof retired !== 'object' || retired === null) {
-      throw new Error('it has no paused and retired')
+      throw new Error('the fields paused and retired are missing')
     }
     return { paused, retired }
   } catch (cause) {
     const why = messageOf(cause)
-    const what = 'which queries are paused, and which have no file any more'
+    const what = 'which queries are paused, and which no longer have a file'
     throw new GlynError(
       'EVENT_STORE_ERROR',
-      `${path} is damaged (${why}). It says ${what}: correct or remove it`,
+      `${path} is damaged (${why}). It records ${what}. Correct or remove it`,
       {
         cause,
       },

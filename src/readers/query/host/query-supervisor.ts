@@ -383,7 +383,7 @@ class Supervisor implements QuerySupervisor {
     // A thread that is still starting claims the new path when it has loaded.
     if (this.#thread.phase === 'open') {
       const { path } = claim(this.identity)
-      this.#thread.expectOpen(limits.openMsMax, 'did not take the place of the old read model')
+      this.#thread.expectOpen(limits.openMsMax, 'did not replace the old read model')
       this.#thread.post({ type: 'adopt', path })
     }
     // Wait for the move, because until then the file occupies the path where the next version would be built.
@@ -588,7 +588,8 @@ class Supervisor implements QuerySupervisor {
   #truncate(): void {
     if (this.#isTruncated) return
     this.#isTruncated = true
-    const message = 'the store has lost events that it had seen; it is built again from the first event'
+    const message =
+      'the store has lost events that the query had processed; the read model is rebuilt from the first event'
     this.#lastError.remember({ message, stack: null })
     this.#log('error', message)
     this.#init.onChange()

@@ -46,7 +46,7 @@ export function createReadModelSweeper(init: {
       action()
     } catch (error) {
       const why = messageOf(error)
-      log.warn({}, `read models without a file cannot be tidied away: ${why}; tried again later`)
+      log.warn({}, `unused read models cannot be removed: ${why}; retrying later`)
     }
   }
 
@@ -66,7 +66,10 @@ export function createReadModelSweeper(init: {
       if (claimed.has(name) || clock.wallTime() - timeMs < graceMs || !isEveryNameKnown) continue
       tryCleanup(() => {
         removeReadModels(readModelPaths(folder, name))
-        log.info({ query: name }, `query ${name}: its file is gone for long; its read model is removed`)
+        log.info(
+          { query: name },
+          `query ${name}: removed its read model, because its file was deleted and the grace period is over`,
+        )
         notes.unretire(name)
         notes.setPaused(name, false)
       })

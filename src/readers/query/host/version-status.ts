@@ -101,27 +101,30 @@ export function describeQueryStall({ name, state, reason, lag, building }: Query
     }
   if (building?.hasTooManyParked === true)
     return {
-      what: `query ${name}: its new version does not take over`,
+      what: `query ${name}: its new version cannot take over`,
       because: building.reason,
       todo: `the old one keeps answering; correct the file, or see \`glyn-node queries parked ${name}\` and retry or drop the entries`,
     }
   if (building?.reason !== undefined)
     return {
-      what: `query ${name}: its new version does not get further`,
+      what: `query ${name}: its new version is stalled`,
       because: building.reason,
-      todo: 'the old one goes on; correct the file',
+      todo: 'the old one keeps answering; correct the file',
     }
   const is = (what: string, todo: string) => ({ what: `query ${name} ${what}`, because: reason, todo })
   switch (state) {
     case 'stopped':
-      return is('is stopped', 'correct its file; it starts again when that changes')
+      return is('is stopped', 'correct its file; the query restarts when the file changes')
     case 'failed':
-      return is('does not load', 'correct its file; it is tried again by itself')
+      return is('does not load', 'correct its file; loading is retried automatically')
     case 'retrying':
       if (isArchiveWait(reason)) return is('is waiting for the archive', archiveWaitAdvice)
-      return is('is retrying', 'correct its code or what it needs; it goes on where it was')
+      return is(
+        'is retrying',
+        'correct its code, or fix what it depends on; it then continues from its checkpoint',
+      )
     case 'paused':
-      return is(`is paused, ${lag} entries behind`, `glyn-node queries resume ${name}`)
+      return is(`is paused, with a lag of ${lag} entries`, `glyn-node queries resume ${name}`)
     default:
       return null
   }

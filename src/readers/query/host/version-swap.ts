@@ -5,7 +5,7 @@ import type { QueryLimits } from '../query-limits.ts'
 import type { QuerySupervisor } from './query-supervisor.ts'
 
 /** The failure reason for a question that the old version started but did not answer in time. */
-const replaced = 'a new version has taken its place; ask again'
+const replaced = 'a new version has replaced it; retry the call'
 
 export interface VersionSwapInit {
   readonly clock: Clock

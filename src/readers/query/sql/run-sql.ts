@@ -37,7 +37,7 @@ export function createSqlRunner(limits: typeof sqlLimits = sqlLimits): RunSql {
     const request = { ...checkStatement(call, limits, refuseKeyword), path }
     if (!existsSync(path)) throw new GlynError('QUERY_FAILED', `query ${name} has no read model yet`)
     if (inFlight >= limits.atOnceMax) {
-      throw new GlynError('OVERLOADED', `${inFlight} SQL statements are under way, the most at once`)
+      throw new GlynError('OVERLOADED', `${inFlight} SQL statements are running, which is the limit`)
     }
     inFlight += 1
     try {
@@ -51,7 +51,7 @@ export function createSqlRunner(limits: typeof sqlLimits = sqlLimits): RunSql {
 }
 
 const refuseKeyword = (keyword: string): string =>
-  `${keyword} is not for read models: their query alone writes them`
+  `${keyword} is not allowed, because only its query may write to a read model`
 
 const script = fileURLToPath(entryPointUrl('readers/query/sql/sql-child'))
 
@@ -83,7 +83,7 @@ function runChild(request: SqlRequest, { timeoutMs, signal, text }: SqlCall): Pr
       const overMemory = tooMuchMemory(request.limits)
       if (code === 0) resolve(JSON.parse(output) as SqlReply)
       else if (stderr.includes(overMemory)) resolve({ type: 'refused', message: overMemory })
-      else reject(failure(stderr.trim() || `it ended with ${code ?? killedBy}`))
+      else reject(failure(stderr.trim() || `it exited with ${code ?? killedBy}`))
     })
     child.stdin.end(JSON.stringify(request))
   })

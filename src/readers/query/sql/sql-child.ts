@@ -9,7 +9,7 @@ function reply(request: SqlRequest): SqlReply {
   const { path, limits } = request
   const db = new Sqlite(path, { readonly: true, fileMustExist: true, timeout: limits.busyMs })
   try {
-    return { type: 'answer', answer: runSelect(db, request, 'only its query writes a read model') }
+    return { type: 'answer', answer: runSelect(db, request, 'only its query may write to a read model') }
   } catch (error) {
     return { type: 'refused', message: explainSqlError(error) }
   } finally {

@@ -51,7 +51,7 @@ export interface MemoryWatch {
 }
 
 export const tooMuchMemory = ({ heapBytesMax }: typeof sqlLimits): string =>
-  `the statement needs more than ${heapBytesMax / 1024 ** 2} MiB of memory: select less, or less at a time`
+  `the statement needs more than ${heapBytesMax / 1024 ** 2} MiB of memory: select fewer rows or columns`
 
 export type SqlReply =
   | { readonly type: 'answer'; readonly answer: SqlAnswer }

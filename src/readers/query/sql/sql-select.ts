@@ -53,7 +53,7 @@ export function runSelect(db: Database, request: SqlStatement, whyReadOnly: stri
     const rowBytes = Buffer.byteLength(JSON.stringify(row))
     if (rowBytes > bytesMax) {
       throw new RangeError(
-        `row ${rows.length + 1} has ${rowBytes} bytes as JSON; allowed: ${bytesMax}: select less of it, as with substr`,
+        `row ${rows.length + 1} has ${rowBytes} bytes as JSON; allowed: ${bytesMax}. Select less of it, for example with substr`,
       )
     }
     bytes += rowBytes

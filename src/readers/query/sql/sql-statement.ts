@@ -31,7 +31,7 @@ export function checkStatement(
     if (value === null || ['string', 'number', 'boolean'].includes(typeof value)) {
       return [key, value as SqlParameter]
     }
-    const text = `sql: parameter ${key} is ${JSON.stringify(value)}; allowed: a text, a number, true, false, null`
+    const text = `sql: parameter ${key} is ${JSON.stringify(value)}; allowed: a string, a number, true, false, null`
     throw new GlynError('INVALID_ARGUMENT', text)
   })
   return { text, parameters: Object.fromEntries(parameters), rows, limits }
@@ -56,7 +56,7 @@ export const refusal = (why: string, text: string): GlynError =>
 export const timedOut = (timeoutMs: number, text: string): GlynError =>
   new GlynError(
     'TIMEOUT',
-    `the statement did not end within ${timeoutMs} ms, and was ended: ${abbreviate(text)}`,
+    `the statement did not finish within ${timeoutMs} ms, and was cancelled: ${abbreviate(text)}`,
   )
 
 export const failure = (why: string): GlynError =>

@@ -23,7 +23,7 @@ export async function answerQuestion(
       const { issues, text } = schemaIssues(result.issues)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `query ${query.name}: ${question} got parameters that do not fit: ${text}`,
+        `query ${query.name}: ${question} received invalid parameters: ${text}`,
         { details: { issues } },
       )
     }

@@ -215,8 +215,8 @@ const isFull = ({ model, parkedMax }: Run): boolean => {
 
 function parkedLimitFailure({ query, parkedMax }: Run): BatchFailure {
   const text =
-    `${parkedMax} entries are parked, the most that is kept, and the next one waits; ` +
-    `see \`glyn-node queries parked ${query.name}\`, then retry or drop them`
+    `${parkedMax} entries are parked, which is the limit, so the query is waiting; see \`glyn-node ` +
+    `queries parked ${query.name}\`, then retry or drop them`
   return { error: new Error(text), by: 'read-model' }
 }
 
@@ -241,7 +241,7 @@ export function callHandle(
     throw new Error(`query ${query.name}: handle returned a promise; it must be synchronous`)
   }
   if (!model.db.inTransaction) {
-    throw new Error(`query ${query.name}: handle ended the transaction, which is not its own`)
+    throw new Error(`query ${query.name}: handle ended the transaction; it must not commit or roll back`)
   }
 }
 

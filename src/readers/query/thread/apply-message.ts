@@ -32,7 +32,7 @@ export function applyMessage(
       Promise.resolve(result).catch(() => undefined)
       throw new Error('onMessage returned a promise; it must be synchronous')
     }
-    if (!db.inTransaction) throw new Error('onMessage ended the transaction, which is not its own')
+    if (!db.inTransaction) throw new Error('onMessage ended the transaction; it must not commit or roll back')
     transaction.commit()
     return 'handled'
   } catch (error) {

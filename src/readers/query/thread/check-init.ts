@@ -19,14 +19,14 @@ export function checkInit(init: (db: Database) => void): void {
     } catch (cause) {
       const why = messageOf(cause)
       throw new Error(
-        `init fails when it runs again, which it does each time the query is loaded: ${why}; write \`create table if not exists\`, and \`insert or ignore\``,
+        `init fails when it runs a second time, and it runs each time the query is loaded: ${why}. Use \`create table if not exists\` and \`insert or ignore\``,
         { cause },
       )
     }
     const lost = findDropped(db, init)
     if (lost !== undefined)
       throw new Error(
-        `init makes its table ${lost} anew each time the query is loaded, and what was in it is lost; write \`create table if not exists\`, and drop nothing`,
+        `init recreates its table ${lost} each time the query is loaded, which loses its rows. Use \`create table if not exists\`, and do not drop the table`,
       )
   } finally {
     db.close()

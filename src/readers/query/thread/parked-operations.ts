@@ -146,7 +146,9 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
     const fail = (failure: Pick<ParkedFailure, 'message' | 'stack'>): void =>
       model.parked.fail(entry, { ...failure, attempts, time: init.time() })
     // Record a failure first, so that a handler that crashes the thread is not called again automatically.
-    inTransaction(model, () => fail({ message: 'the thread ended while it was handled again', stack: null }))
+    inTransaction(model, () =>
+      fail({ message: 'the thread exited while the entry was retried', stack: null }),
+    )
     try {
       if ('error' in read) throw read.error
       const events = withoutForgotten(read.events, entry)
@@ -206,9 +208,13 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
     }
     if (more.length === 0) return { aggregate }
     const names = aggregates.map(aggregateName)
-    throw new GlynError('INVALID_ARGUMENT', `${text} may be any of ${names.join(', ')}; name its type too`, {
-      details: { allowed: names },
-    })
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `${text} is ambiguous: it matches ${names.join(', ')}. Add the aggregate type`,
+      {
+        details: { allowed: names },
+      },
+    )
   }
 
   const first = (aggregate: AggregateKey): ParkedEntry | undefined => opened().parked.next(aggregate, 0)

@@ -104,7 +104,7 @@ export function inspectReadModel(
 function emptyWal(db: Sqlite.Database, path: string): void {
   const [result] = db.pragma('wal_checkpoint(truncate)') as { readonly busy: number }[]
   if (result?.busy !== 0)
-    throw new Error(`${path} is being read by another program; it takes its place later`)
+    throw new Error(`${path} is being read by another program; the read model will be replaced later`)
 }
 
 function replaceFile(paths: { readonly from: string; readonly to: string }): void {
@@ -113,8 +113,8 @@ function replaceFile(paths: { readonly from: string; readonly to: string }): voi
   } catch (cause) {
     const { code = '' } = cause as NodeJS.ErrnoException
     if (!['EBUSY', 'EPERM', 'EACCES'].includes(code)) throw cause
-    const text = `${paths.to} cannot be replaced (${code}): on Windows no file can that another program has open`
-    throw new Error(`${text}. Close that program; the new read model then takes its place by itself`, {
+    const text = `${paths.to} cannot be replaced (${code}): Windows does not allow that while another program has the file open`
+    throw new Error(`${text}. Close that program; the read model is then replaced automatically`, {
       cause,
     })
   }

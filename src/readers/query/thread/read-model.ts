@@ -100,7 +100,7 @@ export function openReadModel(
     if (found === null) return { model: prepare(db, identity, mark), note: null }
     db.close()
     removeFiles(path)
-    const note = `${differenceOf(found, identity)}; the read model is built again from the first event`
+    const note = `${differenceOf(found, identity)}; the read model is rebuilt from the first event`
     return { model: prepare(connect(path), identity, mark), note }
   } catch (error) {
     if (!isDamage(error)) throw error
@@ -119,10 +119,10 @@ export function replaceDamaged(
   const text = messageOf(why.error)
   const model = (): ReadModel => prepare(connectFile(path), why.identity)
   if (path === ':memory:')
-    return { model: model(), note: `the read model was damaged (${text}); it is built again` }
+    return { model: model(), note: `the read model was damaged (${text}); it is rebuilt` }
   renameSync(path, `${path}.damaged`)
   removeFiles(path)
-  const note = `the read model was damaged (${text}): renamed to ${path}.damaged, built again from the first event`
+  const note = `the read model was damaged (${text}); it was renamed to ${path}.damaged, and is rebuilt from the first event`
   return { model: model(), note }
 }
 
@@ -323,7 +323,7 @@ function prepareReadOnly(db: Database): ReadModel['readOnly'] {
       const before = changes.get()
       const result = action()
       if (db.open && changes.get() !== before)
-        throw new Error('it wrote to the read model; answers only read')
+        throw new Error('it wrote to the read model; an answer must only read')
       return result
     } finally {
       if (db.open && db.inTransaction) rollback()

@@ -133,7 +133,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
   const explain = ({ kind, question }: Pick<AskMessage, 'kind' | 'question'>, error: unknown): unknown => {
     if (isGlynError(error)) return error
     const why = messageOf(error)
-    const what = kind === 'question' || kind === 'watch' ? question : `${kind} of what is parked`
+    const what = kind === 'question' || kind === 'watch' ? question : `${kind} of parked entries`
     return new GlynError('QUERY_FAILED', `query ${query.name}: ${what} threw: ${why}`)
   }
 

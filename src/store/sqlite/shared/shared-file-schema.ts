@@ -78,7 +78,7 @@ export function prepareSharedFile(database: Database, location: string): void {
     if (pragma('application_id') !== applicationId) {
       throw new GlynError(
         'STORE_FORMAT',
-        `store ${location}: it is a SQLite database, but not one that nodes share; name a file of its own`,
+        `store ${location}: it is a SQLite database, but not a shared store of glyn-node; use a separate file`,
       )
     }
     const found = pragma('user_version')

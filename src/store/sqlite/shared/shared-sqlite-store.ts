@@ -81,7 +81,7 @@ function createStore(path: string): SharedStore {
     started.on('error', (cause: unknown) => failAll(`crashed: ${messageOf(cause)}`, cause))
     ended = new Promise(resolve => {
       started.on('exit', code => {
-        if (!isDone) failAll(`ended by itself (${code})`)
+        if (!isDone) failAll(`exited unexpectedly (${code})`)
         resolve()
       })
     })
@@ -95,7 +95,7 @@ function createStore(path: string): SharedStore {
     if (waiting.size >= waitingCallsMax) {
       throw new GlynError(
         'OVERLOADED',
-        `store ${path}: ${waiting.size} calls wait for the disk; allowed: ${waitingCallsMax}`,
+        `store ${path}: ${waiting.size} calls are waiting for the disk; allowed: ${waitingCallsMax}`,
       )
     }
     worker ??= start()
