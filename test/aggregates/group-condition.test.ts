@@ -139,18 +139,18 @@ t.test('what cannot be checked is refused by name', async t => {
   const last = await head()
   const after = `${partition}:${last}`
   const wrong: readonly (readonly [unknown, RegExp])[] = [
-    [{}, /^unless\.after is undefined; allowed: a token, or the position of what was read$/],
+    [{}, /^unless\.after is undefined; allowed: a position token, or the position of a read$/],
     [{ after: 'yesterday' }, /^token is "yesterday"/],
-    [{ after: '7:3' }, /^unless\.after is "7:3"; allowed: a place in partition 1, where the group is$/],
+    [{ after: '7:3' }, /^unless\.after is "7:3"; allowed: a position in partition 1, which holds the group$/],
     [{ after: `1:${last + 9}` }, /^unless\.after is 1:\d+, but the partition ends at \d+/],
     [
       { after, aggregateIds: ['a/1', 'b'] },
       /^unless\.aggregateIds is "b"; allowed: ids of the same group: a, and/,
     ],
-    [{ after, eventTypes: [] }, /^unless\.eventTypes is \[\]; allowed: a list of one name at least$/],
+    [{ after, eventTypes: [] }, /^unless\.eventTypes is \[\]; allowed: a list of at least one name$/],
     [
       { after, tags: ['x'] },
-      /^unless\.tags is \["x"\]; allowed: an object with after and, if wanted, aggregateTypes/,
+      /^unless\.tags is \["x"\]; allowed: an object with after and, optionally, aggregateTypes/,
     ],
   ]
   for (const [unless, message] of wrong)

@@ -285,7 +285,7 @@ t.test('tokens are created, used, extended and revoked', async t => {
   t.match(await cli(`state counter a ${there}`), { code: 2, err: /one that was revoked/ })
   t.match(await cli('token create a --may dance'), {
     code: 2,
-    err: /the right is "dance"; allowed: execute <type>/,
+    err: /the permission is "dance"; allowed: execute <type>/,
   })
   t.match(await cli('token create a --may metrics --expires soon'), { code: 2, err: /--expires is "soon"/ })
   t.match(await cli('token create a'), { code: 2, err: /--may/ })

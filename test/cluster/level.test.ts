@@ -207,7 +207,7 @@ t.test('the level rises after the last member is upgraded, and older releases ar
     await t.rejects(startMember(world, 'd', {}, atLevel(1)), {
       code: 'STORE_FORMAT',
       message:
-        /node d \(d\) runs a release that reads level 1, and the cluster has written level 2.*start it with/,
+        /node d \(d\) runs a release that reads level 1, but the cluster has written level 2.*start it with/,
     })
     world.kill('c')
     t.match(

@@ -109,7 +109,7 @@ const mistakes: readonly (readonly [what: string, make: (config: Config) => void
   [
     'apply is async',
     ({ edit }) => edit('aggregates/supplier.ts', 'apply: count', 'apply: async count'),
-    /supplier\.ts: .*apply is an async function; allowed: a synchronous one.*: fix the file/,
+    /supplier\.ts: .*apply is an async function; allowed: a synchronous function.*: fix the file/,
   ],
   [
     'init of a query works only once',

@@ -147,7 +147,7 @@ const cases: readonly (readonly [
     /^query two is retrying: no such table\. Correct its code/,
     /^query three is stopped: no such table\. Correct its file; the query restarts when the file changes$/,
     /^query four is 20000 entries behind: it is catching up/,
-    /^query seven is 45 min.* behind in one partition or more, 3 entries in all/,
+    /^query seven is 45 min.* behind in at least one partition, 3 entries in total/,
     /^query six has parked 2 failed entries, and is holding back 3 more: glyn-node queries parked six/,
   ],
   [
@@ -165,7 +165,7 @@ const cases: readonly (readonly [
     /^consumer invoices is 7 entries behind, and no worker has polled it for 2 h: start a worker\. .* glyn-node consumers remove invoices$/,
     /^consumer failing is retrying a failed event: no such table\. Fix the worker; later events of that partition wait$/,
     /^consumer parking has parked a failed event: glyn-node consumers parked parking; then retry or drop them$/,
-    /^consumer held is 45 min.* behind in one partition or more, an entry in all/,
+    /^consumer held is 45 min.* behind in at least one partition, 1 entry in total/,
   ],
   [
     'the disk is nearly full',

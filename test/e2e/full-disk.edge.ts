@@ -69,7 +69,7 @@ t.test(
     t.comment(`${bavail * bsize} bytes are free after its end`)
     appendFileSync(filler, Buffer.alloc(Math.max(0, bavail * bsize - reserveBytes)))
     const restarted = a.restart()
-    await eventually(async () => /waiting for room on the disk of/.test(a.log()), 'it waits for room')
+    await eventually(async () => /waiting for disk space at/.test(a.log()), 'it waits for room')
     t.equal(await ledByA(), 0, 'and leads nothing meanwhile')
     rmSync(filler)
     await restarted

@@ -68,7 +68,7 @@ t.test('what a token cannot be is named', async t => {
   const { one: api } = form(0)
   for (const [given, message] of [
     [{ may: [] }, /may is \[\]; allowed: a list of 1 to 100 permissions/],
-    [{ may: ['dance'] }, /the right is "dance"; allowed: /],
+    [{ may: ['dance'] }, /the permission is "dance"; allowed: /],
     [{ may: ['metrics'], expires: 'soon' }, /expires is "soon"; allowed: a future time/],
     [{ may: ['metrics'], expires: '2031-02-29' }, /expires is "2031-02-29", a day that does not exist/],
     [{ may: ['metrics'], expires: '1969-01-01' }, /expires is "1969-01-01"; allowed: a future time/],

@@ -70,7 +70,10 @@ t.test('sealed data on the move', { timeout: 300_000 }, async t => {
         events: [{ type: 'Sent', version: 1, data: JSON.stringify(sealed) }],
       },
     ])
-    await t.rejects(forged, { code: 'INVALID_ARGUMENT', message: /append 1: event 1: data .*not encrypted/ })
+    await t.rejects(forged, {
+      code: 'INVALID_ARGUMENT',
+      message: /append 1: event 1: data .*allowed: unencrypted data/,
+    })
     t.equal((await gather(b.node.subscribe({ from: 'start', until: 'now' }))).length, running['events'])
     t.match(await b.node.forget('person-1', { timeoutMs: 60_000 }), { complete: true })
     const after = await json('import', 'running.ndjson', '--data-dir', 'b')

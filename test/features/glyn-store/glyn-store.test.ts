@@ -137,12 +137,12 @@ t.test('what does not go together is refused', async t => {
   await refused({ topic: 'a', store: createMemorySharedStore() }, /dataDirectory is missing/)
   await refused(
     { topic: 'a', store: memoryStore(), dataDirectory: 'x' },
-    /dataDirectory is "x"; allowed: what the store says, null/,
+    /dataDirectory is "x"; allowed: the value of the store, null/,
   )
   const wrapped = glynStore({ topic: 'events', scope: 'kit' }, memoryStore())
   await refused(
     { topic: 'other', store: wrapped },
-    /topic is "other"; allowed: what the store says, "events"/,
+    /topic is "other"; allowed: the value of the store, "events"/,
   )
   await refused(
     { topic: 'a', dataDirectory: null, store: { location: 'x', append() {} } },

@@ -257,7 +257,9 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     })
     t.match(await post('/v1/queries/sums/parked/retry', { what: 'q' }), {
       status: 400,
-      body: { error: { message: /chosen by \{"what":"q"\}; allowed: \{ all: true \}/ } },
+      body: {
+        error: { message: /the selection to retry or drop is \{"what":"q"\}; allowed: \{ all: true \}/ },
+      },
     })
     t.match(await fetch(`${url}/v1/queries/sums/parked?limit=1`).then(response => response.json()), {
       counts: { failed: 1, held: 1 },

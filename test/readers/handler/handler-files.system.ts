@@ -66,7 +66,7 @@ t.test('files: each runs for itself, and none holds up commands or another handl
   await eventually(() => place.notes('fails').length >= 3, 'fails has handled all')
   t.strictSame(place.notes('fails'), ['counter/a/1 3', 'counter/a/2 3', 'counter/a/3 3'])
   t.notOk(
-    place.lines.some(({ message }) => /handler fails: .*its thread is started again/.test(message)),
+    place.lines.some(({ message }) => /handler fails: .*its thread restarts/.test(message)),
     'whatever it throws is no end of its thread',
   )
   await eventually(() => place.notes('patient').length >= 3, 'patient has handled all')

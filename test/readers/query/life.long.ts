@@ -304,12 +304,12 @@ t.test('a query whose thread is inside of SQL without end says so; a new version
   // Asked now: who asks after it was said that the thread does not end waits until it does.
   const behind = t.rejects(life.sum(), {
     code: 'QUERY_FAILED',
-    message: /its thread does not end either, so it is inside of one SQL statement/,
+    message: /its thread cannot be terminated, because it is running an SQL statement/,
   })
   await Promise.all([waiting, behind])
   t.match(life.status('sum'), {
     state: 'retrying',
-    lastError: { message: /its thread does not end either/ },
+    lastError: { message: /its thread cannot be terminated/ },
   })
   life.source.append(1, { id: 'a', events: [deposit(2)] })
   life.put('sum.ts', sumQuery(2))

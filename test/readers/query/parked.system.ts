@@ -204,7 +204,7 @@ t.test('an entry is parked as a whole, and only with what the filter lets throug
 
 for (const [what, poison, message] of [
   ['loops for ever', 'for (;;) {}', 'its handler did not return within 1000 ms'],
-  ['ends its thread', 'process.exit(3)', 'its thread ended with code 3'],
+  ['ends its thread', 'process.exit(3)', 'its thread exited with code 3'],
   [
     'eats memory',
     'const all = []; for (;;) all.push(new Array(100_000).fill({ x: Math.random() }))',
@@ -229,7 +229,7 @@ for (const [what, poison, message] of [
       entries: [{ entry: '1:31', message, attempts: 2 }],
     })
     t.equal((await parking.ids()).length, 79, 'everything else is counted')
-    const restarts = lines.filter(line => /thread is started again/.test(line.message)).length
+    const restarts = lines.filter(line => /thread restarts/.test(line.message)).length
     t.ok(restarts <= 3, `its thread was ended ${restarts} times: once in a batch, twice alone`)
     t.equal(status('count').state, 'running')
     if (what !== 'ends its thread') return

@@ -119,12 +119,12 @@ t.test('a filter names its aggregates, and is kept by their types', async t => {
   for (const aggregates of [[], room, ['room'], [undefined]])
     t.throws(
       () => defineHandler({ name: 'h', filter: { aggregates } as never, handle() {} }),
-      invalid(/^filter\.aggregates is .*; allowed: a list of one aggregate at least/),
+      invalid(/^filter\.aggregates is .*; allowed: a list of at least one result of defineAggregate/),
     )
   const both = { aggregates: [room], aggregateTypes: ['room'] } as never
   t.throws(
     () => defineHandler({ name: 'h', filter: both, handle() {} }),
-    invalid(/no aggregateTypes beside it/),
+    invalid(/without aggregateTypes in the same filter/),
   )
 })
 
@@ -145,7 +145,10 @@ t.test('a process names the field that is wrong', async t => {
 
 t.test('nobody else defines aggregates of ours', async t => {
   const definition = { type: 'glyn.mine', emptyState: 0, handle: () => [], apply: (state: number) => state }
-  t.throws(() => defineAggregate(definition), invalid(/type is "glyn\.mine"; allowed: .*kept for glyn-node/))
+  t.throws(
+    () => defineAggregate(definition),
+    invalid(/type is "glyn\.mine"; allowed: .*reserved for glyn-node/),
+  )
 })
 
 t.test('derived ids are the same for the same cause, others for others, and never too long', async t => {
