@@ -71,7 +71,7 @@ function runWithNewerNode() {
         ' (' +
         process.execPath +
         ').\n' +
-        'Install one in this project with `npm install node@24`, or for the machine: from https://nodejs.org or with a version manager, ' +
+        'Install one in this project with `npm install node@24`, or for the whole machine from https://nodejs.org or with a version manager, ' +
         'such as `nvm install 24`.\n',
     )
     process.exit(2)

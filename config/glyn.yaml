@@ -1,42 +1,42 @@
-# Settings of glyn-node, at their defaults. A flag (--topic) wins over the environment (GLYN_TOPIC), the environment over
-# this file. A relative path is relative to where glyn-node is started.
+# The settings of this node. A flag (--topic) overrides a variable (GLYN_TOPIC), and a variable overrides this file.
+# Relative paths start at the working directory. Except for the topic, these values are the defaults.
 
 # The gossipsub topic that committed events are published on.
 topic: bank_events
 
-# The namespace of the registry. Nodes of two scopes on one mesh never see each other.
+# The namespace of the cluster. Nodes with different scopes never connect.
 scope: default
 
-# Where this node keeps its identity, its history and its read models. One directory per node.
+# Where this node keeps its identity, its history and its read models. Each node needs its own directory.
 dataDir: ./data
 
-# Addresses to listen on. Beyond loopback only together with secretFile.
+# The addresses to listen on. An address other than loopback needs secretFile.
 listen:
   - /ip4/127.0.0.1/tcp/0
 
-# Multiaddrs (…/p2p/…) of nodes to join through. Empty: this node forms a cluster, or comes back to its own.
+# The members to join through, such as node-1:4001. If empty, this node forms a new cluster or rejoins its own.
 bootstrap: []
 
-# Copies of each partition that vote, an odd number. With fewer nodes there are fewer copies.
+# The maximum number of voters per partition, an odd number. A cluster with fewer nodes has fewer voters.
 replicas: 3
 
-# Slices that the aggregates are spread over. Fixed when the cluster forms.
+# The number of partitions that the aggregates are spread over. It is fixed when the cluster forms.
 partitions: 32
 
-# full, or query: a node that holds no replicas and only answers queries.
+# full, or query for a node that holds no replicas and only answers queries.
 role: full
 
-# host:port for the HTTP API over TCP, beside the socket in the data directory. null: none.
+# The host:port of the HTTP API and the dashboard. With null, the API is served only on the socket in the data directory.
 http: null
 
-# The file made by `glyn-node keygen`: only nodes that have the same one can connect. null: loopback only.
+# The cluster secret from `glyn-node keygen`. Only nodes with the same secret can connect. With null, only loopback is allowed.
 secretFile: null
 
 # Find nodes on the local network by multicast DNS.
 mdns: false
 
-# A name for people. null: the end of the peer id.
+# A human-readable name for this node. With null, it is the end of the peer id.
 name: null
 
-# debug, info, warn, error
+# debug, info, warn, error or silent
 logLevel: info

@@ -1,30 +1,42 @@
-// Generates the table in docs/settings.md from the option table. `npm run settings` writes it.
+// Generates the tables in docs/settings.md from the option table. `npm run settings` writes them, and the command reference.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { toFileKey } from '../src/cli/settings.ts'
 import { variableOf } from '../src/cli/variables.ts'
-import { nodeFlags } from '../src/options/node-settings.ts'
+import { type NodeFlag, nodeFlags } from '../src/options/node-settings.ts'
+import { settingGroups } from '../src/options/option-table.ts'
+import { commandsPage } from './commands-page.ts'
 
-const page = join(import.meta.dirname, '..', 'docs', 'settings.md')
-const table = /(?<=<!-- `npm run settings` writes this table -->\n).*?(?=\n\n|\n$)/s
+const docs = join(import.meta.dirname, '..', 'docs')
+const page = join(docs, 'settings.md')
+const generated = /(?<=<!-- `npm run settings` writes these tables -->\n).*?(?=\n<!-- end of the tables -->)/s
 
 /** Matches settings with a range. For the others, the description and the node's error messages say what is allowed. */
 const limited = /^(?:an? (?:whole |odd )?number from |a time of )/
 
-/** Returns the page with an up-to-date table. */
+/** Returns the page with up-to-date tables. */
 export function settingsPage(): string {
-  const rows = nodeFlags.flatMap(({ name, description, value: setting }) => {
-    if (setting === undefined) return []
-    const [, text = description, value = ''] = /^(.*) \(default: (.*)\)$/.exec(description) ?? []
-    const names = [`--${name}`, variableOf(name), toFileKey(name)].map(one => `\`${one}\``)
-    const about = text.replace(/^required, .*?: /, '')
-    const { allowed } = setting
-    const limits = limited.test(allowed) ? ` (${allowed.replace(limited, '').replace(/: .*/, '')})` : ''
-    return [[...names, name === 'topic' ? 'required' : value && `\`${value}\``, `${about}${limits}`]]
+  const head = [['flag', 'variable', 'in `glyn.yaml`', 'default', 'description'], Array(5).fill('---')]
+  const sections = settingGroups.map(heading => {
+    const rows = nodeFlags.filter(({ group }) => group === heading).flatMap(rowsOf)
+    return [`### ${heading}`, '', ...[...head, ...rows].map(cells => `| ${cells.join(' | ')} |`)].join('\n')
   })
-  const head = [['flag', 'variable', 'in `glyn.yaml`', 'default', 'is'], Array(5).fill('---')]
-  const lines = [...head, ...rows].map(cells => `| ${cells.join(' | ')} |`)
-  return readFileSync(page, 'utf8').replace(table, () => lines.join('\n'))
+  return readFileSync(page, 'utf8').replace(generated, () => `\n${sections.join('\n\n')}\n`)
 }
 
-if (import.meta.main) writeFileSync(page, settingsPage())
+/** A flag that is not a setting has no row. */
+function rowsOf({ name, description, value: setting }: NodeFlag): string[][] {
+  if (setting === undefined) return []
+  const [, text = description, value = ''] = /^(.*) \(default: (.*)\)$/.exec(description) ?? []
+  const names = [`--${name}`, variableOf(name), toFileKey(name)].map(one => `\`${one}\``)
+  const about = text.replace(/^required, .*?: /, '')
+  const { allowed } = setting
+  const limits = limited.test(allowed) ? ` (${allowed.replace(limited, '').replace(/: .*/, '')})` : ''
+  const isLiteral = /^(?!off$)\S+$/.test(value)
+  return [[...names, name === 'topic' ? 'required' : isLiteral ? `\`${value}\`` : value, `${about}${limits}`]]
+}
+
+if (import.meta.main) {
+  writeFileSync(page, settingsPage())
+  writeFileSync(join(docs, 'cli-reference.md'), await commandsPage())
+}

@@ -3,7 +3,7 @@
 //   glyn-node send-command bank_account acc-1 OpenAccount
 //   glyn-node send-command bank_account acc-1 DepositMoney amount:=100
 //
-// Its errors are the codes of rejections here:
+// Its errors become these rejection codes:
 //   CantDepositNegativeAmount           cant_deposit_negative_amount
 //   CantOperateOnUnopenedAccount        cant_operate_on_unopened_account
 //   CantWithdrawMoreThanCurrentBalance  cant_withdraw_more_than_current_balance
@@ -15,7 +15,7 @@ export interface BankAccount {
   readonly balance: number
 }
 
-// What callers may send. Any library for Standard Schema does: zod, valibot, arktype.
+// The schemas of the commands. Any Standard Schema library works, such as zod, valibot or arktype.
 const account = z.strictObject({ accountId: z.string().min(1).optional() })
 const amount = z.strictObject({ amount: z.number('expected a number; on the command line: amount:=100') })
 
@@ -23,7 +23,7 @@ export type Account = z.infer<typeof account>
 
 export interface Movement {
   readonly amount: number
-  /** After the movement. */
+  /** The balance after the deposit or withdrawal. */
   readonly balance: number
 }
 
@@ -33,8 +33,8 @@ export type BankEvent =
   | { readonly type: 'CustomerWithdrewCash'; readonly data: Movement }
   | { readonly type: 'AccountClosed'; readonly data: Account }
 
-// No type arguments: what callers may send comes from the schemas, what they are told from `apply` and from the codes of
-// `reject`. `node.execute(bankAccount, 'acc-1', { type: 'DepositMoney', data: { amount: 100 } })` knows all of it.
+// The types are inferred: commands from the schemas, events from `apply`, and rejection codes from `reject`. A call such as
+// `node.execute(bankAccount, 'acc-1', { type: 'DepositMoney', data: { amount: 100 } })` is therefore type-checked.
 export default defineAggregate({
   type: 'bank_account',
   emptyState: { status: 'unopened', balance: 0 },
@@ -48,7 +48,7 @@ export default defineAggregate({
   },
 
   handle({ status, balance }: BankAccount, command) {
-    // As in the original, whatever does not fit the status is this one error; the message says which case it is.
+    // As in the original, every command in the wrong status gets the same code. The message names the status.
     if (command.type === 'OpenAccount') {
       if (status === 'unopened') return { type: 'AccountOpened', data: command.data }
       return reject(

@@ -12,7 +12,7 @@ export interface Balance {
   readonly status: 'open' | 'closed'
 }
 
-// `node.query(balance, 'top', { limit: 3 })` knows what it may ask and what it is told.
+// The types of questions and answers are inferred, as in `node.query(balance, 'top', { limit: 3 })`.
 export default defineQuery({
   name: 'balance',
   version: 1,
@@ -25,7 +25,7 @@ export default defineQuery({
     `)
   },
 
-  // Runs in the transaction that also remembers how far this query is: each event counts exactly once.
+  // This runs in the transaction that also stores the checkpoint, so each event counts exactly once.
   handle(aggregateId, events: readonly EnvelopesOf<typeof bankAccount>[], { db }) {
     const open = db.prepare(
       `insert into balance (id, amount, status) values (?, 0, 'open')
@@ -51,7 +51,7 @@ export default defineQuery({
     }
   },
 
-  // The result is the answer, as JSON. An account that does not exist gives null.
+  // Each function answers one question, with a JSON value. `get` returns null for an unknown account.
   answer: {
     get: (db, { id }: { id: string }) =>
       db.prepare<[string], Balance>('select id, amount, status from balance where id = ?').get(String(id)) ??

@@ -1,9 +1,9 @@
-// The short form of a query: a function that is called with the events of one aggregate at a time, in the order of each
-// partition. This one keeps a small file for a monitor, last-seen.json in the data directory: when each type of event
-// happened last, to the minute. A shop that sold nothing for an hour is worth a look.
+// The short form of a query is a function. It receives the events of one aggregate at a time, in the order of each partition.
+// This one writes last-seen.json in the data directory, with the minute at which each event type last occurred. A monitor
+// could use it to alert when a shop has sold nothing for an hour.
 //
-// What a function does happens at least once: after a crash the same events may come again, and here they change nothing. It
-// writes down neither data of events nor ids: `glyn-node forget` does not reach a file that a query writes.
+// Delivery is at least once: events may be redelivered after a crash, which changes nothing here. The file has no event data
+// or ids, because `glyn-node forget` cannot erase a file that a query writes.
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { EventEnvelope } from 'glyn-node'
@@ -15,16 +15,16 @@ const seen: Record<string, string> =
   file !== null && existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : {}
 
 export default function lastSeen(_aggregateId: string, events: readonly EventEnvelope[]): void {
-  let isNews = false
+  let hasChanged = false
   for (const { aggregate, type, time } of events) {
     const name = `${aggregate.type}/${type}`
     const minute = `${time.slice(0, 16)}Z`
     if (minute <= (seen[name] ?? '')) continue
     seen[name] = minute
-    isNews = true
+    hasChanged = true
   }
-  if (file === null || !isNews) return
-  // This thread is the query's own, so waiting here holds up nobody. The function may also be async.
+  if (file === null || !hasChanged) return
+  // The query has its own thread, so synchronous I/O blocks nothing else. The function may also be async.
   writeFileSync(`${file}.new`, `${JSON.stringify(seen, null, 2)}\n`)
   renameSync(`${file}.new`, file)
 }

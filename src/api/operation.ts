@@ -108,7 +108,8 @@ export async function callNode(
   if (needsEvents !== true || (result as { readonly sequence: number }).sequence > 0) return result
   const [type, id] = args
   const { at } = options as { readonly at?: unknown }
-  const then = at === undefined ? 'has no events' : `had no events at ${at}`
+  const then =
+    at === undefined ? 'not found: it has no events. Check the type and the id' : `had no events at ${at}`
   throw new GlynError('ENTITY_NOT_FOUND', `${type} ${JSON.stringify(id)} ${then}`)
 }
 

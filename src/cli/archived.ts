@@ -57,7 +57,7 @@ export async function openArchived(
     const option = at === undefined ? '--cluster' : '--at'
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `${option} is for archives, and ${location} is a file: a backup has one moment, that when it was begun`,
+      `${option} needs an archive, but ${location} is a backup file, which holds one cluster at one point in time`,
     )
   }
   const store = await openLocation(location, progress)

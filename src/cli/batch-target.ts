@@ -92,7 +92,7 @@ export function createBatchSender(targets: readonly BatchTarget[]): BatchSender 
       available.find(state => state !== avoid) ??
       available[0] ??
       order.sort((a, b) => a.backoffUntil - b.backoffUntil)[0]
-    if (found === undefined) throw new GlynError('INVALID_ARGUMENT', 'a batch needs one node at least')
+    if (found === undefined) throw new GlynError('INVALID_ARGUMENT', 'a batch needs at least one node')
     return found
   }
 

@@ -38,8 +38,8 @@ export function checkSettings(
   )
   const check =
     text.length === 0
-      ? ok('settings', 'flags, environment and glyn.yaml hold nothing that is not allowed')
-      : notOk('settings', text.join('; '), { remedy: 'correct them; the node does not start like this' })
+      ? ok('settings', 'the flags, the environment and glyn.yaml are valid')
+      : notOk('settings', text.join('; '), { remedy: 'correct these settings, or the node will not start' })
   // Resolve the paths even if a setting is invalid, so that the other checks can still run.
   const config = resolve(io.cwd, findPath(flags.config ?? (io.env['GLYN_CONFIG'] || './config'), io))
   return {

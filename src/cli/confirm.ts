@@ -14,7 +14,7 @@ export function requireTerminal({ stdin, stderr }: Io, { what }: Irrevocable): v
   if (stdin.isTTY === true && stderr.isTTY === true) return
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${what} cannot be undone, and there is no terminal to ask; add --yes`,
+    `${what} cannot be undone, and there is no terminal to confirm it on; add --yes`,
   )
 }
 
@@ -25,10 +25,13 @@ export async function confirm(io: Io, word: string, text: string, action: Irrevo
   const lines = createInterface({ input: io.stdin, output: io.stderr })
   try {
     await write(io.stderr, `${paint('red', 'This cannot be undone.')} ${text}\n`)
-    const answer = await lines.question(`Type ${word} to go on: `)
+    const answer = await lines.question(`Type ${word} to continue: `)
     if (answer.trim() === word) return
   } finally {
     lines.close()
   }
-  throw new GlynError('INVALID_ARGUMENT', `nothing was ${action.done}: the answer is another one`)
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `nothing was ${action.done}, because the confirmation did not match`,
+  )
 }

@@ -17,9 +17,9 @@ export function fewerCopies(
   const voters = oddAtMost(left)
   const copies =
     voters === left
-      ? `every partition has ${left} then`
-      : `every partition has ${left} then, of which ${voters} ${voters === 1 ? 'votes: what is acknowledged may be on one machine alone' : 'vote'}`
+      ? `every partition will have ${left}`
+      : `every partition will have ${left}, of which ${voters} ${voters === 1 ? 'votes, so an acknowledged command may exist on only one machine' : 'vote'}`
   const who =
     left === 1 ? '1 member that holds replicas is left' : `${left} members that hold replicas are left`
-  return `${who}, and ${cluster.replicas} copies are wanted: ${copies}. Add a node first`
+  return `${who}, but ${cluster.replicas} replicas are configured: ${copies}. Add a node first`
 }

@@ -92,12 +92,12 @@ function createListCommand({ io, setExitCode }: CommandContext, spec: DeadLetter
   const lettersOf = (client: ControlClient): DeadLetters => deadLetterOwners[owner].deadLetters(client)
   const command = new Command(listed)
     .description(list.description)
-    .argument(`[${owner}]`, `the name of a ${owner}; every ${owner} when left out`)
+    .argument(`[${owner}]`, `the name of a ${owner} (default: all of them)`)
     .addHelpText('after', list.examples)
   if (hasStacks === true)
     command
-      .option('--limit <entries>', `entries per ${owner} at most`, '100')
-      .option('--verbose', 'with the stacks of errors')
+      .option('--limit <entries>', `the maximum number of entries per ${owner}`, '100')
+      .option('--verbose', 'print the stack trace of each error')
   return command.action(async (name: string | undefined, _: object, own: Command) => {
     const flags = own.optsWithGlobals<ListFlags>()
     const options = flags.limit === undefined ? {} : { limit: parseCount('--limit', flags.limit, listedMax) }
@@ -124,10 +124,7 @@ function createListCommand({ io, setExitCode }: CommandContext, spec: DeadLetter
         ...lists.flatMap(({ list }) => ('silent' in list ? list.silent : [])),
       ])
       if (silent.size > 0)
-        await writeLine(
-          io.stderr,
-          `${[...silent].join(', ')} did not answer: what is ${listed} there may be missing`,
-        )
+        await writeLine(io.stderr, `${[...silent].join(', ')} did not answer, so this list may be incomplete`)
       if (flags.json === true) {
         const [only] = lists
         const isOne = isBareJson === true && name !== undefined && only !== undefined
@@ -156,7 +153,7 @@ async function writeLetters(
   if ('counts' in list)
     for (const [state, count] of Object.entries(list.counts)) counts[state] = (counts[state] ?? 0) + count
   const more = Object.values(counts).reduce((sum, count) => sum + count, 0) - letters.length
-  const shown = more > 0 ? `; ${more} more, --limit shows them` : ''
+  const shown = more > 0 ? `; ${more} more, raise --limit to see them` : ''
   const states = Object.entries(counts).map(([state, count]) => `${count} ${state}`)
   await writeLine(io.stdout, paint('bold', `${name}: ${states.join(', ')}${shown}`))
   // Show the nodes only if several are involved.
@@ -199,10 +196,10 @@ function createHandleCommand(
     .description(description)
     .argument(`<${owner}>`, `the name of the ${owner}`)
     .argument('[what]', chosenBy)
-    .option('--all', `everything that is ${spec.listed}`)
+    .option('--all', `${action} everything that is ${spec.listed}`)
     .option('--timeout <duration>', 'how long to wait', timeout)
     .addHelpText('after', examples)
-  if (action === 'drop') command.option('--yes', 'do not ask')
+  if (action === 'drop') command.option('--yes', 'skip the confirmation prompt')
   return command.action(async (name: string, what: string | undefined, _: object, own: Command) => {
     const flags = own.optsWithGlobals<HandleFlags>()
     const selection = choose(action, what, { isAll: flags.all === true, chosenBy })
@@ -225,7 +222,7 @@ function createHandleCommand(
       const where = nodes.length > 1 ? ` on ${nodes.join(', ')}` : ''
       await writeLine(io.stdout, `${done.join(', ')}${where}${left === null ? '' : `; ${left} left`}`)
       if (silent.length > 0)
-        await writeLine(io.stderr, `${silent.join(', ')} did not answer, and must be asked again`)
+        await writeLine(io.stderr, `${silent.join(', ')} did not answer; run the command again`)
       for (const { entry, aggregate, message } of failed)
         await writeLine(io.stdout, `  ${entry} ${aggregateName(aggregate)}: ${showText(message ?? '')}`)
     })
@@ -240,8 +237,8 @@ function choose(
 ): ParkedSelection {
   if (isAll && what === undefined) return { all: true }
   if (!isAll && what !== undefined) return { of: what }
-  const found = what === undefined ? 'nothing says' : `${what} and --all both say`
-  throw new GlynError('INVALID_ARGUMENT', `${found} what to ${action}; allowed: ${chosenBy}, or --all`)
+  const problem = what === undefined ? `name what to ${action}` : `${what} and --all cannot be combined`
+  throw new GlynError('INVALID_ARGUMENT', `${problem}; allowed: ${chosenBy}, or --all`)
 }
 
 async function confirm(
@@ -250,9 +247,9 @@ async function confirm(
   what: string,
   isJson: boolean,
 ): Promise<void> {
-  const text = `This drops what is ${listed}, ${what}, for ever`
+  const text = `This permanently drops what is ${listed} (${what})`
   if (io.stdin.isTTY !== true && dropsUnasked !== true)
-    throw new GlynError('INVALID_ARGUMENT', `${text}; nobody can be asked here, so --yes is needed`)
+    throw new GlynError('INVALID_ARGUMENT', `${text}; there is no terminal to confirm it on, so add --yes`)
   if (!(await (dropsUnasked === true ? isNotStopped(io, text, { isJson }) : isWanted(io, text))))
-    throw new GlynError('INVALID_ARGUMENT', 'nothing was dropped: the answer was not yes')
+    throw new GlynError('INVALID_ARGUMENT', 'nothing was dropped, because you did not confirm')
 }

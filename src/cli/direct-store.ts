@@ -13,9 +13,12 @@ export interface StoreFlags extends TargetFlags {
 
 export const addStoreOptions = (command: Command): Command =>
   command
-    .option('--store <url>', 'no node: the PostgreSQL database with this URL, postgres://…')
-    .option('--scope <scope>', 'with --store, when it is new: the scope of the cluster (default: default)')
-    .option('--partitions <n>', 'with --store, when it is new: the partitions of the cluster (default: 32)')
+    .option('--store <url>', 'use this PostgreSQL database (postgres://…) directly, without a node')
+    .option(
+      '--scope <scope>',
+      'with --store, for a new database: the scope of the cluster (default: default)',
+    )
+    .option('--partitions <n>', 'with --store, for a new database: the number of partitions (default: 32)')
 
 /** Returns false if the flags name no store. Throws INVALID_ARGUMENT for conflicting flags. */
 export async function withDirectStore(
@@ -25,10 +28,13 @@ export async function withDirectStore(
   const { store, scope, partitions } = flags
   if (store === undefined) {
     if (scope === undefined && partitions === undefined) return false
-    throw new GlynError('INVALID_ARGUMENT', '--scope and --partitions go with --store: a node knows its own')
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      '--scope and --partitions need --store, because a node already has these settings',
+    )
   }
   if (flags.dataDir !== undefined || flags.url !== undefined)
-    throw new GlynError('INVALID_ARGUMENT', '--store stands alone: it goes with neither --data-dir nor --url')
+    throw new GlynError('INVALID_ARGUMENT', '--store cannot be combined with --data-dir or --url')
   const { openBoundSharedStore } = await import('../features/export/shared-store.ts')
   const opened = await openBoundSharedStore(store, {
     ...(scope === undefined ? {} : { scope }),

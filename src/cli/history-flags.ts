@@ -23,11 +23,11 @@ const collect = (value: string, before: readonly string[] = []): string[] => [..
 /** `timeNote` is appended to the help of the time filters. */
 export function addHistoryOptions(command: Command, timeNote = ''): void {
   command
-    .option('--type <type>', 'only aggregates of this type; several times', collect)
+    .option('--type <type>', 'only events of this aggregate type; repeatable', collect)
     .option('--since <time>', `only events at or after this time, such as 2026-03-01${timeNote}`)
     .option('--until <time>', `only events before this time${timeNote}`)
-    .option('--from <token>', 'only what came after this token')
-    .option('--upcast', 'events as the code of the node has them now, in version and name, not as stored')
+    .option('--from <token>', 'only events after this position token')
+    .option('--upcast', 'upcast events to their current names and versions')
   addFlags(command, { order: subscribeOptions.order })
 }
 

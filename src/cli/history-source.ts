@@ -22,7 +22,7 @@ export async function withEventSource(
   const { upcast = false } = flags
   const { order } = readFlags({ order: subscribeOptions.order }, flags) as Pick<HistoryFlags, 'order'>
   const isShared = await withDirectStore(flags, async opened => {
-    if (upcast) throw needsNode('a store by itself')
+    if (upcast) throw needsNode('a store without a node')
     if (order !== undefined) throw new GlynError('INVALID_ARGUMENT', noOrder)
     const { sharedSource } = await import('../features/export/shared-store.ts')
     await call(await sharedSource(opened))
@@ -41,7 +41,7 @@ export async function withEventSource(
       if (order !== undefined)
         throw new GlynError(
           'INVALID_ARGUMENT',
-          `--order ${order}: no node runs on ${directory}, and only a node knows the end of that order; start it first`,
+          `--order ${order}: no node is running on ${directory}, and the global order needs one. Start the node first`,
         )
       await callStopped(io, directory, call)
       return

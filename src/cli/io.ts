@@ -117,7 +117,7 @@ export async function isWanted(io: Io, text: string): Promise<boolean> {
   if (io.stdin.isTTY !== true) return true
   const questions = createInterface({ input: io.stdin, output: io.stderr })
   try {
-    return /^y(es)?$/i.test((await questions.question(onTerminal(`${text}. Go on? [y/N] `))).trim())
+    return /^y(es)?$/i.test((await questions.question(onTerminal(`${text}. Continue? [y/N] `))).trim())
   } finally {
     questions.close()
   }
@@ -144,7 +144,7 @@ export async function isNotStopped(
   const timer = setTimeout(() => timeout.abort(), waitMs)
   try {
     const { signal } = timeout
-    const asked = onTerminal(`${text}. Go on? [y/n, yes after ${waitMs / 1000} s] `)
+    const asked = onTerminal(`${text}. Continue? [y/n, yes after ${waitMs / 1000} s] `)
     const answer = questions.question(asked, { signal }).catch(async error => {
       if (!signal.aborted) throw error
       await writeLine(io.stderr, '')

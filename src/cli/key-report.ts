@@ -55,7 +55,7 @@ export function describeOldKeys({ copy }: KeyAuditReport): readonly string[] {
   if (copy === null || copy.objects === 0) return []
   return [
     `The keys of the old cluster stay in ${copy.location}, and can still decrypt subjects that you forget later.`,
-    'When the old cluster is stopped for good and `glyn-node archive sync` has succeeded in the new one, delete them:',
+    'When the old cluster is stopped permanently and `glyn-node archive sync` has succeeded in the new one, delete them:',
     `  glyn-node archive delete-keys ${quoted(copy.location)} --cluster ${copy.cluster}`,
   ]
 }

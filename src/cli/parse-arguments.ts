@@ -42,7 +42,7 @@ export function fromPairs<Value>(
     if (before !== pair)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${key} is given twice, ${before} and ${pair}; allowed: one value, which may be a list: ${key}:='["a","b"]'`,
+        `${key} is set twice, ${before} and ${pair}; allowed: one value, which may be a list: ${key}:='["a","b"]'`,
       )
     found.set(key, { pair, value })
   }

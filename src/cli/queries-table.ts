@@ -13,7 +13,7 @@ const errorLengthMin = 40
 const otherColumns = 100
 
 export function formatQueries(io: Io, queries: readonly QueryStatus[]): string {
-  if (queries.length === 0) return 'no queries; drop a file into the queries folder of the config directory\n'
+  if (queries.length === 0) return 'no queries; add a file to the queries folder of the config directory\n'
   const rows = queries.flatMap(query => [ownRow(io, query), ...buildRow(io, query)])
   const head = ['query', 'version', 'state', 'behind', 'seconds', 'events/s', 'parked', 'last error']
   return formatTable(io, head, rows)

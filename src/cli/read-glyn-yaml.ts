@@ -36,7 +36,7 @@ export function readGlynYaml(
   if (!existsSync(path)) {
     const other = readdirSync(directory).find(name => otherFileName.test(name))
     if (other !== undefined)
-      complaints.push({ key: 'the file of settings', source: directory, value: other, allowed: 'glyn.yaml' })
+      complaints.push({ key: 'the settings file', source: directory, value: other, allowed: 'glyn.yaml' })
     return {}
   }
   let content: unknown

@@ -53,7 +53,7 @@ async function textOf(parts: AsyncIterable<Buffer>, what: string): Promise<strin
     all.push(part)
     bytes += part.length
     if (bytes <= wholeBytesMax) continue
-    const text = `${what} is longer than ${wholeBytesMax} bytes; allowed: one JSON object per line, which may go on for ever`
+    const text = `${what} is longer than ${wholeBytesMax} bytes; allowed: one JSON object per line, for a file of any size`
     throw new GlynError('MESSAGE_TOO_LARGE', text)
   }
   return decodeText(Buffer.concat(all), what)

@@ -96,14 +96,14 @@ export async function* readRecords(
     }
     const unknownField = Object.keys(fields).find(field => !(ownFields as readonly string[]).includes(field))
     if (unknownField !== undefined)
-      refuse('a field', unknownField, `${ownFields.join(', ')}; the fields of the event belong into data`)
+      refuse('a field', unknownField, `${ownFields.join(', ')}; the fields of the event belong in data`)
     for (const [field, value] of Object.entries({ type, id, event })) {
-      if (typeof value === 'number') refuse(field, value, `a text, as "${value}"`)
+      if (typeof value === 'number') refuse(field, value, `a string, such as "${value}"`)
       if (typeof value !== 'string' || value === '')
         refuse(field, value, field === 'id' ? 'the id of the aggregate' : `a name, here or with --${field}`)
     }
     // Neither trimming nor keeping the spaces is safe, because an earlier import may have kept them.
-    if (String(id) !== String(id).trim()) refuse('id', id, 'an id without blanks around it')
+    if (String(id) !== String(id).trim()) refuse('id', id, 'an id without spaces around it')
     for (const [field, name] of Object.entries({ type, event }))
       if (String(name) !== String(name).trim()) refuse(field, name, 'a name without spaces around it')
     if (lostInSheet.test(String(id)))
@@ -117,7 +117,7 @@ export async function* readRecords(
       allowedTime,
     )
     if (!(Number.isSafeInteger(version) && Number(version) > 0))
-      refuse('version', version, 'a whole number from 1 on')
+      refuse('version', version, 'a whole number of at least 1')
     const aggregate = { type: String(type), id: String(id) }
     try {
       checkAggregateKey(aggregate)
@@ -133,7 +133,7 @@ export async function* readRecords(
         refuse(
           'id',
           id,
-          'one spelling of each letter: above, the same text has other characters (Unicode NFC and NFD)',
+          'one Unicode normalisation; an earlier record has the same id in another one (NFC or NFD)',
         )
       spellings.set(key.normalize(), key)
     }
@@ -142,7 +142,7 @@ export async function* readRecords(
     if (timeMs < before.timeMs && !isForward)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${where}: time is ${JSON.stringify(time)}, and a record of ${key} above it is younger, so the newest seem to come first; allowed: the oldest first, or --as-listed if all happened in this order`,
+        `${where}: time is ${JSON.stringify(time)}, and an earlier row of ${key} has a later time, so the file seems to be sorted newest first. Sort it oldest first, or add --as-listed if the events happened in this order`,
       )
     if (timeMs < before.timeMs && !asListed) onOlder(line)
     isForward ||= timeMs > before.timeMs
@@ -227,7 +227,7 @@ function toFields(entries: readonly Entry[], where: string): Row['fields'] {
     if (typeof whole !== 'object' || whole === null || Array.isArray(whole))
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${where}: data is ${JSON.stringify(whole)}; allowed beside the columns ${[...data.keys()].join(', ')}: an object`,
+        `${where}: data is ${JSON.stringify(whole)}; allowed together with the columns ${[...data.keys()].join(', ')}: an object`,
       )
     for (const [name, value] of Object.entries(whole)) put(data, name, value)
   }
@@ -314,7 +314,7 @@ function noHeaderError(text: string, mappings: readonly ColumnMapping[]): GlynEr
     .sort((one, other) => one.missing.length - other.missing.length || other.cells.length - one.cells.length)
   if (likeliest?.missing[0] !== undefined) return missingColumnError(likeliest.missing[0], likeliest.cells)
   const found = JSON.stringify(text.trimStart().split('\n')[0]?.slice(0, 120))
-  const allowed = 'a line with the columns id and time, and type and event unless --type and --event say them'
+  const allowed = 'a line with the columns id and time, and type and event unless you pass --type and --event'
   const advice = 'If the columns have other names, map them with --column id=<header> --column time=<header>.'
   return new GlynError('INVALID_ARGUMENT', `the table begins with ${found}; allowed: ${allowed}. ${advice}`)
 }
@@ -332,7 +332,7 @@ function toRow(line: number, cells: readonly string[], columns: readonly (readon
       if (name === '')
         throw new GlynError(
           'INVALID_ARGUMENT',
-          `${where}: ${JSON.stringify(cell.slice(0, 80))} stands in column ${index + 1}, which has no name; allowed: ${columns.length} columns, and quotes around text with a delimiter`,
+          `${where}: ${JSON.stringify(cell.slice(0, 80))} is in column ${index + 1}, which has no name; allowed: ${columns.length} columns, and quotes around text with a delimiter`,
         )
       entries.push([field, valueOfCell(cell, field, where)])
     }
@@ -353,7 +353,7 @@ function valueOfCell(cell: string, { name, isOwn, isJson }: Field, where: string
 function parseCell(cell: string, where: string): unknown {
   if (/^(?:true|false)$/i.test(cell)) return cell.toLowerCase() === 'true'
   if (!/^-?[\d.]+,[\d,.]+$/.test(cell)) return parseJson(cell, where)
-  const text = `${where}: ${JSON.stringify(cell)} is not JSON; allowed: numbers with a point and nothing between thousands, as 1234.5`
+  const text = `${where}: ${JSON.stringify(cell)} is not JSON; allowed: numbers with a decimal point and no thousands separator, such as 1234.5`
   throw new GlynError('INVALID_ARGUMENT', text)
 }
 

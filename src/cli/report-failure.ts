@@ -9,30 +9,30 @@ import { withSourcePositions } from './source-positions.ts'
 
 /** `<again>` stands for the options that make the same command a retry. */
 const nextSteps: Partial<Record<ErrorCode, string>> = {
-  UNAVAILABLE: 'look at `glyn-node status`; sending the same command again with <again> is safe',
-  TIMEOUT: 'sending the same command again with <again> is safe; --timeout gives it longer',
+  UNAVAILABLE: 'check `glyn-node status`; sending the same command again with <again> is safe',
+  TIMEOUT: 'sending the same command again with <again> is safe; raise --timeout to wait longer',
   ACTOR_TIMEOUT: 'sending the same command again with <again> is safe',
-  OVERLOADED: 'send more slowly, or the same command again later with <again>',
-  OUTCOME_UNKNOWN: 'send the same command again with <again>: it is done once at most',
+  OVERLOADED: 'reduce the load, or send the same command again later with <again>',
+  OUTCOME_UNKNOWN: 'send the same command again with <again>: it takes effect at most once',
   QUERY_LAGGING:
     'sending the same command again with <again> is safe; `glyn-node status` shows what it waits for',
-  ALREADY_RUNNING: 'stop the other process, or give this one another --data-dir',
+  ALREADY_RUNNING: 'stop the other process, or use another --data-dir',
   MEMBER_REMOVED: 'start with an empty --data-dir to join as a new member',
   STORE_FULL:
-    'make room on the disk and start the node again; what was acknowledged is safe, and the other nodes go on',
+    'free some disk space and restart the node; acknowledged commands are safe, and the other nodes continue',
   STORE_READ_ONLY: 'make the directory writable and start the node again',
-  INTERNAL: 'this is a mistake in glyn-node; please report it with the text above',
+  INTERNAL: 'this is a bug in glyn-node; please report it with the text above',
 }
 
 /** The advice for commands other than `send-command`, which have no command id to retry with. */
 const nextStepsOfOthers: Partial<Record<ErrorCode, string>> = {
   ...nextSteps,
-  UNAVAILABLE: 'look at `glyn-node status`, and try again',
-  TIMEOUT: 'look at `glyn-node status`, and try again',
+  UNAVAILABLE: 'check `glyn-node status`, and try again',
+  TIMEOUT: 'check `glyn-node status`, and try again',
   ACTOR_TIMEOUT: 'try again',
   OVERLOADED: 'try again later',
-  QUERY_LAGGING: 'ask again, or give it longer with --timeout; `glyn-node status` shows how far it is',
-  OUTCOME_UNKNOWN: 'look at `glyn-node status`, and try again',
+  QUERY_LAGGING: 'try again, or raise --timeout; `glyn-node status` shows the lag',
+  OUTCOME_UNKNOWN: 'check `glyn-node status`, and try again',
 }
 
 /**
@@ -105,13 +105,13 @@ function toKnown(error: unknown): unknown {
   if (error instanceof CommanderError) {
     if (error.exitCode === 0) return null
     if (error.code === 'commander.help') {
-      return new GlynError('INVALID_ARGUMENT', 'a command is missing; the list is above')
+      return new GlynError('INVALID_ARGUMENT', 'no command was named; choose one from the list above')
     }
     const text = error.message.replace(/^error: /, '')
     const isValue = error.code === 'commander.unknownOption' && /'-[^-]/.test(text)
-    const hint = "; a value that begins with a dash comes after the options and '--'"
+    const hint = "; put a value that begins with a dash last, after '--'"
     const isPeer = error.code === 'commander.unknownOption' && text.includes("'--peer'")
-    const other = '; this command is about one node: name it with --data-dir or --url'
+    const other = '; this command needs a specific node, so name one with --data-dir or --url'
     return new GlynError('INVALID_ARGUMENT', `${text}${isValue ? hint : isPeer ? other : ''}`)
   }
   if (isGone(error)) return null

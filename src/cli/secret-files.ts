@@ -22,7 +22,10 @@ export async function readToken(io: Io, file: string | undefined): Promise<strin
   const isEmpty = cleanValue(token) === ''
   if (isEmpty && file === undefined) return undefined
   if (!isEmpty && !(file === undefined ? /\p{Cc}/u : /\s/).test(token)) return token
-  throw new GlynError('INVALID_CONFIGURATION', `${source} holds no token; allowed: one line without blanks`)
+  throw new GlynError(
+    'INVALID_CONFIGURATION',
+    `${source} does not contain a valid access token; allowed: one line without spaces`,
+  )
 }
 
 export async function readSecret(
@@ -51,7 +54,7 @@ export async function readClientTls(
   const missing = cert === undefined ? 'client-cert' : 'client-key'
   throw new GlynError(
     'INVALID_CONFIGURATION',
-    `${missing} is missing; allowed: both, --client-cert and --client-key`,
+    `${missing} is missing; pass --client-cert and --client-key together`,
   )
 }
 

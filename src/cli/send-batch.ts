@@ -157,10 +157,10 @@ function createTextReport(io: Io): Report {
     async onEnd({ summary }) {
       bar?.stop()
       if (shown > shownFailuresMax) {
-        await writeLine(io.stderr, `and ${shown - shownFailuresMax} more; --json shows each`)
+        await writeLine(io.stderr, `and ${shown - shownFailuresMax} more; --json lists all of them`)
       }
       const { accepted, rejected, failed, seconds } = summary
-      const pace = seconds > 0 ? `, ${Math.round((accepted + rejected) / seconds)} a second` : ''
+      const pace = seconds > 0 ? `, ${Math.round((accepted + rejected) / seconds)} per second` : ''
       await writeLine(
         io.stdout,
         `${accepted} accepted, ${rejected} rejected, ${failed} failed in ${seconds} s${pace}`,

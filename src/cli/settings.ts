@@ -14,8 +14,8 @@ const { file, httpUrl, contactAddress } = valueKinds
 
 /** The settings of the commands that call a node. The node's own settings come from the option table. */
 const clientSettings = {
-  'client-cert': file('a file with a certificate in PEM'),
-  'client-key': file('a file with the key of client-cert in PEM'),
+  'client-cert': file('a PEM certificate file'),
+  'client-key': file('a PEM file with the private key of client-cert'),
   url: { schema: httpUrl.optional(), allowed: 'http://host:port' },
   peer: { ...contactAddress, schema: contactAddress.schema.optional() },
 } as const satisfies Record<string, SettingValue>
@@ -49,14 +49,7 @@ export const toFileKey = (key: string): string =>
   key.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
 /** The keys that glyn.yaml may contain, in the order in which a message about an unknown key lists them. */
-const fileSettings = withHistoryAfterHttp(Object.keys(nodeSettings)).map(toFileKey)
-
-/** Reorders the settings from the order of `--help`, which has the history settings before those of HTTP. */
-function withHistoryAfterHttp(names: readonly string[]): readonly string[] {
-  const history = names.slice(names.indexOf('compress-after'), names.indexOf('zone'))
-  const others = names.filter(name => !history.includes(name))
-  return others.toSpliced(others.indexOf('answer-mb-max'), 0, ...history)
-}
+const fileSettings = Object.keys(nodeSettings).map(toFileKey)
 
 export interface Sources {
   /** Values by long flag name. An absent flag is undefined, and a list is an array. */
@@ -115,7 +108,7 @@ export function loadSettings<const Name extends SettingName>(
       key: variable,
       source: 'the environment',
       value: '…',
-      allowed: `${meant} (did you mean that?), or for a variable of your own a name that is less like it`,
+      allowed: `${meant} (did you mean that?). If it is your own variable, give it a less similar name`,
     })
   if (complaints.length > 0) throw toError(complaints)
   return {
@@ -139,11 +132,12 @@ function doubtOf(
   const isNew = isPath && !existsSync(resolve(sources.cwd, value))
   const placeholder = hasSecret ? undefined : findPlaceholder(value)
   if (placeholder !== undefined)
-    return { text: `nothing has put a value in place of ${placeholder}`, isRefused: isNew }
-  if (isNew && isForeignPath(value)) return { text: 'this is no path of this system', isRefused: true }
+    return { text: `the placeholder ${placeholder} was not expanded`, isRefused: isNew }
+  if (isNew && isForeignPath(value))
+    return { text: 'this is not a path on this operating system', isRefused: true }
   const meant = isPath ? cleanPath(value, sources) : value
   if (meant === value) return undefined
-  const text = `it is used because it is there. If ${meant} was meant, stop the node and name that, without quotes and blanks`
+  const text = `this path exists, so it is used literally. If you meant ${meant}, stop the node and set exactly that path`
   return { text, isRefused: false }
 }
 
@@ -183,7 +177,7 @@ function findConfigDirectory(sources: Sources, complaints: Complaint[]): string 
       key: 'config',
       source: typeof flag === 'string' ? '--config' : 'GLYN_CONFIG',
       value: named,
-      allowed: 'a folder that exists (`glyn-node init` makes one)',
+      allowed: 'a folder that exists (`glyn-node init` creates one)',
     })
   }
   return null
@@ -192,10 +186,10 @@ function findConfigDirectory(sources: Sources, complaints: Complaint[]): string 
 function toError(complaints: readonly Complaint[]): GlynError {
   const lines = complaints.map(({ key, source, value, allowed }) =>
     value === undefined
-      ? `${key} is missing: give it by ${source}; allowed: ${allowed}`
+      ? `${key} is missing: set it with ${source}; allowed: ${allowed}`
       : `${key} is ${JSON.stringify(value)} (from ${source}); allowed: ${allowed}`,
   )
   const message =
-    lines.length === 1 ? lines.join() : `${lines.length} settings are wrong:\n  - ${lines.join('\n  - ')}`
+    lines.length === 1 ? lines.join() : `${lines.length} settings are invalid:\n  - ${lines.join('\n  - ')}`
   return new GlynError('INVALID_CONFIGURATION', message, { details: { complaints } })
 }

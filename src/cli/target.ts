@@ -27,29 +27,38 @@ export interface TargetFlags {
 
 const collect = (value: string, before: readonly string[] | undefined): string[] => [...(before ?? []), value]
 
-/** Adds `--data-dir`, `--url` and their related options. */
-export function addTargetOptions(command: Command): Command {
+/** The heading in `--help` of the options that select a node. */
+export const connectionHeading = 'Connection options:'
+
+function addConnectionOptions(command: Command, options: readonly Option[]): Command {
+  for (const option of options) command.addOption(option.helpGroup(connectionHeading))
   return command
-    .addOption(
-      new Option(
-        '--data-dir <dir>',
-        'the node of this folder, through its socket (default: ./data)',
-      ).argParser(collect),
-    )
-    .addOption(new Option('--url <url>', 'the node with this HTTP address').argParser(collect))
-    .option('--http-token-file <file>', 'the token for --url; or set GLYN_HTTP_TOKEN')
-    .option('--client-cert <file>', 'a certificate that shows who you are, instead of the token for --url')
-    .option('--client-key <file>', 'its key')
-    .option('--config <dir>', 'the folder with glyn.yaml (default: ./config)')
 }
 
+/** Adds `--data-dir`, `--url` and their related options. */
+export const addTargetOptions = (command: Command): Command =>
+  addConnectionOptions(command, [
+    new Option(
+      '--data-dir <dir>',
+      'connect to the local node with this data directory (default: ./data)',
+    ).argParser(collect),
+    new Option('--url <url>', 'connect to the HTTP API at this URL').argParser(collect),
+    new Option(
+      '--http-token-file <file>',
+      'with --url: the file with the access token; or set GLYN_HTTP_TOKEN',
+    ),
+    new Option('--client-cert <file>', 'with --url: a client certificate, instead of an access token'),
+    new Option('--client-key <file>', 'the private key of --client-cert'),
+    new Option('--config <dir>', 'the directory with glyn.yaml (default: ./config)'),
+  ])
+
 /** Adds `--peer` and the options for joining the mesh, for commands that any member can serve. */
-export function addPeerOptions(command: Command): Command {
-  return command
-    .option('--peer <address>', 'no local node: find the leader through this member, such as node-1:4001')
-    .option('--scope <scope>', 'with --peer: the scope of the cluster (default: default)')
-    .option('--secret-file <file>', 'with --peer: the secret of the mesh')
-}
+export const addPeerOptions = (command: Command): Command =>
+  addConnectionOptions(command, [
+    new Option('--peer <address>', 'connect to the cluster through this member, such as node-1:4001'),
+    new Option('--scope <scope>', 'with --peer: the scope of the cluster (default: default)'),
+    new Option('--secret-file <file>', 'with --peer: the file with the cluster secret'),
+  ])
 
 /**
  * Opens a client for each node that the flags name, and at least one. Throws INVALID_ARGUMENT for conflicting flags.
@@ -71,7 +80,10 @@ export async function openControlClients(io: Io, flags: TargetFlags): Promise<Co
 export async function openControlClient(io: Io, flags: TargetFlags): Promise<ControlClient> {
   const [client, ...more] = await openControlClients(io, flags)
   if (client !== undefined && more.length === 0) return client
-  throw new GlynError('INVALID_ARGUMENT', `${more.length + 1} nodes are named; this command talks to one`)
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `${more.length + 1} nodes are named, but this command connects to only one`,
+  )
 }
 
 /** Runs the call with the one node named by the flags, and closes the connection afterwards. */
@@ -126,7 +138,7 @@ const persistent = (client: ControlClient, onRetry: (error: Error) => void): Con
 export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient | null> {
   if (flags.dataDir !== undefined || flags.url !== undefined) {
     if (flags.peer === undefined) return null
-    throw new GlynError('INVALID_ARGUMENT', '--peer stands alone: it goes with neither --data-dir nor --url')
+    throw new GlynError('INVALID_ARGUMENT', '--peer cannot be combined with --data-dir or --url')
   }
   const { settings } = loadSettings(['peer', 'scope', 'secret-file'], sourcesOf(io, flags))
   const { peer, scope } = settings

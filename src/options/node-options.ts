@@ -13,7 +13,7 @@ import type { TlsFiles } from '../server/tls-files.ts'
 export interface NodeOptions {
   /** The gossipsub topic that committed events are published on. Optional if a `glynStore` supplies it. */
   readonly topic?: string
-  /** The namespace of the registry: nodes of two scopes never see each other. */
+  /** The namespace of the cluster. Nodes with different scopes never connect. */
   readonly scope?: string
   /**
    * The directory for the identity, the history and the read models. Null keeps everything in memory. Optional if

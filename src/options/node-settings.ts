@@ -1,7 +1,13 @@
 // The command-line view of the option table: the flags and settings of a node, and the options that they become.
 import type { z } from 'zod'
 import type { NodeOptions } from './node-options.ts'
-import { type OptionRow, type OptionTable, optionRows, type Setting } from './option-table.ts'
+import {
+  type OptionRow,
+  type OptionTable,
+  optionRows,
+  type Setting,
+  type SettingGroup,
+} from './option-table.ts'
 import { type SettingValue, valueKinds } from './setting-values.ts'
 
 type SettingsOf<Row> = Row extends { readonly setting: infer One }
@@ -25,13 +31,14 @@ export type NodeSettingName = keyof NodeSettings
 export interface NodeFlag {
   /** The flag without dashes and argument, such as `keep-local`. */
   readonly name: string
+  readonly group: SettingGroup
   readonly usage: string
   readonly description: string
   /** Undefined for a flag that is not a setting. */
   readonly value: SettingValue | undefined
 }
 
-/** The flags of `start` and `dev`, in the order of `--help`. */
+/** The flags of `start` and `dev`, in the order of the table. */
 export const nodeFlags: readonly NodeFlag[] = optionRows.flatMap(([, row]) => [
   ...(row.setting === undefined ? [] : [toFlag(row.setting, row.default)]),
   ...(row.inputs ?? []).map(input => toFlag(input, undefined)),
@@ -72,6 +79,7 @@ function toFlag(setting: Setting, defaultValue: unknown): NodeFlag {
   const shownDefault = String(defaultValue ?? '')
   return {
     name: nameOf(setting),
+    group: setting.group,
     usage,
     description: shownDefault === '' ? text : `${text} (default: ${shownDefault})`,
     value:

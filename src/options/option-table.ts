@@ -7,8 +7,20 @@ import { silentLog } from '../core/log.ts'
 import type { NodeOptions } from './node-options.ts'
 import type { SettingValue, ValueKinds } from './setting-values.ts'
 
+/** The headings under which `--help` and docs/settings.md list the flags, in their order. */
+export const settingGroups = [
+  'Cluster',
+  'Node',
+  'Network',
+  'Archive and tiered storage',
+  'HTTP API',
+  'Logging',
+] as const
+export type SettingGroup = (typeof settingGroups)[number]
+
 /** A flag of `start`. Its name also determines the variable and the key in glyn.yaml. */
 export interface Setting<Value = unknown> {
+  readonly group: SettingGroup
   /** The flag with its argument, and its description in `--help`. The row's `default` is appended to the description. */
   readonly flag: readonly [usage: `--${string}`, description: string]
   /** Omitted only for `--config`, which is resolved first because it locates glyn.yaml. */
@@ -35,13 +47,14 @@ const answerMbHighest = 512
 /** Matches a path with leftover quotes, a trailing newline or an unexpanded `~`. */
 const malformedPath = /^~(?=$|[/\\])|^(["']).*\1$|[\r\n]$/s
 
-/** The rows are in the order of `--help`. */
+/** Within each group, `--help` lists the flags in the order of these rows. */
 export const optionTable = {
   topic: {
     setting: {
+      group: 'Cluster',
       flag: [
         '--topic <topic>',
-        'required, here, as GLYN_TOPIC or in glyn.yaml: the gossipsub topic that committed events are published on',
+        'required, here or as GLYN_TOPIC or in glyn.yaml: the gossipsub topic on which committed events are published',
       ],
       value: ({ identifier }) => identifier,
     },
@@ -49,14 +62,18 @@ export const optionTable = {
   scope: {
     default: clusterDefaults.scope,
     setting: {
-      flag: ['--scope <scope>', 'the namespace of the registry; nodes of two scopes never meet'],
+      group: 'Cluster',
+      flag: ['--scope <scope>', 'the namespace of the cluster; nodes with different scopes never connect'],
       value: ({ identifier }) => identifier,
     },
   },
   configDirectory: {
     default: null,
     inputs: [
-      { flag: ['--config <dir>', 'the folder with aggregates/, queries/ and glyn.yaml (default: ./config)'] },
+      {
+        group: 'Node',
+        flag: ['--config <dir>', 'the directory with glyn.yaml and your code (default: ./config)'],
+      },
     ],
   },
   dataDirectory: {
@@ -65,12 +82,16 @@ export const optionTable = {
       if (typeof path !== 'string' || !malformedPath.test(path) || existsSync(path)) return
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `dataDirectory is ${JSON.stringify(path)}; allowed: a folder, without quotes or a line end around it, and with its whole path in place of ~`,
+        `dataDirectory is ${JSON.stringify(path)}; allowed: a folder, without surrounding quotes or a trailing newline, and with ~ expanded`,
       )
     },
     inputs: [
       {
-        flag: ['--data-dir <dir>', 'identity, history, read models and the control socket (default: ./data)'],
+        group: 'Node',
+        flag: [
+          '--data-dir <dir>',
+          'the directory for the identity, history, read models and control socket of this node (default: ./data)',
+        ],
         value: ({ z }) => ({
           schema: z.string().min(1).default('./data'),
           allowed: 'a folder',
@@ -82,9 +103,10 @@ export const optionTable = {
   store: {
     inputs: [
       {
+        group: 'Node',
         flag: [
           '--store <store>',
-          'sqlite; memory: gone when the node stops; or postgres://user:password@host/database, which all nodes share and which better stands in GLYN_STORE (default: sqlite)',
+          'where events are stored: sqlite, memory (lost when the node stops), or a postgres:// URL that all nodes share; set a URL with a password in GLYN_STORE (default: sqlite)',
         ],
         value: ({ z }) => ({
           schema: z
@@ -100,7 +122,8 @@ export const optionTable = {
   listen: {
     default: ['/ip4/127.0.0.1/tcp/0'],
     setting: {
-      flag: ['--listen <multiaddr>', 'where other nodes connect; several times'],
+      group: 'Network',
+      flag: ['--listen <multiaddr>', 'an address on which to listen for other nodes; repeatable'],
       value: ({ tcpAddress }) => ({
         schema: tcpAddress.array().min(1),
         allowed: 'multiaddrs with /tcp/, such as /ip4/127.0.0.1/tcp/4001',
@@ -110,7 +133,8 @@ export const optionTable = {
   },
   announce: {
     setting: {
-      flag: ['--announce <multiaddr>', 'tell others these addresses instead; several times'],
+      group: 'Network',
+      flag: ['--announce <multiaddr>', 'an address to advertise instead of the listen addresses; repeatable'],
       value: ({ tcpAddress }) => ({
         schema: tcpAddress.array().default([]),
         allowed: 'multiaddrs with /tcp/, such as /dns4/node-1.example.org/tcp/4001',
@@ -121,16 +145,18 @@ export const optionTable = {
   bootstrap: {
     default: [],
     setting: {
+      group: 'Network',
       flag: [
         '--bootstrap <address>',
-        'join through this member, such as node-1:4001; a name may stand for several hosts; several times',
+        'join through this member, such as node-1:4001; a name may resolve to several hosts; repeatable',
       ],
       value: ({ contactAddress: { schema, allowed } }) => ({ schema: schema.array(), allowed, isList: true }),
     },
   },
   expect: {
     setting: {
-      flag: ['--expect <count>', 'so many empty nodes form one cluster when all of them are there'],
+      group: 'Network',
+      flag: ['--expect <count>', 'form a new cluster once this many empty nodes have found each other'],
       value: ({ wholeNumber }) => ({
         schema: wholeNumber(1, expectMax).optional(),
         allowed: `a whole number from 1 to ${expectMax}: how many empty nodes form the cluster`,
@@ -140,7 +166,8 @@ export const optionTable = {
   partitions: {
     default: clusterDefaults.partitions,
     setting: {
-      flag: ['--partitions <count>', 'fixed when the cluster forms'],
+      group: 'Cluster',
+      flag: ['--partitions <count>', 'the number of partitions, which is fixed when the cluster forms'],
       value: ({ wholeNumber }) => ({
         schema: wholeNumber(1, limits.partitionsMax),
         allowed: `a whole number from 1 to ${limits.partitionsMax}`,
@@ -150,7 +177,8 @@ export const optionTable = {
   replicas: {
     default: 3,
     setting: {
-      flag: ['--replicas <count>', 'voters of a partition at most, an odd number'],
+      group: 'Cluster',
+      flag: ['--replicas <count>', 'the maximum number of voters per partition, an odd number'],
       value: ({ wholeNumber }) => ({
         schema: wholeNumber(1, limits.replicasMax).refine(count => count % 2 === 1),
         allowed: `an odd number from 1 to ${limits.replicasMax}`,
@@ -159,9 +187,10 @@ export const optionTable = {
   },
   replaceAfterMs: {
     setting: {
+      group: 'Cluster',
       flag: [
         '--replace-after <time>',
-        'how long a member may be missing before others take its replicas; 0: never (default: 10m)',
+        'how long a member may be down before its replicas move to other nodes; 0 means never (default: 10m)',
       ],
       value: ({ duration }) => ({
         schema: duration.optional(),
@@ -178,9 +207,10 @@ export const optionTable = {
       )
     },
     setting: {
+      group: 'Archive and tiered storage',
       flag: [
         '--compress-after <events>',
-        'compress old events, and keep so many of the newest as they are, such as 1000000 (default: compress none)',
+        'compress all but this many of the newest events, such as 1000000 (default: off)',
       ],
       value: ({ wholeNumber }) => ({
         schema: wholeNumber(0, Number.MAX_SAFE_INTEGER).optional(),
@@ -190,27 +220,30 @@ export const optionTable = {
   },
   archive: {
     setting: {
+      group: 'Archive and tiered storage',
       flag: [
-        '--archive <place>',
-        'copy the history there all the time, such as file:///mnt/archive or s3://bucket/prefix; the same for all members (default: nowhere)',
+        '--archive <location>',
+        'back up the history continuously to this location, such as file:///mnt/archive or s3://bucket/prefix; use the same on all members (default: off)',
       ],
       value: ({ archiveLocation }) => archiveLocation,
     },
   },
   keysTo: {
     setting: {
+      group: 'Archive and tiered storage',
       flag: [
-        '--keys-to <place>',
-        'keep the newest copy of the keys of encrypted data there, which is no place of the archive (default: nowhere)',
+        '--keys-to <location>',
+        'keep the newest copy of the encryption keys in this location, which must be separate from the archive (default: off)',
       ],
       value: ({ archiveLocation }) => archiveLocation,
     },
   },
   keepLocalMs: {
     setting: {
+      group: 'Archive and tiered storage',
       flag: [
         '--keep-local <time>',
-        'leave compressed events to the archive when they are so old, such as 30d (default: keep all)',
+        'offload compressed events older than this to the archive, such as 30d (default: off)',
       ],
       value: ({ duration }) => ({
         schema: duration.refine(ms => ms > 0).optional(),
@@ -220,15 +253,20 @@ export const optionTable = {
   },
   archiveAlone: {
     setting: {
-      flag: ['--archive-alone', 'with --keep-local: also when no other voter keeps them (default: false)'],
+      group: 'Archive and tiered storage',
+      flag: [
+        '--archive-alone',
+        'with --keep-local: offload events even if no other voter keeps them, so that the archive may hold the only copy (default: false)',
+      ],
       value: ({ toggle }) => toggle,
     },
   },
   zone: {
     setting: {
+      group: 'Cluster',
       flag: [
         '--zone <zone>',
-        'what fails at once with this node, such as a room: voters of a partition avoid a common one',
+        'the failure domain of this node, such as a data centre; voters are spread across zones',
       ],
       value: ({ label }) => label,
     },
@@ -236,16 +274,18 @@ export const optionTable = {
   role: {
     default: 'full',
     setting: {
-      flag: ['--role <role>', 'full, or query: holds no replicas'],
+      group: 'Node',
+      flag: ['--role <role>', 'full, or query for a node that holds no replicas'],
       value: ({ z }) => ({ schema: z.enum(['full', 'query']), allowed: 'full, query' }),
     },
   },
   http: {
     inputs: [
       {
+        group: 'HTTP API',
         flag: [
           '--http <host:port>',
-          'the HTTP API over TCP too, and a dashboard at /; off loopback with a token only',
+          'serve the HTTP API and the dashboard on this address; beyond loopback, it needs an access token',
         ],
         value: ({ hostAndPort }) => ({
           schema: hostAndPort.optional(),
@@ -253,28 +293,39 @@ export const optionTable = {
         }),
       },
       {
-        flag: ['--http-token-file <file>', 'the token of the HTTP API; or set GLYN_HTTP_TOKEN'],
+        group: 'HTTP API',
+        flag: [
+          '--http-token-file <file>',
+          'the file with the access token of the HTTP API; or set GLYN_HTTP_TOKEN',
+        ],
         value: ({ file }) => file('a file'),
       },
       {
-        flag: ['--http-cert <file>', 'TLS for --http: its certificate in PEM; read again when it changes'],
-        value: ({ file }) => file('a file with a certificate in PEM'),
+        group: 'HTTP API',
+        flag: [
+          '--http-cert <file>',
+          'the PEM certificate that enables TLS for --http; reloaded when it changes',
+        ],
+        value: ({ file }) => file('a PEM certificate file'),
       },
       {
-        flag: ['--http-key <file>', 'the key of that certificate'],
-        value: ({ file }) => file('a file with the key of http-cert in PEM'),
+        group: 'HTTP API',
+        flag: ['--http-key <file>', 'the private key of --http-cert'],
+        value: ({ file }) => file('a PEM file with the private key of http-cert'),
       },
       {
+        group: 'HTTP API',
         flag: [
           '--http-client-ca <file>',
-          'the authority of client certificates: the common name is the caller, with the rights of the token of that name',
+          'the CA for client certificates; a client gets the permissions of the access token that has its common name',
         ],
-        value: ({ file }) => file('a file with a certificate in PEM'),
+        value: ({ file }) => file('a PEM certificate file'),
       },
       {
+        group: 'HTTP API',
         flag: [
           '--http-origin <url>',
-          'where browsers open this node behind a proxy, such as https://glyn.example.org; several times',
+          'an origin at which browsers reach this node through a proxy, such as https://glyn.example.org; repeatable',
         ],
         value: ({ z, httpUrl }) => ({
           schema: z.array(httpUrl.transform(url => new URL(url).origin)).default([]),
@@ -283,6 +334,7 @@ export const optionTable = {
         }),
       },
       {
+        group: 'HTTP API',
         flag: [
           '--http-ticket-origin <url>',
           'an origin whose pages may use restricted tickets (CORS), such as https://shop.example.org; repeatable',
@@ -294,23 +346,25 @@ export const optionTable = {
         }),
       },
       {
+        group: 'HTTP API',
         flag: [
           '--http-keep-alive <duration>',
-          'how long an HTTP connection without a call is kept; longer than the load balancer in front keeps it (default: 72s)',
+          'how long an idle HTTP connection stays open; must exceed the idle timeout of your load balancer (default: 72s)',
         ],
         value: ({ duration }) => ({
           schema: duration.refine(ms => ms > 0 && ms <= keepAliveMsMax).optional(),
           allowed:
-            'a time of at most a day, such as 72s, 10m: longer than the load balancer in front keeps it',
+            'a time of at most a day, such as 72s, 10m: longer than the idle timeout of your load balancer',
         }),
       },
     ],
   },
   answerMbMax: {
     setting: {
+      group: 'HTTP API',
       flag: [
         '--answer-mb-max <megabytes>',
-        'the largest answer of a query that is given, in MiB (default: 512)',
+        'the maximum size of the answer to a query, in MiB (default: 512)',
       ],
       value: ({ wholeNumber }) => ({
         schema: wholeNumber(1, answerMbHighest).optional(),
@@ -322,10 +376,8 @@ export const optionTable = {
   control: {
     inputs: [
       {
-        flag: [
-          '--access-log',
-          'a line in the log for each call of the HTTP API, but not for health checks (default: false)',
-        ],
+        group: 'Logging',
+        flag: ['--access-log', 'log every HTTP request except health checks (default: false)'],
         value: ({ toggle }) => toggle,
       },
     ],
@@ -333,7 +385,8 @@ export const optionTable = {
   secret: {
     inputs: [
       {
-        flag: ['--secret-file <file>', 'the secret of the mesh, made by `glyn-node keygen`'],
+        group: 'Network',
+        flag: ['--secret-file <file>', 'the file with the cluster secret, from `glyn-node keygen`'],
         value: ({ file }) => file('a file made by `glyn-node keygen`'),
       },
     ],
@@ -341,9 +394,10 @@ export const optionTable = {
   nextSecret: {
     inputs: [
       {
+        group: 'Network',
         flag: [
           '--next-secret-file <file>',
-          'the secret that will replace it: nodes that have it already are reached',
+          'during a rotation, the file with the new secret; the node also connects to nodes that already use it',
         ],
         value: ({ file }) => file('a file made by `glyn-node keygen`'),
       },
@@ -351,11 +405,16 @@ export const optionTable = {
   },
   mdns: {
     default: false,
-    setting: { flag: ['--mdns', 'find nodes on the local network'], value: ({ toggle }) => toggle },
+    setting: {
+      group: 'Network',
+      flag: ['--mdns', 'discover nodes on the local network with multicast DNS'],
+      value: ({ toggle }) => toggle,
+    },
   },
   name: {
     setting: {
-      flag: ['--name <name>', 'a name for people (default: the end of the peer id)'],
+      group: 'Node',
+      flag: ['--name <name>', 'a human-readable name for this node (default: the end of the peer id)'],
       value: ({ label }) => label,
     },
   },
@@ -363,6 +422,7 @@ export const optionTable = {
     default: silentLog,
     inputs: [
       {
+        group: 'Logging',
         flag: ['--log-level <level>', 'debug, info, warn, error or silent (default: info)'],
         value: ({ z }) => ({
           schema: z.enum(['debug', 'info', 'warn', 'error', 'silent']).default('info'),

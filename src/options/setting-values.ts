@@ -52,7 +52,7 @@ export const valueKinds = {
       .string()
       .regex(/^(?! )[^\p{Cc}\p{Cs}\uFEFF]{1,128}(?<! )$/u)
       .optional(),
-    allowed: 'a text of at most 128 characters, without control characters',
+    allowed: 'a string of at most 128 characters, without control characters',
   },
   contactAddress: { schema: z.string().refine(isContactAddress), allowed: contactAddresses },
   archiveLocation: { schema: z.string().refine(isArchiveLocation).optional(), allowed: archiveLocations },

@@ -113,13 +113,13 @@ t.test('status says who still runs an older release', async t => {
   node.status = async () => ({ ...status, members: [...members, removed] }) as typeof status
   t.match(
     (await cli('status')).out,
-    /, level 1\nupgrade +still on the older release: b, c; every member can go back to it\n/,
+    /, level 1\nupgrade +still on the older release: b, c; every member can still be rolled back to it\n/,
   )
   const cluster = { ...status.cluster, levelRisesInMs: 43 * 60_000 }
   node.status = async () => ({ ...status, cluster })
   t.match(
     (await cli('status')).out,
-    /\nupgrade +all members run the new release, and can go back for 43 min; until/,
+    /\nupgrade +all members run the new release, and can be rolled back for 43 min; until/,
   )
 })
 
@@ -140,7 +140,7 @@ t.test('records are imported only where no handler of an older release would act
   t.match(err, /checking.*importing/s, 'with a bar for both ways through the file')
   t.match(await cli('import old.csv --records --store any'), {
     code: 2,
-    err: /--records does not go with --store/,
+    err: /--records cannot be combined with --store/,
   })
 })
 
@@ -214,11 +214,11 @@ t.test('queries are listed, paused, resumed and built again', async t => {
   ])
   t.match(
     (await cli('queries pause sum')).out,
-    /^sum is paused and keeps answering; glyn-node queries resume sum/,
+    /^sum is paused and keeps answering\. Resume it with: glyn-node queries resume sum/,
   )
   t.match((await cli('queries')).out, /sum +1 +paused/)
   t.match(JSON.parse((await cli('queries resume sum --json')).out), { name: 'sum', state: 'running' })
-  t.match((await cli('queries rebuild sum')).out, /^sum is built again, in [\d.]+ s/)
+  t.match((await cli('queries rebuild sum')).out, /^sum was rebuilt in [\d.]+ s/)
   t.match(JSON.parse((await cli('queries rebuild sum --json')).out), {
     event: 'built',
     query: { name: 'sum' },
@@ -263,11 +263,11 @@ t.test(
 t.test('tokens are created, used, extended and revoked', async t => {
   const { cwd, cli, server } = await setUp(t)
   const run = (...argv: readonly string[]): Promise<CliResult> => runCli(cwd, argv)
-  t.match((await cli('token list')).out, /^no tokens; glyn-node token create makes one/)
+  t.match((await cli('token list')).out, /^no tokens; glyn-node token create adds one/)
   const may = ['--may', 'execute counter/* Add', '--may', 'load counter']
   const created = await run('token', 'create', 'billing', ...may, '--expires', '90d')
   t.match(created.out, /^glyn_[\w-]{43}\n$/, 'by itself, for a file')
-  t.match(created.err, /^billing may execute counter\/\* Add, load counter, until 2\d{3}-.*only time/)
+  t.match(created.err, /^billing may execute counter\/\* Add, load counter, until 2\d{3}-.*not shown again/)
   await writeFile(join(cwd, 'billing.token'), created.out)
   const there = `--url ${server.url} --http-token-file billing.token`
   t.equal((await cli(`send-command counter a Add by:=1 ${there}`)).code, 0)
@@ -325,12 +325,12 @@ t.test('who removes a member is warned before something gets worse', async t => 
   })
   t.strictSame(removalWarnings(see('abc'), 'd'), [], 'a dead one, and enough others')
   t.match(removalWarnings(see('abcd'), 'a'), [
-    /^a is running. `glyn-node leave`.* partition 1 has a copy less/,
+    /^a is running. Run `glyn-node leave`.* partition 1 has one replica fewer/,
   ])
-  t.match(removalWarnings(see('ab'), 'd'), [/^partition 2 has no majority now. Without d/])
+  t.match(removalWarnings(see('ab'), 'd'), [/^partition 2 has no quorum now. If you remove d/])
   const three = see('abc')
   const small = { ...three, members: three.members.slice(0, 3) }
-  t.match(removalWarnings(small, 'c').at(-1), /^2 members .* 3 copies are wanted/)
+  t.match(removalWarnings(small, 'c').at(-1), /^2 members .* 3 replicas are configured/)
   t.strictSame(removalWarnings(small, 'nobody'), [])
 
   // The added members hold no replicas, and the warning is about members that do.
@@ -343,7 +343,10 @@ t.test('who removes a member is warned before something gets worse', async t => 
     return await cli(`members remove 12D3KooW${name}${flags}`, options)
   }
   const asked = await remove('A', '', { isTTY: true, stdin: terminal('n\n') })
-  t.match(asked, { code: 2, err: /warning:[\s\S]*for ever. Go on\? \[y\/N\] [\s\S]*nothing was removed/ })
+  t.match(asked, {
+    code: 2,
+    err: /warning:[\s\S]*permanently. Continue\? \[y\/N\] [\s\S]*nothing was removed/,
+  })
   t.match(await remove('B', '', { isTTY: true, stdin: terminal('y\n') }), { code: 0 })
   t.match(await remove('C', ''), { code: 0, out: /^removed/, err: /warning:/ }, 'nobody is there to ask')
   t.match(await remove('D', ' --yes'), { code: 0, err: '' })
@@ -364,7 +367,10 @@ t.test('what all members share is shown, and changed while they run', async t =>
   for (const [line, why] of [
     ['replicas=4', /replicas is "4"; allowed: an odd number/],
     ['replace-after=10', /replace-after is "10"; allowed: 0 \(never\), or a time such as 90s/],
-    ['partitions=5', /"partitions=5" changes nothing; allowed: replicas=<value>, replace-after=<value>/],
+    [
+      'partitions=5',
+      /"partitions=5" is not a cluster setting; allowed: replicas=<value>, replace-after=<value>/,
+    ],
   ] as const)
     t.match(await cli(`settings ${line}`), { code: 2, err: why })
 })
@@ -386,7 +392,7 @@ t.test('status says which partitions stop without a zone', async t => {
   node.status = async () => ({ ...status, store: { ...store, savesBytes: 600 * 1024 ** 2 } })
   t.match(
     (await cli('status')).out,
-    /^store +data\/glyn\.db; --compress-after 1000000 would leave about 600 MiB /m,
+    /^store +data\/glyn\.db; --compress-after 1000000 would free about 600 MiB /m,
   )
   see('abc')
   t.match((await cli('status')).out, /^zones +x, y; without x, partition 4 would stop$/m)
@@ -425,7 +431,7 @@ t.test('mistakes exit 2 and name the value, what is allowed, and the nearest', a
     ['send-command counter a Add --idd x', /unknown option '--idd'[\s\S]*--id/],
     [
       'send-command counter -x Add',
-      /unknown option '-x'; a value that begins with a dash comes after .* '--'/,
+      /unknown option '-x'; put a value that begins with a dash last, after '--'/,
     ],
     ['consumers drop', /'consumer'/],
     ['send-command counter a', /<command> is missing/],
@@ -522,7 +528,7 @@ t.test('keep-cluster asks the node', async t => {
   const { node, cli } = await setUp(t)
   t.match(await cli('keep-cluster'), { code: 2, err: /already accepts commands/ })
   node.keepCluster = async () => {}
-  t.match(await cli('keep-cluster'), { code: 0, out: /stays one of its own/ })
+  t.match(await cli('keep-cluster'), { code: 0, out: /stays separate/ })
   t.strictSame(JSON.parse((await cli('keep-cluster --json')).out), { kept: true })
 })
 
@@ -541,7 +547,10 @@ t.test('resume-reactions asks the node', async t => {
   const { node, cli } = await setUp(t)
   t.match(await cli('resume-reactions'), { code: 2, err: /does not use a shared store/ })
   node.resumeReactions = async () => {}
-  t.match(await cli('resume-reactions'), { code: 0, out: 'handlers and processes go on within seconds\n' })
+  t.match(await cli('resume-reactions'), {
+    code: 0,
+    out: 'handlers and processes will resume within seconds\n',
+  })
   t.strictSame(JSON.parse((await cli('resume-reactions --json')).out), { resumed: true })
 })
 
@@ -570,7 +579,7 @@ t.test('consumers are listed, made and removed, and what they have parked is han
   t.match(JSON.parse((await cli('consumers parked mail --json')).out), [{ event: 'counter/a/1' }])
   t.match(JSON.parse((await cli('consumers parked --json')).out), [{ consumer: 'mail', events: [{}] }])
   t.match(await cli('consumers parked mial'), { code: 5, err: /no consumer "mial"[\s\S]*mail/ })
-  t.match(await cli('consumers retry mail a'), { code: 0, out: '1 handed out again\n' })
+  t.match(await cli('consumers retry mail a'), { code: 0, out: '1 queued for redelivery\n' })
   await park()
   const no = { isTTY: true, stdin: terminal('n\n') }
   t.match(await cli('consumers drop mail --all', no), {
@@ -581,12 +590,12 @@ t.test('consumers are listed, made and removed, and what they have parked is han
   await cli('send-command counter a Add by:=1')
   await park()
   t.match(await cli('consumers drop mail --all --yes', no), { code: 0, out: '1 dropped\n' })
-  t.match(await cli('consumers drop mail'), { code: 2, err: /nothing says what to drop/ })
+  t.match(await cli('consumers drop mail'), { code: 2, err: /name what to drop/ })
   const refused = { isTTY: true, stdin: terminal('n\n') }
   t.match(await cli('consumers remove mail', refused), { code: 2, err: /nothing was removed/ })
   t.match(await cli('consumers reset mail --from start', { ...refused, stdin: terminal('n\n') }), {
     code: 2,
-    err: /begins again from start, and forgets what it has parked.*nothing was changed/s,
+    err: /will restart from start, and discard its parked events.*nothing was changed/s,
   })
   t.match(await cli('consumers reset mail --from start'), { code: 0 }, 'scripts are not asked')
   t.match(await cli('consumers reset mail --from now'), { code: 0, out: /mail/ })
@@ -601,13 +610,13 @@ t.test('lost keys are shown, and declared lost only by whoever means it', async 
   node.forgetLostKeys = async () => lost
   t.match(
     (await cli('forget --lost-keys --status')).out,
-    /^2 keys are missing, and 3 events cannot be read without them, of counter\/a and others\nother did not say/,
+    /^2 keys are missing, and 3 events cannot be read without them\. Affected: counter\/a and others\nother did not report/,
   )
-  t.match(await cli('forget --lost-keys'), { code: 2, err: /no terminal to ask; add --yes/ })
+  t.match(await cli('forget --lost-keys'), { code: 2, err: /no terminal to confirm it on; add --yes/ })
   t.match(await cli('forget --lost-keys --yes'), { code: 0, out: /^2 keys are declared lost/ })
   t.match(JSON.parse((await cli('forget --lost-keys --yes --json')).out), { keys: 2, events: 3 })
   for (const line of ['forget', 'forget customer-1 --lost-keys'])
-    t.match(await cli(line), { code: 2, err: /Give either a subject or --lost-keys/ })
+    t.match(await cli(line), { code: 2, err: /name either a subject or --lost-keys/ })
 })
 
 t.test('who lets a node leave hears before how many copies will be left', async t => {
@@ -622,10 +631,10 @@ t.test('who lets a node leave hears before how many copies will be left', async 
   t.equal(fewerCopies(see('abcd'), 'a'), null)
   t.match(
     fewerCopies(see('abc'), 'a'),
-    /^2 members .* are left, and 3 copies are wanted: every partition has 2 then, of which 1 votes: .* one machine alone\. Add a node first$/,
+    /^2 members .* are left, but 3 replicas are configured: every partition will have 2, of which 1 votes, .* only one machine\. Add a node first$/,
   )
-  t.match(fewerCopies(see('ab'), 'a'), /^1 member .* every partition has 1 then\. Add/)
-  t.match(fewerCopies(see('abcde', 5), 'a'), /every partition has 4 then, of which 3 vote\. Add/)
+  t.match(fewerCopies(see('ab'), 'a'), /^1 member .* every partition will have 1\. Add/)
+  t.match(fewerCopies(see('abcde', 5), 'a'), /every partition will have 4, of which 3 vote\. Add/)
   t.equal(fewerCopies(see('abc'), 'somebody else'), null)
 })
 
@@ -641,10 +650,13 @@ t.test('leave shows how far it is, and what it waits for', async t => {
   const text = await cli('leave')
   t.equal(text.code, 0)
   t.match(text.out, /^the node has left the cluster/)
-  t.match(text.err, /^warning: .* copies are wanted: .*; glyn-node leave --cancel calls it off\n/)
   t.match(
     text.err,
-    /^warning: 0 members that hold replicas are left, and 3 copies are wanted: .*\n0 of 2 replicas moved\n1 of 2 replicas moved\nwaiting: somebody\n2 of 2 replicas moved\n/,
+    /^warning: .* replicas are configured: .*; to keep this node, run glyn-node leave --cancel\n/,
+  )
+  t.match(
+    text.err,
+    /^warning: 0 members that hold replicas are left, but 3 replicas are configured: .*\n0 of 2 replicas moved\n1 of 2 replicas moved\nwaiting: somebody\n2 of 2 replicas moved\n/,
   )
   const json = await cli('leave --json')
   t.strictSame(
@@ -707,10 +719,13 @@ t.test('a command that was not answered is sent again with the same id', async t
 t.test('--retry sends a command again that had no answer', async t => {
   const { cli, node } = await setUp(t)
   t.equal((await cli('send-command counter a Add by:=1 --id one')).code, 0)
-  t.match(await cli('send-command counter a Add by:=1 --id one --retry'), { code: 0, out: /decided before/ })
+  t.match(await cli('send-command counter a Add by:=1 --id one --retry'), {
+    code: 0,
+    out: /replayed from an earlier attempt/,
+  })
   t.equal(node.executed.at(-1)?.options.retry, true)
   const mistake = await cli('send-command counter a Add by:=1 --retry')
-  t.match(mistake, { code: 2, err: /--retry is given and --id is missing/ })
+  t.match(mistake, { code: 2, err: /--retry needs --id/ })
 })
 
 t.test('what to do next speaks of a command id only where a command was sent', async t => {
@@ -724,7 +739,7 @@ t.test('what to do next speaks of a command id only where a command was sent', a
   t.match(odd, { err: /with --id 'it'\\''s' --retry is safe/ }, 'ready for a shell')
   node.cancelLeave = noController
   const left = await cli('leave --cancel')
-  t.match(left, { code: 4, err: /What to do: look at `glyn-node status`, and try again\./ })
+  t.match(left, { code: 4, err: /What to do: check `glyn-node status`, and try again\./ })
 })
 
 t.test('--url takes the token from the environment or a file', async t => {
@@ -834,7 +849,7 @@ t.test('keygen writes a secret for its owner, once', async t => {
   t.equal((await stat(join(cwd, 'swarm.key'))).mode & 0o777, 0o600)
   const again = await runCli(cwd, ['keygen'])
   t.equal(again.code, 2)
-  t.match(again.err, /swarm\.key exists and is not overwritten/)
+  t.match(again.err, /swarm\.key already exists, and nodes may be using it/)
   t.equal(await readFile(join(cwd, 'swarm.key'), 'utf8'), key)
 })
 
@@ -866,7 +881,7 @@ t.test('every command has a help with examples', async t => {
     t.match(out, name)
     const help = await runCli(cwd, [name, '--help'])
     t.equal(help.code, 0)
-    t.match(help.out, new RegExp(`Usage: glyn-node ${name}[\\s\\S]*Examples:\\n  \\$ `), name)
+    t.match(help.out, new RegExp(`Usage: glyn-node ${name}[\\s\\S]*Examples:\\n(  # .*\\n)?  \\$ `), name)
   }
   t.match((await runCli(cwd, ['--version'])).out, /^\d+\.\d+\.\d+\n$/)
 })
@@ -892,7 +907,7 @@ t.test('in a project, all that is printed says npx where it names a command', as
 t.test('help says which options are required, and who takes --peer', async t => {
   const { cli } = await setUp(t)
   t.match((await cli('restore --help')).out, /--data-dir <dir> +required; /)
-  t.match((await cli('token create --help')).out, /--may <right> +required; /)
+  t.match((await cli('token create --help')).out, /--may <permission> +required; /)
   t.match((await cli('start --help')).out, /--topic <topic> +required, here/)
   for (const name of ['status', 'explain', 'placement', 'query', 'publish', 'subscribers', 'stats'])
     t.match((await cli(`${name} --help`)).out, '--peer <address>', name)

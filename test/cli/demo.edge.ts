@@ -117,8 +117,8 @@ t.test('what is missing or too much is an end with 1, and is named', async t => 
     judge({ acknowledged: 10, unanswered, nodes: [{ name: 'a', readModel, history }] })
   t.match(books(10), { ok: true, text: /^10 deposits were acknowledged, and every node has them/ })
   t.match(books(8), { ok: false, text: /but 2 are missing in the read model of a\.$/ })
-  t.match(books(10, 13), { ok: false, text: /but 3 are too many in the history of a\.$/ })
-  t.match(books(12, 12, 2), { ok: true, text: /\(2 more got no answer, and may be there or not\)/ })
+  t.match(books(10, 13), { ok: false, text: /but 3 are surplus in the history of a\.$/ })
+  t.match(books(12, 12, 2), { ok: true, text: /\(2 more got no answer, and may or may not be stored\)/ })
   t.match(books(11, 12, 2), { ok: false, text: /but the nodes do not agree\.$/ })
 })
 
@@ -139,7 +139,7 @@ t.test('a terminal shows one picture, below what stays; a file gets lines', asyn
     '',
     'node    state          leads  sum of all balances',
     'node-1  up, process 7  32     1',
-    'deposits: 1 a second, 1 acknowledged  1 s; Ctrl-C ends it',
+    'deposits: 1 per second, 1 acknowledged  1 s; Ctrl-C stops it',
     '',
   ]
   const [first = '', second = '', third = ''] = terminal.out().split('\u001b[J').slice(1)

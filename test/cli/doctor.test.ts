@@ -98,7 +98,7 @@ t.test('an installation in order: each check says what it saw, and the exit code
     /✓ ok +snapshots +2 match their events/,
     /✓ ok +hash chains +\d+ entries of 3 partitions/,
     /✓ ok +node +it is not running/,
-    /All is in order\./,
+    /All checks passed\./,
   ])
     t.match(out, line)
   await running(async node => {
@@ -232,7 +232,7 @@ t.test('nothing there yet, and a folder that does not exist', async t => {
   const empty = await runCli(folder, ['doctor'])
   t.match(empty, {
     code: 0,
-    out: /! look +config[\s\S]*- skipped +history[\s\S]*Nothing failed; 1 to look at/,
+    out: /! warning +config[\s\S]*- skipped +history[\s\S]*No check failed, but 1 has a warning/,
   })
   t.match(await runCli(folder, ['doctor', '--data-dir', 'nowhere']), {
     code: 1,

@@ -54,7 +54,7 @@ t.test('nobody reads that data are lost for a subject that has none', async t =>
   const misspelt = await cli('forget customer-none', { stdin, isTTY: true })
   t.equal(misspelt.code, 5)
   t.match(misspelt.err, /nothing is encrypted for the subject "customer-none".*--force/)
-  t.notMatch(misspelt.err, /become unreadable/)
+  t.notMatch(misspelt.err, /permanently unreadable/)
   t.match(
     (await cli('forget customer-none --status')).out,
     /nothing is encrypted for the subject "customer-none"/,
@@ -67,7 +67,7 @@ t.test('the table, JSON, and the exit code by what is complete', async t => {
   const before = await cli('forget customer-7 --status')
   t.equal(before.code, 4)
   t.match(before.out, /test .* remembers {2}1\ncustomer-7 is not forgotten\n/)
-  t.match(before.out, /\nNot reached.*:\n- read models of sum: /)
+  t.match(before.out, /\nforget cannot erase these copies.*:\n- read models of sum: /)
   t.same(forgotten, [], 'a look changes nothing')
   const done = await cli('forget customer-7 --yes --force --timeout 3s')
   t.equal(done.code, 0)
@@ -84,7 +84,7 @@ t.test('the table, JSON, and the exit code by what is complete', async t => {
   node.forgetStatus = async () => ({ ...report, notReached })
   t.match(
     (await cli('forget customer-7 --status')).out,
-    /\nNot reached.*:\n- the read model of query names keeps what it has\n- logs \(on test, other\)\n$/,
+    /\nforget cannot erase these copies.*:\n- the read model of query names keeps what it has\n- logs \(on test, other\)\n$/,
   )
 })
 
@@ -97,7 +97,7 @@ t.test('where only a log is behind, no member is said to be missing', async t =>
   t.equal(code, 4)
   t.match(
     out,
-    /2 aggregates whose log does not say so yet\nthe keys of customer-7 are destroyed on all 1 members; the logs/,
+    /the erasure is not yet recorded for 2 aggregates\nthe keys of customer-7 are destroyed on all 1 members; read models will be notified/,
   )
 })
 

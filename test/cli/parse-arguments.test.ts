@@ -46,7 +46,7 @@ t.test('a key has one value, and no blanks around it', async t => {
   t.strictSame(parsePairs(['amount :=100', 'tag=a', 'tag=a']), { amount: 100, tag: 'a' })
   const twice = {
     code: 'INVALID_ARGUMENT',
-    message: /^tag is given twice, tag=a and tag=b; allowed: one value/,
+    message: /^tag is set twice, tag=a and tag=b; allowed: one value/,
   }
   t.throws(() => parsePairs(['tag=a', 'tag=b']), twice)
   t.throws(() => parseMetadata(['tag=a', 'tag=b']), twice)

@@ -57,7 +57,7 @@ t.test('a query that catches up, and a version that is built beside', async t =>
 })
 
 t.test('no queries, and nothing to do', async t => {
-  t.match(formatQueries(createMemoryIo('/'), []), /^no queries; drop a file/)
+  t.match(formatQueries(createMemoryIo('/'), []), /^no queries; add a file/)
   t.match(formatProgress({ done: 0, total: 0 }), /100%$/)
 })
 

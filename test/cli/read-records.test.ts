@@ -110,7 +110,7 @@ t.test('records with the newest first are refused, because the history would kee
   const backwards = table('2021-01-01', '2021-01-01', '2020-01-01')
   await t.rejects(sequences(backwards), {
     code: 'INVALID_ARGUMENT',
-    message: /^line 4: time is "2020-01-01", and a record of member\/ann above it is younger.*--as-listed/,
+    message: /^line 4: time is "2020-01-01", and an earlier row of member\/ann has a later time.*--as-listed/,
   })
   t.strictSame(await sequences(backwards, { asListed: true }), [
     [1, '2021'],
@@ -118,7 +118,7 @@ t.test('records with the newest first are refused, because the history would kee
     [3, '2020'],
   ])
   const begun = readRecords(Readable.from([backwards.replace('ann', 'bob')]), defaults)
-  await t.rejects(begun.next(), { message: /the newest seem/ }, 'nothing before it is handed out')
+  await t.rejects(begun.next(), { message: /sorted newest first/ }, 'nothing before it is handed out')
   const older: number[] = []
   const mixed = table('2019-01-01', '2021-01-01', '2020-01-01')
   t.equal((await sequences(mixed, { onOlder: line => older.push(line) })).length, 3)
@@ -151,7 +151,7 @@ t.test('what is wrong is named with its line', async t => {
     [row('book,,Lost,2019-01-01,'), /^line 2: id is missing; allowed: the id of the aggregate/],
     [row('book,b-1,,2019-01-01,'), /^line 2: event is missing; allowed: a name, here or with --event/],
     [row('book,b-1,Lost,2019-01-01,"1,5"'), /^line 2: by:=: "1,5" is not JSON/],
-    [row('book,b-1,Lost,2019-01-01,1,5'), /^line 2: "5" stands in column 6, which has no name/],
+    [row('book,b-1,Lost,2019-01-01,1,5'), /^line 2: "5" is in column 6, which has no name/],
     [
       row('book,b-1,Lost,2019-01-01,"1'),
       /^the table: Quote Not Closed: .* at line 2; allowed: "…" around a whole cell/,
@@ -172,17 +172,17 @@ t.test('what is wrong is named with its line', async t => {
     ],
     [
       'type,id,event,time,by,data\nbook,b-1,Lost,2019-01-01,ann,7\n',
-      /^line 2: data is 7; allowed beside the columns by: an object/,
+      /^line 2: data is 7; allowed together with the columns by: an object/,
     ],
     [
       row('book,1.23457E+15,Lost,2019-01-01,'),
       /^line 2: id is "1.23457E\+15"; allowed: the id itself, so format its column as text/,
     ],
-    [row('book,"b-1\u00a0",Lost,2019-01-01,'), /^line 2: id is .*; allowed: an id without blanks around it/],
+    [row('book,"b-1\u00a0",Lost,2019-01-01,'), /^line 2: id is .*; allowed: an id without spaces around it/],
     [row('book,#N/A,Lost,2019-01-01,'), /^line 2: id is "#N\/A"; allowed: the id itself/],
     [
       '{"type":"book","id":17,"event":"Lost","time":"2019-01-01"}',
-      /^line 1: id is 17; allowed: a text, as "17"/,
+      /^line 1: id is 17; allowed: a string, such as "17"/,
     ],
     [
       gzipSync(row('book,b-1,Lost,2019-01-01,')),

@@ -145,7 +145,7 @@ t.test('consumers reset and remove ask on a terminal, unless --yes answers', asy
     ['consumers', 'reset', 'asked', '--from', 'start'],
     ['consumers', 'remove', 'asked'],
   ]) {
-    t.match(await sayingNo(...argv), { code: 2, err: /Go on\?/ })
+    t.match(await sayingNo(...argv), { code: 2, err: /Continue\?/ })
     t.has(await sayingNo(...argv, '--yes'), { code: 0, err: '' })
   }
   t.notMatch(await cli('consumers'), /^asked /m)
@@ -176,7 +176,7 @@ t.test('import --as-listed takes records in the order of the file, whatever thei
   const rows = ['id;event;time', `old;${opened};2021-01-01`, 'old;AccountClosed;2020-01-01']
   await writeFile(join(cwd, 'old.csv'), `${rows.join('\n')}\n`)
   const argv = ['import', 'old.csv', '--records', '--type', 'bank_account']
-  t.match(await runCli(cwd, argv), { code: 2, err: /the newest seem to come first/ })
+  t.match(await runCli(cwd, argv), { code: 2, err: /seems to be sorted newest first/ })
   t.match(await cli(...argv, '--as-listed'), /2 events written/)
   t.match(await node.loadAggregate('bank_account', 'old'), { state: { status: 'closed' } })
 })

@@ -38,7 +38,7 @@ t.test('a failed read is retried', async t => {
     err,
   })
   failsNext = true
-  t.match(await runCli(folder, ['backup', 'verify', url]), { code: 0, out: /is whole/, err })
+  t.match(await runCli(folder, ['backup', 'verify', url]), { code: 0, out: /is intact/, err })
 })
 
 t.test('progress is printed without a terminal, also before the first entry', async t => {

@@ -71,7 +71,7 @@ t.test('all complaints come at once, each with key, source, value and what is al
   t.equal(error?.code, 'INVALID_CONFIGURATION')
   for (const text of [
     /topik is "bank" \(from .*glyn\.yaml\); allowed: topic \(did you mean that\?\)/,
-    /topic is missing: give it by --topic, GLYN_TOPIC or glyn\.yaml/,
+    /topic is missing: set it with --topic, GLYN_TOPIC or glyn\.yaml/,
     /partitions is "many" \(from GLYN_PARTITIONS\); allowed: a whole number from 1 to 1024/,
     /replicas is "2" \(from --replicas\); allowed: an odd number from 1 to 7/,
     /bootstrap is \["node-1"\] \(from --bootstrap\); allowed: host:port, such as node-1:4001/,
@@ -130,7 +130,7 @@ t.test('a variable that was meant to be a setting is refused, also where that on
   })) {
     const refused = {
       code: 'INVALID_CONFIGURATION',
-      message: `${variable} is "…" (from the environment); allowed: ${meant} (did you mean that?), or for a variable of your own a name that is less like it`,
+      message: `${variable} is "…" (from the environment); allowed: ${meant} (did you mean that?). If it is your own variable, give it a less similar name`,
     }
     await t.rejects(read({ [variable]: 'secret' }), refused, variable)
     await t.rejects(read({ [variable]: 'secret', [meant]: 'bank' }), { message: /did you mean/ }, meant)
@@ -175,7 +175,7 @@ t.test('files and values as people save them', async t => {
   t.equal(await readToken(createMemoryIo(cwd, { env: { GLYN_HTTP_TOKEN: '""' } }), undefined), undefined)
   const broken = createMemoryIo(cwd, { env: { GLYN_HTTP_TOKEN: 'sec\nret' } })
   await t.rejects(readToken(broken, undefined), {
-    message: 'GLYN_HTTP_TOKEN holds no token; allowed: one line without blanks',
+    message: 'GLYN_HTTP_TOKEN does not contain a valid access token; allowed: one line without spaces',
   })
   await writeFile(join(cwd, 'token'), Buffer.from('\ufeffsecret\r\n', 'utf16le'))
   t.equal(await readToken(io, 'token'), 'secret')
@@ -231,16 +231,18 @@ t.test(
       t.throws(() => read(text), {
         code: 'INVALID_CONFIGURATION',
         message:
-          /data-dir is .* \(from GLYN_DATA_DIR\); allowed: a folder; nothing has put a value in place of [$%]/,
+          /data-dir is .* \(from GLYN_DATA_DIR\); allowed: a folder; the placeholder [$%].* was not expanded/,
       })
     for (const text of ['C:\\glyn\\data', '.\\data', 'file:///srv/data'])
-      t.throws(() => read(text), { message: /allowed: a folder; this is no path of this system/ })
+      t.throws(() => read(text), {
+        message: /allowed: a folder; this is not a path on this operating system/,
+      })
     t.equal(read('cash$flow').settings['data-dir'], 'cash$flow')
     for (const text of ['"data"', 'data\r', '~', '$HOME']) {
       await mkdir(join(cwd, text))
       const { settings, notes } = read(text)
       t.equal(settings['data-dir'], text)
-      t.match(notes, [/^data-dir is .*(it is used because it is there|nothing has put a value)/])
+      t.match(notes, [/^data-dir is .*(this path exists, so it is used literally|was not expanded)/])
     }
     t.strictSame(read('data').notes, [])
   },
@@ -285,7 +287,7 @@ t.test('a file of settings with another name is refused, and a copy beside glyn.
   await mkdir(join(cwd, 'config'))
   const read = () => loadSettings(['topic'], { flags: {}, env: {}, cwd }).settings.topic
   await writeFile(join(cwd, 'config', 'glyn.yml'), 'topic: bank')
-  t.throws(read, { message: /the file of settings is "glyn\.yml" \(from .*config\); allowed: glyn\.yaml/ })
+  t.throws(read, { message: /the settings file is "glyn\.yml" \(from .*config\); allowed: glyn\.yaml/ })
   await writeFile(join(cwd, 'config', 'glyn.yaml'), 'topic: bank')
   t.equal(read(), 'bank')
 })

@@ -110,7 +110,7 @@ t.test('what did not ask in earlier releases goes on without an answer', async t
 
   const silent = typed('')
   t.ok(await isNotStopped(silent, 'This drops it', { isJson: false, waitMs: 20 }))
-  t.match(silent.err(), /This drops it\. Go on\? \[y\/n, yes after 0\.02 s\] /)
+  t.match(silent.err(), /This drops it\. Continue\? \[y\/n, yes after 0\.02 s\] /)
 
   const piped = createMemoryIo('/', { stdin: Object.assign(new PassThrough(), { isTTY: true }) })
   t.ok(await isNotStopped(piped, 'This drops it', patient), 'a script reads what it prints')

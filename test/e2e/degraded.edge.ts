@@ -80,7 +80,10 @@ t.test('explain, on any node, says where an aggregate lives, why, and how far al
   await eventually(async () => {
     const stdout = await askInWords(['placement', ...at(b)])
     // It may lead all four, or none.
-    if (/a +█*▒* +replicas 4, leaderships \d[\s\S]*Everything is where it belongs/.test(stdout)) return true
+    if (
+      /a +█*▒* +replicas 4, leaderships \d[\s\S]*All replicas and leaders are placed as planned/.test(stdout)
+    )
+      return true
     throw new Error(stdout)
   }, 'placement shows the spread')
 })
@@ -172,7 +175,7 @@ t.test('recover: what is left goes on, with all that it had, and the lost are ou
   const asked = await runHere(['recover', ...at(a)])
   t.equal(asked.code, 2, 'it does nothing that was not confirmed')
   t.match(asked.stderr, /0, controller +1 of 3 +alone on a/)
-  t.match(asked.stderr, /What was acknowledged beyond "last index" is lost/)
+  t.match(asked.stderr, /Commands that were acknowledged after "last index" are lost/)
   t.match(asked.stderr, /nothing was changed: .*--i-accept-data-loss/)
 
   const done = await ask<Plan>(['recover', ...at(a), '--i-accept-data-loss'])

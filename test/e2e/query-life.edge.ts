@@ -91,7 +91,7 @@ t.test('a query file is dropped in, changed, broken, corrected and deleted while
   }
   await eventually(async () => (await queries())[0]?.building === null, 'nothing is left to build')
   const rebuilt = await runHere(['queries', 'rebuild', 'count', ...target])
-  t.match(rebuilt, { code: 0, stdout: /^count is built again, in / }, rebuilt.stderr)
+  t.match(rebuilt, { code: 0, stdout: /^count was rebuilt in / }, rebuilt.stderr)
   t.equal(await sum(), 40)
 
   rmSync(join(folder, 'count.ts'))
@@ -118,5 +118,5 @@ t.test('a node with a thread inside of a SQL statement without end can be stoppe
   const asked = await runHere(['query', 'endless', 'ever', '--timeout', '2s', '--data-dir', node.dataDir])
   t.match(asked.stderr, /did not answer ever within 2000 ms/)
   await node.kill('SIGTERM')
-  t.match(node.log(), /a thread is inside of a SQL statement and does not end: the process is killed/)
+  t.match(node.log(), /a thread is stuck in a SQL statement, so the process is killed/)
 })

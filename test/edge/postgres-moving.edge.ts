@@ -46,7 +46,10 @@ t.test('a node, PostgreSQL, a node', { timeout: 180_000 }, async t => {
     code: 1,
     err: /belongs to scope bank with 7 partitions/,
   })
-  t.match(await wrong('export', 'x', ...store, '--data-dir', 'a'), { code: 2, err: /--store stands alone/ })
+  t.match(await wrong('export', 'x', ...store, '--data-dir', 'a'), {
+    code: 2,
+    err: /--store cannot be combined/,
+  })
   t.match(await wrong('export', 'x', '--store', 'mysql://x'), { code: 2, err: /allowed: postgres:/ })
-  t.match(await wrong('import', 'a.ndjson', '--partitions', '7'), { code: 2, err: /go with --store/ })
+  t.match(await wrong('import', 'a.ndjson', '--partitions', '7'), { code: 2, err: /need --store/ })
 })

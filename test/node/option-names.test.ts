@@ -30,7 +30,7 @@ t.test('a folder that a variable did not mean is not made', async t => {
   for (const dataDirectory of ['~/data', '"./data"', "'data'", 'data\r', 'data\n'])
     await t.rejects(createNode({ topic: 'bank', dataDirectory }), {
       code: 'INVALID_ARGUMENT',
-      message: /^dataDirectory is .*; allowed: a folder, without quotes/,
+      message: /^dataDirectory is .*; allowed: a folder, without surrounding quotes/,
     })
 })
 

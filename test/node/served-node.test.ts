@@ -125,7 +125,7 @@ t.test('records of the past have their dates, and nobody acts on them', async t 
     code: 0,
     out: /^2 records from old.csv: 2 events written\n/,
   })
-  t.match(await importing('--event', 'AccountOpened'), { out: /0 events written; 2 were there already/ })
+  t.match(await importing('--event', 'AccountOpened'), { out: /0 events written; 2 were already imported/ })
   t.match(await importing('--event', 'AccountClosed'), {
     code: 1,
     err: /line 2: bank_account\/ann .* different events/,

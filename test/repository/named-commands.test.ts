@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import t from 'tap'
 import { prose } from '../../src/cli/as-called.ts'
+import { commandGroups } from '../../src/cli/command-groups.ts'
 import { runCli } from '../support/memory-io.ts'
 import { stringsOf, unknownPart } from './strings-of.ts'
 
@@ -28,7 +29,11 @@ interface CommandHelp {
 async function readHelp(words: readonly string[]): Promise<CommandHelp> {
   const { out: text } = await runCli(root, [...words, '--help'])
   const commands = new Map<string, CommandHelp>()
-  const [section = ''] = /^Commands:\n( .*\n)+/m.exec(text) ?? []
+  const headings = words.length === 0 ? Object.keys(commandGroups) : ['Commands:']
+  const section = text
+    .split('\n\n')
+    .filter(part => headings.some(heading => part.startsWith(heading)))
+    .join('\n')
   for (const [, name = ''] of section.matchAll(/^ {2}([a-z][a-z-]*)/gm))
     if (name !== 'help') commands.set(name, await readHelp([...words, name]))
   return {

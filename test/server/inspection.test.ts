@@ -84,11 +84,11 @@ t.test('snapshots are made again; a difference is told, and exits 1', async t =>
   makeSnapshotWrong()
   t.match(await cli('snapshot', 'rebuild', 'counter', 'a/b ü'), {
     code: 0,
-    out: /^1 snapshot made again, all as the events say\n$/,
+    out: /^1 snapshot rebuilt, no differences\n$/,
   })
   t.match(await cli('snapshot', 'rebuild', 'counter'), {
     code: 1,
-    out: /^differs {2}counter\/wrong, sequence 1: its snapshot was \{"total":1\}, its events say \{"total":2\}\n2 snapshots made again, 1 differed, and are corrected\n$/,
+    out: /^differs {2}counter\/wrong, sequence 1: its snapshot was \{"total":1\}, but its events give \{"total":2\}\n2 snapshots rebuilt, 1 differed and were corrected\n$/,
   })
   makeSnapshotWrong()
   const json = await cli('snapshot', 'rebuild', 'counter', '--json')

@@ -97,7 +97,7 @@ t.test('the command line and the library show a certificate instead of a token',
   const cert = ['--client-cert', join(certificates, 'billing.crt')]
   const { stdout } = await run(...cert, '--client-key', join(certificates, 'billing.key'))
   t.match(JSON.parse(stdout), { node: { peerId: '12D3KooWTest' } })
-  await t.rejects(run(...cert), /client-key is missing; allowed: both/)
+  await t.rejects(run(...cert), /client-key is missing; pass --client-cert and --client-key together/)
   await t.rejects(
     run(...cert, '--client-key', files.key),
     /certificate of this client cannot be used: .*key values mismatch/,

@@ -16,11 +16,17 @@ const repairPollMs = 2000
 
 const examples = `
 Examples:
-  $ glyn-node archive sync                   returns when everything so far can be restored
-  $ glyn-node archive repair                 checks every object now, and rewrites damaged ones
-  $ glyn-node archive delete-keys file:///mnt/keys --cluster 0199f0c1-7b7e-7c4c-9d5e-2b1f6a3c8d01
+  # Wait until everything so far can be restored
+  $ glyn-node archive sync
 
-"sync" and "repair" work through any member of a cluster that runs with --archive. See docs/archive.md.`
+  # Check every object now, and rewrite the damaged ones
+  $ glyn-node archive repair
+
+  # Delete the key copy of a retired cluster
+  $ glyn-node archive delete-keys file:///mnt/keys --cluster 0199f0c1-…
+
+\`sync\` and \`repair\` work through any member of a cluster that runs with
+--archive. See docs/archive.md.`
 
 type Flags = TargetFlags & { readonly json?: boolean }
 
@@ -36,10 +42,10 @@ export function createArchiveCommand(context: CommandContext): Command {
 function createSyncCommand({ io }: CommandContext): Command {
   const command = new Command('sync')
     .description(
-      'Returns when every acknowledged command is in the archive, and its keys are in the key copy.',
+      'Waits until every acknowledged command is in the archive, and its keys are in the key copy.',
     )
-    .option('--timeout <duration>', 'how long to wait before failing with exit code 4 (default 1m)')
-    .option('--json', 'one JSON object')
+    .option('--timeout <duration>', 'how long to wait before failing with exit code 4 (default: 1m)')
+    .option('--json', 'print the result as JSON')
   return addTargetOptions(command).action(async (flags: Flags & { readonly timeout?: string }) => {
     const timeoutMs = parseDuration('--timeout', flags.timeout ?? '1m')
     await withControlClient(io, flags, async client => {
@@ -58,10 +64,10 @@ function createSyncCommand({ io }: CommandContext): Command {
 function createRepairCommand({ io, setExitCode }: CommandContext): Command {
   const command = new Command('repair')
     .description('Reads the whole archive, and rewrites missing and damaged objects. Deletes nothing.')
-    .option('--json', 'one JSON object')
+    .option('--json', 'print the result as JSON')
     .addHelpText(
       'after',
-      '\nExit code: 0 if the newest restore point can be restored afterwards, and 6 otherwise. See docs/archive-repair.md.',
+      '\nExit code: 0 if the newest restore point can be restored afterwards, and 6\notherwise. See docs/archive-repair.md.',
     )
   return addTargetOptions(command).action(async (flags: Flags) => {
     await withControlClient(io, flags, async client => {

@@ -18,16 +18,23 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node backup bank.backup                       the whole cluster, through the node of ./data
-  $ glyn-node backup /var/backups/bank --keep 14       for a timer: a file with the date in this folder, and the last 14 stay
-  $ glyn-node backup 'bank-{date}.backup' --keep 14    the same, with a name of your own; {time} is allowed, too
+  $ glyn-node backup bank.backup
   $ glyn-node backup - | ssh vault 'cat > bank.backup'
-  $ glyn-node backup verify bank.backup                whether the file is whole; no node is needed
+
+  # For a nightly job: write a dated file into a folder, and keep the last 14
+  $ glyn-node backup /var/backups/bank --keep 14
+
+  # The same, with your own file name
+  $ glyn-node backup 'bank-{date}.backup' --keep 14
+
+  # Verify a backup, and restore it; neither needs a running node
+  $ glyn-node backup verify bank.backup
   $ glyn-node restore bank.backup --data-dir ./new
 
-Every partition of the cluster is in it, also those that this node holds no replica of, up to where they were when the backup
-began: whatever was acknowledged before is in it. Read models are not: queries build them again from the history.
-docs/moving.md tells more.`
+A backup covers every partition, including those without a replica on this node.
+It contains every command that was acknowledged before it began. It contains no
+read models, because queries rebuild them from the history. See
+docs/moving.md#backup-and-restore.`
 
 interface BackupFlags extends TargetFlags {
   readonly keep?: string
@@ -37,22 +44,19 @@ interface BackupFlags extends TargetFlags {
 export function createBackupCommand(context: CommandContext): Command {
   const { io } = context
   const command = new Command('backup')
-    .description('Writes the history of the whole cluster into one file, while it runs.')
-    .argument(
-      '<file>',
-      'where to: a new file, whose name may have {date} and {time}; or a folder; - for stdout',
-    )
+    .description('Writes the history of a running cluster to one file.')
+    .argument('<file>', 'a new file (its name may contain {date} and {time}), a folder, or - for stdout')
     .option(
       '--keep <count>',
-      'removes older backups of this cluster with such a name, once the new one is whole',
+      'keep only this many backups of this cluster with the same name pattern; older ones are deleted after the new one is complete',
     )
-    .option('--json', 'the summary as one JSON object (on stderr when the backup is on stdout)')
+    .option('--json', 'print the summary as JSON (to stderr if the backup goes to stdout)')
     .addHelpText('after', examples)
   addTargetOptions(command).action(async (path: string, flags: BackupFlags) => {
     const name = path === '-' ? null : nameBackup(resolve(io.cwd, path), Date.now())
     const problems: string[] = []
     const keep = checkKeep(flags.keep, name)
-    const summary = await untilStopped(io, 'there is no backup', signal =>
+    const summary = await untilStopped(io, 'the backup was not completed', signal =>
       withBar(io, 'backup', async onProgress => {
         let summary: BackupSummary | undefined
         await withControlClient(io, flags, async client => {
@@ -70,7 +74,7 @@ export function createBackupCommand(context: CommandContext): Command {
             .catch((error: unknown) => {
               const why = messageOf(error)
               problems.push(
-                `the cluster could not be told of this backup, and may say that the next one is late: ${why}`,
+                `this backup could not be recorded in the cluster, so status may report that a backup is overdue: ${why}`,
               )
             })
         })
@@ -103,12 +107,12 @@ export function createBackupCommand(context: CommandContext): Command {
 
 function createVerifyCommand({ io }: CommandContext): Command {
   return new Command('verify')
-    .description('Looks whether a backup or an archive is whole: every entry by its hash chain.')
-    .argument('<file>', 'the backup, or the place of an archive')
-    .option('--at <time>', 'of an archive: up to then (default: the newest restore point)')
-    .option('--cluster <id>', 'of an archive: which cluster, if it has several')
-    .option('--keys <location>', 'also checks that this key copy (--keys-to) decrypts every encrypted event')
-    .option('--json', 'one JSON object')
+    .description('Verifies a backup or an archive, by checking every entry against its hash chain.')
+    .argument('<file>', 'the backup file, or the URL of an archive')
+    .option('--at <time>', 'with an archive: verify up to this time (default: the newest restore point)')
+    .option('--cluster <id>', 'with an archive: the cluster to read, if it has several')
+    .option('--keys <location>', 'also check that this key copy (--keys-to) decrypts every encrypted event')
+    .option('--json', 'print the result as JSON')
     .action(async (file: string, _flags: object, command: Command) => {
       const flags = command.optsWithGlobals<{ json?: boolean; keys?: string } & ArchivedFlags>()
       const progress = createReadProgress(io, 'verify', { isJson: flags.json })
@@ -124,7 +128,7 @@ function createVerifyCommand({ io }: CommandContext): Command {
           [`${file} is intact, but its key copy is not.`, ...faults].join('\n'),
           { details: { keys } },
         )
-      await printSummary(io, file, { flags, summary, what: 'whole', keys })
+      await printSummary(io, file, { flags, summary, what: 'intact', keys })
     })
 }
 
@@ -149,7 +153,7 @@ async function verify(
       summary,
     )
   }
-  return await untilStopped(io, 'it was not read to its end', async signal => {
+  return await untilStopped(io, 'the verification is incomplete', async signal => {
     const damage = new Set<string>()
     const read = async (skipsDamage: boolean): Promise<BackupSummary> => {
       const point = await openPoint({ signal, skipsDamage, onDamage: message => damage.add(message) })
@@ -205,7 +209,7 @@ function checkKeep(input: string | undefined, name: BackupName | null): number |
   if (name !== null && name.pattern !== null) return keep
   throw new GlynError(
     'INVALID_ARGUMENT',
-    '--keep needs a folder that is there, or a name with {date}: nobody can tell otherwise which older backups belong together',
+    '--keep needs an existing folder or a file name with {date}, so that the older backups can be identified',
   )
 }
 
@@ -258,7 +262,7 @@ async function printSummary(
   const lines = [
     `${file === '-' ? 'the backup' : file} is ${what}: ${entries} entries, ${bytes} bytes`,
     `cluster  ${cluster.clusterId}, topic ${cluster.topic}, scope ${cluster.scope}, ${cluster.partitions} partitions, ${cluster.replicas} replicas`,
-    `begun    ${summary.requested === undefined ? takenAt : describeTime(summary)}`,
+    `started  ${summary.requested === undefined ? takenAt : describeTime(summary)}`,
     `holds    ${events} events of ${commands} commands`,
     `hash     ${hash}`,
     `token    ${token}`,

@@ -22,13 +22,22 @@ import { addTargetOptions, openControlClient, type TargetFlags } from '../target
 const examples = `
 Examples:
   $ glyn-node check --config new/config --against old/config --url https://prod.example.org
-  $ glyn-node check --against old/config --data-dir /var/lib/glyn       whether or not its node runs
   $ glyn-node check --against old/config --backup shop.backup
-  $ glyn-node check --against old/config --backup s3://backups/shop --keys s3://keys/shop --sample 5
-  $ glyn-node check --against old/config --accept state:order           the states of order are meant to change
 
---config names the new code. The check imports the definitions in both directories, but never calls a handler or a function
-query, and it does not change the history. It exits with 1 if a check fails. See docs/check.md.`
+  # Read a data directory, whether or not its node is running
+  $ glyn-node check --against old/config --data-dir /var/lib/glyn
+
+  # Check 5% of the aggregates in an archive
+  $ glyn-node check --against old/config --backup s3://backups/shop --keys s3://keys/shop --sample 5
+
+  # Accept that the states of orders are meant to change
+  $ glyn-node check --against old/config --accept state:order
+
+--config names the new code. The check imports the definitions in both
+directories, but never calls a handler or a function query, and it does not
+change the history. See docs/check.md.
+
+Exit code: 1 if a check fails.`
 
 interface CheckFlags extends TargetFlags, ArchivedFlags {
   readonly against?: string
@@ -52,7 +61,7 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
     .option('--cluster <id>', 'with an archive: the cluster to read, if it has several')
     .option('--keys <location>', 'decrypt events with this key copy (see --keys-to)')
     .option('--sample <percent>', 'check only this percentage of the aggregates')
-    .option('--accept <finding>', 'accept an intended change, such as state:order; can be repeated', collect)
+    .option('--accept <finding>', 'accept an intended change, such as state:order; repeatable', collect)
     .option('--show-values', 'print values from events and states, which may be personal data')
     .option('--strict', 'also fail if a part could not be checked')
     .option('--json', 'print the report as one JSON object')

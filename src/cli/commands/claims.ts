@@ -15,10 +15,15 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node claims member          reserves what all members hold, and lists what two of them have
-  $ glyn-node claims member --json
+  # Reserve the unique values of all aggregates of the type "member"
+  $ glyn-node claims member
 
-Run it when all nodes have a file with other \`claims\`, and after an import. It reads the history of the type, and can be repeated. Exits 1 when aggregates have the same, or do not say what they have: change that, and run it again.`
+Run this after an import, and after you have deployed a changed \`claims\`
+function on all nodes. It reads the history of the type, and is safe to repeat.
+See docs/unique.md.
+
+Exit code: 1 if two aggregates have the same value, or if the values of an
+aggregate cannot be determined. Fix those aggregates, and run it again.`
 
 /** The number of aggregates that are processed concurrently. */
 const concurrency = 32
@@ -30,15 +35,15 @@ interface Conflict {
 
 export function createClaimsCommand({ io, setExitCode }: CommandContext): Command {
   const command = new Command('claims')
-    .description('Reserves what aggregates hold that are older than the claims of their type.')
-    .argument('<type>', 'the type of the aggregates, such as member')
-    .option('--json', 'one JSON object')
+    .description('Reserves the unique values of existing aggregates, and lists duplicates.')
+    .argument('<type>', 'the aggregate type, such as member')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(
     async (type: string, flags: TargetFlags & { readonly json?: boolean }) => {
       const stop = new AbortController()
       const unsubscribe = io.onStopSignal(signal =>
-        stop.abort(new GlynError('UNAVAILABLE', `stopped by ${signal}; what was reserved stays`)),
+        stop.abort(new GlynError('UNAVAILABLE', `stopped by ${signal}; the values reserved so far are kept`)),
       )
       try {
         await withControlClient(io, flags, async client => {
@@ -117,6 +122,6 @@ async function printResult(io: Io, type: string, { aggregates, conflicts, failed
     ...(conflicts.length === 0 ? [] : [`${conflicts.length} taken twice`]),
     ...(failed.length === 0 ? [] : [`${failed.length} not reserved`]),
   ]
-  const found = problems.length === 0 ? 'each holds what it has' : problems.join(', ')
+  const found = problems.length === 0 ? 'all values are reserved' : problems.join(', ')
   await writeLine(io.stdout, `${aggregates} aggregates of type ${type}: ${found}`)
 }

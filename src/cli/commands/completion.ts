@@ -12,11 +12,17 @@ import { type CommandContext, write } from '../io.ts'
 
 const examples = `
 Examples:
-  $ eval "$(glyn-node completion bash)"                                      this shell; in ~/.bashrc, every one
-  $ eval "$(glyn-node completion zsh)"                                       in ~/.zshrc, after compinit
+  # bash: add this line to ~/.bashrc
+  $ eval "$(glyn-node completion bash)"
+
+  # zsh: add this line to ~/.zshrc, after compinit
+  $ eval "$(glyn-node completion zsh)"
+
+  # fish: run this once
   $ glyn-node completion fish > ~/.config/fish/completions/glyn-node.fish
 
-Commands, options, their fixed values, files and folders are completed. No node is asked.`
+The script completes commands, options, fixed values, files and folders. It
+never contacts a node.`
 
 const scripts: Readonly<Record<string, (root: CommandDescription) => string>> = {
   bash: root => bashScript(root),
@@ -30,8 +36,8 @@ export function createCompletionCommand(
   loadProgram: () => Promise<Command>,
 ): Command {
   return new Command('completion')
-    .description('Prints a script that completes command lines of glyn-node.')
-    .addArgument(new Argument('<shell>', 'the shell it is for').choices(Object.keys(scripts)))
+    .description('Prints a shell completion script.')
+    .addArgument(new Argument('<shell>', 'the shell').choices(Object.keys(scripts)))
     .addHelpText('after', examples)
     .action(async (shell: string) => {
       const script = scripts[shell]?.(describeCommands(await loadProgram()))
@@ -45,7 +51,7 @@ function fishScript(root: CommandDescription): string {
   const all = withSubcommands(root)
   return `# Completion of glyn-node for fish.
 
-# Whether these are the commands on the line so far.
+# Succeeds if the arguments are the subcommands typed so far.
 function __glyn_node_at
   set -l at
   for word in (commandline -opc)[2..]
@@ -170,7 +176,7 @@ const escaped = (text: string): string =>
 /** Generates a table of all commands and a function that matches the command line against it. */
 const bashScript = (root: CommandDescription): string => `# Completion of glyn-node for bash.
 
-# What may follow a command. In values and positionals: @file, @folder, words with | between them, or nothing in particular.
+# Sets the candidates for a command. A value or positional is @file, @folder, words separated by |, or empty for any text.
 _glyn_node_at() {
   case "$1" in
 ${withSubcommands(root).map(rowOf).join('\n')}
@@ -240,7 +246,7 @@ const walk = `_glyn_node() {
     kind="\${positionals[position]-}"
     kind="\${kind%...}"
   fi
-  # Bash itself knows best how names of files are quoted; an old one cannot be asked here.
+  # Let bash complete and quote file names. Old versions lack compopt, and fall back to compgen.
   case "$kind" in
     @file) compopt -o default 2> /dev/null || COMPREPLY+=($(compgen -f -P "$prefix" -- "$current")) ;;
     @folder) compopt -o dirnames 2> /dev/null || COMPREPLY+=($(compgen -d -P "$prefix" -- "$current")) ;;

@@ -15,13 +15,23 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node consume invoices -- ./send-invoice --now    runs it for each event, with the event as JSON on its standard input
-  $ glyn-node consume invoices                            prints each event as a line of JSON, which is then done
+  # Run a program for each event, with the event as JSON on its stdin
+  $ glyn-node consume invoices -- ./send-invoice --now
 
-The program says with exit code 0 that an event is done. With any other one it gets the event again after a pause, and what it wrote to
-standard error is kept as the reason. GLYN_IDEMPOTENCY_KEY is the same each time. Run the command several times, on any machine, to
-share the work: events of one aggregate stay in order. glyn-node consumers create makes a consumer.
-Many APIs forget an idempotency key after 24 hours. Before you charge money, also look for an earlier charge.`
+  # Print each event as a line of JSON, and acknowledge it
+  $ glyn-node consume invoices
+
+Create the consumer first, with \`glyn-node consumers create\`. To share the work,
+run this command several times, on any machines. The events of one aggregate
+stay in order.
+
+Exit code 0 of the program acknowledges the event. After any other exit code,
+the event is retried with backoff, and the end of the program's stderr is kept
+as the reason.
+
+GLYN_IDEMPOTENCY_KEY is the same for every attempt. Many APIs forget an
+idempotency key after 24 hours, so before you charge money, also check for an
+earlier charge. See docs/consumers.md.`
 
 const concurrencyMax = 1000
 /** The length of the tail of the program's stderr that is kept as the failure reason. */
@@ -37,8 +47,8 @@ export function createConsumeCommand({ io }: CommandContext): Command {
     .description('Runs a program for each event of a named consumer.')
     .argument('<name>', 'the name of the consumer')
     .argument('[program...]', 'the program and its arguments, after --')
-    .option('--concurrency <count>', 'programs at the same time, each for another partition', '1')
-    .option('--timeout <duration>', 'a program that takes longer is ended, and has failed', '30s')
+    .option('--concurrency <count>', 'how many programs run at once, each for a different partition', '1')
+    .option('--timeout <duration>', 'kill a program after this time, and count it as failed', '30s')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(
     async (name: string, [program, ...args]: readonly string[], flags: Flags) => {
@@ -100,5 +110,5 @@ async function run(
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null]
   if (code === 0) return
   const why = stderrTail.trim()
-  throw new Error(`${program} ended with ${signal ?? `exit code ${code}`}${why === '' ? '' : `: ${why}`}`)
+  throw new Error(`${program} exited with ${signal ?? `exit code ${code}`}${why === '' ? '' : `: ${why}`}`)
 }

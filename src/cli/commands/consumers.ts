@@ -16,26 +16,41 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node consumers                                       all of them, and how far they are
-  $ glyn-node consumers create invoices --type bank_account   events of this type that happen from now on
-  $ glyn-node consume invoices -- ./send-invoice              a program that works on them
-  $ glyn-node consumers parked invoices                       events that it failed at too often
-  $ glyn-node consumers retry invoices acc-1                  hands them out again`
+  # List all consumers with their lag
+  $ glyn-node consumers
+
+  # Create a consumer of new bank_account events, and run a worker for it
+  $ glyn-node consumers create invoices --type bank_account
+  $ glyn-node consume invoices -- ./send-invoice
+
+  # List its parked events, and retry those of one aggregate
+  $ glyn-node consumers parked invoices
+  $ glyn-node consumers retry invoices acc-1
+
+See docs/consumers.md.`
 
 const createExamples = `
 Examples:
   $ glyn-node consumers create invoices
-  $ glyn-node consumers create invoices --from start --type bank_account --event CustomerDepositedCash
+  $ glyn-node consumers create invoices --from start --event CustomerDepositedCash
   $ glyn-node consumers create invoices --from 2026-12-24T18:00:00Z
-  $ glyn-node consumers create bills --from 1:4711,2:4290    where another one is: its token in consumers --json
 
-The same command again changes nothing. consumers reset changes what it gets.`
+  # Start at another consumer's checkpoint (its token in \`consumers --json\`)
+  $ glyn-node consumers create bills --from 1:4711,2:4290
+
+Repeating the same command changes nothing. To change an existing consumer, use
+\`glyn-node consumers reset\`.`
 
 const resetExamples = `
 Examples:
-  $ glyn-node consumers reset invoices --from start                       begins again, and forgets what it has parked
-  $ glyn-node consumers reset invoices --event Deposited --event Closed   goes on where it is, and gets these from there on
-  $ glyn-node consumers reset invoices --event Deposited --event Closed --backfill Closed   first gets the earlier ones of these`
+  # Restart from the first event, and discard the parked events
+  $ glyn-node consumers reset invoices --from start
+
+  # Keep the checkpoint, and receive these event types from there
+  $ glyn-node consumers reset invoices --event Deposited --event Closed
+
+  # The same, but first receive the earlier Closed events
+  $ glyn-node consumers reset invoices --event Deposited --event Closed --backfill Closed`
 
 const attemptsMax = 1_000_000
 
@@ -56,21 +71,21 @@ interface CreateFlags extends Flags {
 export function createConsumersCommand(context: CommandContext): Command {
   const { io } = context
   const consumers = new Command('consumers')
-    .description('Shows named consumers: programs outside of the cluster that share the work of its events.')
-    .option('--json', 'JSON for programs')
+    .description('Lists and manages named consumers, through which external workers share events.')
+    .option('--json', 'print the result as JSON')
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(consumers).action(async (flags: Flags) => {
     const [other] = consumers.args
     if (other !== undefined) {
       const names = consumers.commands.map(command => command.name()).join(', ')
-      const text = `consumers has no command ${JSON.stringify(other)}; allowed: ${names}, or nothing to list them`
+      const text = `consumers has no command ${JSON.stringify(other)}; allowed: ${names}, or no subcommand for the list`
       throw new GlynError('INVALID_ARGUMENT', text)
     }
     await withControlClient(io, flags, async client => {
       const found = await client.consumers.list()
       if (flags.json === true) return await writeJson(io.stdout, found)
-      const none = asCalled(io, 'no consumers; glyn-node consumers create makes one\n')
+      const none = asCalled(io, 'no consumers; glyn-node consumers create adds one\n')
       await write(io.stdout, found.length === 0 ? none : tableOf(context, found))
     })
   })
@@ -85,29 +100,34 @@ const deadLetters: DeadLetterCommandSpec = {
   owner: 'consumer',
   listed: 'parked',
   list: {
-    description: 'Lists events that consumers failed at too often. Later events of their aggregates wait.',
+    description:
+      'Lists the events that were parked after repeated failures. Later events of their aggregates wait.',
     examples: `
 Examples:
-  $ glyn-node consumers parked               of every consumer
+  $ glyn-node consumers parked
   $ glyn-node consumers parked invoices`,
   },
   retry: {
-    description: 'Hands parked events out again, and then what waits behind them.',
+    description: 'Redelivers parked events, followed by the events that wait behind them.',
     examples: `
 Examples:
-  $ glyn-node consumers retry invoices bank_account/acc-1/7     this event
-  $ glyn-node consumers retry invoices acc-1                    that of this aggregate
-  $ glyn-node consumers retry invoices --all`,
+  $ glyn-node consumers retry invoices --all
+
+  # Retry one event
+  $ glyn-node consumers retry invoices bank_account/acc-1/7
+
+  # Retry the parked event of one aggregate
+  $ glyn-node consumers retry invoices acc-1`,
   },
   drop: {
-    description: 'Gives up parked events for ever. What waits behind them is handed out.',
+    description: 'Drops parked events permanently, and delivers the events that wait behind them.',
     examples: `
 Examples:
   $ glyn-node consumers drop invoices acc-1
   $ glyn-node consumers drop invoices --all --yes`,
   },
   chosenBy: 'an event (bank_account/acc-1/7) or an aggregate (acc-1)',
-  retried: 'handed out again',
+  retried: 'queued for redelivery',
   timeout: '10s',
   toJson: (consumer, events) => ({ consumer, events }),
   isBareJson: true,
@@ -126,7 +146,7 @@ function tableOf({ io }: CommandContext, found: readonly ConsumerStatus[]): stri
     formatDuration(each.silentSeconds * 1000),
     showText(each.lastError?.message ?? ''),
   ])
-  const head = ['consumer', 'state', 'behind', 'late', 'at work on', 'parked', 'last asked', 'last error']
+  const head = ['consumer', 'state', 'behind', 'delay', 'in flight', 'parked', 'last poll', 'last error']
   return formatTable(io, head, rows)
 }
 
@@ -143,11 +163,11 @@ function createCreateCommand(context: CommandContext): Command {
   addFlags(create, { order: subscribeOptions.order })
   return create
     .description('Creates a consumer.')
-    .argument('<name>', 'its name')
-    .option('--from <place>', 'start, now, a token, or a time (default: now)')
-    .option('--type <type>', 'only events of aggregates of this type; may come several times', collect)
-    .option('--event <type>', 'only events of this type; may come several times', collect)
-    .option('--max-attempts <count>', 'an event that fails so often is parked (default: 10)')
+    .argument('<name>', 'the name of the consumer')
+    .option('--from <position>', 'where to start: start, now, a position token, or a time (default: now)')
+    .option('--type <type>', 'receive only events of this aggregate type; repeatable', collect)
+    .option('--event <type>', 'receive only events of this type; repeatable', collect)
+    .option('--max-attempts <count>', 'park an event after this many failed attempts (default: 10)')
     .addHelpText('after', createExamples)
     .action(async (name: string, _: object, command: Command) => {
       const { from, type, event, order, maxAttempts, ...flags } = command.optsWithGlobals<CreateFlags>()
@@ -170,32 +190,34 @@ function createCreateCommand(context: CommandContext): Command {
 function createResetCommand(context: CommandContext): Command {
   const { io } = context
   return new Command('reset')
-    .description('A consumer begins again from another place, or goes on where it is and gets other events.')
+    .description('Moves the checkpoint of a consumer, or changes which events it receives.')
     .argument('<name>', 'the name of the consumer')
-    .option('--from <place>', 'start, now, a token, or a time (default: where it is)')
     .option(
-      '--type <type>',
-      'from there on only events of aggregates of this type; may come several times',
-      collect,
+      '--from <position>',
+      'where to restart: start, now, a position token, or a time (default: its checkpoint)',
     )
-    .option('--event <type>', 'from there on only events of this type; may come several times', collect)
+    .option('--type <type>', 'receive only events of this aggregate type; repeatable', collect)
+    .option('--event <type>', 'receive only events of this type; repeatable', collect)
     .option(
       '--backfill <type>',
-      'first the earlier events of this type that it has not had; may come several times; all for every type',
+      'first deliver the missed earlier events of this type, or of "all" types; repeatable',
       collect,
     )
-    .option('--yes', 'do not ask on a terminal')
+    .option('--yes', 'skip the confirmation prompt')
     .addHelpText('after', resetExamples)
     .action(async (name: string, _: object, command: Command) => {
       const { from, type, event, backfill, yes, ...flags } = command.optsWithGlobals<
         CreateFlags & AskFlags & { readonly backfill?: readonly string[] }
       >()
       if (from === undefined && type === undefined && event === undefined)
-        throw new GlynError('INVALID_ARGUMENT', 'consumers reset needs --from <place>, or --type or --event')
-      const begins = from === undefined ? '' : `begins again from ${from}, and `
-      const asked = `Consumer ${name} ${begins}forgets what it has parked`
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          'consumers reset needs --from <position>, or --type or --event',
+        )
+      const begins = from === undefined ? '' : `restart from ${from}, and `
+      const asked = `Consumer ${name} will ${begins}discard its parked events`
       if (yes !== true && !(await isNotStopped(io, asked, { isJson: flags.json === true })))
-        throw new GlynError('INVALID_ARGUMENT', 'nothing was changed: the answer was not yes')
+        throw new GlynError('INVALID_ARGUMENT', 'nothing was changed, because you did not confirm')
       const change = {
         ...(from === undefined ? {} : { from }),
         ...(type === undefined && event === undefined ? {} : { filter: filterOf({ type, event }) }),
@@ -213,14 +235,14 @@ function createResetCommand(context: CommandContext): Command {
 
 function createRemoveCommand({ io }: CommandContext): Command {
   return new Command('remove')
-    .description('The cluster forgets a consumer, and how far it was.')
+    .description('Removes a consumer and its checkpoint.')
     .argument('<name>', 'the name of the consumer')
-    .option('--yes', 'do not ask on a terminal')
+    .option('--yes', 'skip the confirmation prompt')
     .action(async (name: string, _: object, command: Command) => {
       const flags = command.optsWithGlobals<Flags & AskFlags>()
-      const asked = `The cluster forgets consumer ${name}, and how far it was`
+      const asked = `This removes consumer ${name} and its checkpoint`
       if (flags.yes !== true && !(await isNotStopped(io, asked, { isJson: flags.json === true })))
-        throw new GlynError('INVALID_ARGUMENT', 'nothing was removed: the answer was not yes')
+        throw new GlynError('INVALID_ARGUMENT', 'nothing was removed, because you did not confirm')
       await withControlClient(io, flags, async client => {
         await suggesting({ ENTITY_NOT_FOUND: name }, client.consumers.remove(name))
         if (flags.json === true) return await writeJson(io.stdout, { removed: name })

@@ -16,9 +16,13 @@ import { untilStopped } from '../stopping.ts'
 const deleting = { what: 'deleting keys', done: 'deleted' }
 
 const details = `
-After a restore, the keys of the old cluster stay in the key location, and a subject that you forget in the new cluster can still be
-decrypted with them. Delete them when the old cluster is stopped for good and "glyn-node archive sync" has succeeded in the new one.
-The encrypted events in the archive of the old cluster can then no longer be restored. See docs/key-copies.md.`
+After a restore, the keys of the old cluster stay in the key location. They can
+still decrypt a subject that you forget in the new cluster. Delete them when the
+old cluster is stopped permanently and \`glyn-node archive sync\` has succeeded in
+the new one.
+
+WARNING: The encrypted events in the archive of the old cluster can then no
+longer be restored. See docs/key-copies.md.`
 
 interface Flags {
   readonly cluster: string
@@ -31,8 +35,8 @@ export function createDeleteKeysCommand({ io, setExitCode }: CommandContext): Co
     .description('Deletes the key copy of a retired cluster. Needs no running node.')
     .argument('<location>', 'the key location, as in --keys-to')
     .requiredOption('--cluster <id>', 'the cluster whose keys are deleted')
-    .option('--yes', 'do not ask')
-    .option('--json', 'one JSON object')
+    .option('--yes', 'skip the confirmation prompt')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', details)
     .action(async (url: string, { cluster, yes, json }: Flags) => {
       if (yes !== true) requireTerminal(io, deleting)
@@ -59,7 +63,7 @@ export function createDeleteKeysCommand({ io, setExitCode }: CommandContext): Co
         await confirm(
           io,
           'delete',
-          `The keys of ${describe(copy)} are deleted from ${location}. ${rest}`,
+          `The keys of ${describe(copy)} will be deleted from ${location}. ${rest}`,
           deleting,
         )
       const { objects, isVersionKept } = await untilStopped(

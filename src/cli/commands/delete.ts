@@ -12,12 +12,18 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node delete order o-300          asks for confirmation
-  $ glyn-node delete order o-300 --yes    in scripts
+  $ glyn-node delete order o-300
 
-The aggregate takes no more commands, and its id cannot be used again.
-Queries, handlers, processes and consumers that read the aggregate must handle all of its events first. Until they have, nothing is deleted, and
-the command names them. Backups keep the events: to erase personal data there, too, see docs/erasure.md.
+  # Skip the confirmation, in a script
+  $ glyn-node delete order o-300 --yes
+
+The aggregate accepts no more commands, and its id cannot be used again.
+
+Queries, handlers, processes and consumers that read the aggregate must handle
+all of its events first. Until they have, nothing is deleted, and the command
+names them. Backups keep the events. To erase personal data there too, see
+docs/erasure.md.
+
 Exit code: 0 if the aggregate is deleted, 4 if something blocks the deletion.`
 
 interface DeleteFlags extends TargetFlags {
@@ -31,15 +37,15 @@ const deleting = { what: 'deleting', done: 'deleted' }
 export function createDeleteCommand({ io, setExitCode }: CommandContext): Command {
   const command = new Command('delete')
     .description('Removes all events of an aggregate from the history, on every node.')
-    .argument('<type>', 'of the aggregate')
-    .argument('<id>', 'of the aggregate')
-    .option('--yes', 'do not ask')
+    .argument('<type>', 'the aggregate type')
+    .argument('<id>', 'the aggregate id')
+    .option('--yes', 'skip the confirmation prompt')
     .option(
       '--timeout <duration>',
       'how long to wait for readers that have not handled all of its events',
       '10s',
     )
-    .option('--json', 'one JSON object')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(async (type: string, id: string, flags: DeleteFlags) => {
     const timeoutMs = parseDuration('--timeout', flags.timeout ?? '10s')
@@ -48,7 +54,7 @@ export function createDeleteCommand({ io, setExitCode }: CommandContext): Comman
         requireTerminal(io, deleting)
         const { events } = await suggesting({ UNKNOWN_AGGREGATE_TYPE: type }, client.aggregateStats(type, id))
         const what = `${events} event${events === 1 ? '' : 's'} of ${aggregateName({ type, id })}`
-        await confirm(io, id, `${showText(what)} will be gone, on every node and for ever.`, deleting)
+        await confirm(io, id, `${showText(what)} will be deleted permanently, on every node.`, deleting)
       }
       const deletion = await client.deleteAggregate(type, id, { timeoutMs })
       if (!deletion.isDeleted) setExitCode(4)

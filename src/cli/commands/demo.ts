@@ -12,12 +12,13 @@ const examples = `
 Examples:
   $ glyn-node demo
   $ glyn-node demo --seconds 120 --rate 2000
-  $ glyn-node demo --keep                      what the nodes wrote stays, to look into
   $ glyn-node demo --json | jq 'select(.event == "result")'
 
-It needs nothing and touches nothing: the nodes talk on loopback, and all they write is in a temporary folder.
-Ctrl-C ends it at once and leaves nothing behind.
-Exits 0 when every acknowledged deposit is on every node once, and 1 when not.`
+The demo needs no setup. Its nodes listen on loopback, and write only to a
+temporary folder. Ctrl-C stops it immediately and cleans up.
+
+Exit code: 0 if every node has every acknowledged deposit exactly once, and 1
+otherwise.`
 
 const secondsMax = 3600
 const rateMax = 100_000
@@ -35,12 +36,12 @@ interface DemoFlags {
 export function createDemoCommand({ io, setExitCode }: CommandContext): Command {
   return new Command('demo')
     .description(
-      'Shows three nodes at work: they take deposits, one is killed and comes back, and nothing is lost.',
+      'Runs three nodes under load, kills and restarts one, and verifies that no acknowledged deposit is lost.',
     )
-    .option('--seconds <n>', 'how long it takes, about', '30')
+    .option('--seconds <n>', 'the approximate duration', '30')
     .option('--rate <n>', 'deposits per second', '500')
-    .option('--keep', 'keep the folder of the nodes')
-    .option('--json', 'what happens as one JSON object per line')
+    .option('--keep', 'keep the temporary folder, with the data and logs of the nodes')
+    .option('--json', 'print one JSON object per line')
     .addHelpText('after', examples)
     .action(async (flags: DemoFlags) => {
       const length = parseCount('--seconds', flags.seconds, secondsMax)
@@ -92,7 +93,7 @@ async function untilSignal(io: Io, work: (signal: AbortSignal) => Promise<number
   } catch (error) {
     if (stoppedBy === null) throw error
     // Start a new line below the terminal's ^C.
-    if (io.stderr.isTTY === true) await writeLine(io.stderr, '\nstopped, and no process is left')
+    if (io.stderr.isTTY === true) await writeLine(io.stderr, '\nstopped; all demo nodes have exited')
     return 128 + constants.signals[stoppedBy]
   } finally {
     unsubscribe()

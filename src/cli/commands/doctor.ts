@@ -14,14 +14,21 @@ import { formatTable } from '../table.ts'
 
 const examples = `
 Examples:
-  $ glyn-node doctor                           the node of ./data and ./config, whether it runs or not
+  $ glyn-node doctor
   $ glyn-node doctor --data-dir /var/lib/glyn --config /etc/glyn
-  $ glyn-node doctor --deep                    also replays this node's aggregates and verifies the hash chains
   $ glyn-node doctor --json | jq '.checks[] | select(.state == "failed")'
 
-It changes nothing. Files of the config folder are loaded, so their code runs. Exits 1 when something is not in order.
---deep reads only this node's database. It also builds the read models in scratch files and checks waiting timers, but calls
-no handler. To test new code before a deployment, use glyn-node check.`
+  # Also replay this node's aggregates, and verify the hash chains
+  $ glyn-node doctor --deep
+
+\`doctor\` changes nothing, and works whether or not the node is running. It
+imports the files of the config directory, so their code runs.
+
+--deep reads only this node's database. It also builds the read models in
+scratch files and checks waiting timers, but calls no handler. To test new code
+before a deployment, use \`glyn-node check\`.
+
+Exit code: 1 if a check fails.`
 
 interface DoctorFlags {
   readonly dataDir?: string
@@ -33,10 +40,10 @@ interface DoctorFlags {
 export function createDoctorCommand({ io, setExitCode }: CommandContext): Command {
   return new Command('doctor')
     .description('Checks an installation: its files, history, disk, keys and members.')
-    .option('--data-dir <dir>', 'of the node (default: ./data)')
-    .option('--config <dir>', 'the folder with aggregates/, queries/ and glyn.yaml (default: ./config)')
+    .option('--data-dir <dir>', 'the data directory of the node (default: ./data)')
+    .option('--config <dir>', 'the directory with glyn.yaml and your code (default: ./config)')
     .option('--deep', 'replay local aggregates, compare snapshots, verify hash chains and the database file')
-    .option('--json', 'one JSON object')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
     .action(async (flags: DoctorFlags) => {
       const { check, dataDirectory, configDirectory } = checkSettings(io, flags)
@@ -73,7 +80,7 @@ async function askNode(dataDirectory: string): Promise<NodeStatus | Error | unde
 
 const marks = {
   ok: ['green', '✓ ok'],
-  warning: ['yellow', '! look'],
+  warning: ['yellow', '! warning'],
   failed: ['red', '✗ failed'],
   skipped: ['dim', '- skipped'],
 } as const
@@ -89,9 +96,12 @@ function formatChecks(io: Io, checks: readonly DoctorCheck[], failed: number): s
     failed > 0
       ? paint('red', `${failed} of ${checks.length} checks failed.`)
       : warnings > 0
-        ? paint('yellow', `Nothing failed; ${warnings} to look at.`)
-        : paint('green', 'All is in order.')
-  return `${formatTable(io, ['', 'check', 'what was found'], rows)}\n${end}\n`
+        ? paint(
+            'yellow',
+            `No check failed, but ${warnings} ${warnings === 1 ? 'has a warning' : 'have warnings'}.`,
+          )
+        : paint('green', 'All checks passed.')
+  return `${formatTable(io, ['', 'check', 'result'], rows)}\n${end}\n`
 }
 
 function createBar(io: Io): { show(progress: DoctorProgress): void; close(): void } {

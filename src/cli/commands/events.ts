@@ -15,13 +15,18 @@ import { addPeerOptions, addTargetOptions, type TargetFlags, withAggregateClient
 const examples = `
 Examples:
   $ glyn-node events bank_account acc-1
-  $ glyn-node events bank_account acc-1 --from 10        from sequence 10 on
-  $ glyn-node events bank_account acc-1 --follow         and what comes next
-  $ glyn-node events --follow                            all aggregates, and what comes next
-  $ glyn-node events --follow --from now --json
-  $ glyn-node events --from 3:17,5:2                     after a token
 
-Events of one aggregate come by sequence. Events of all come partition by partition in order; partitions are mixed.`
+  # Start at sequence 10
+  $ glyn-node events bank_account acc-1 --from 10
+
+  # Follow the new events of all aggregates
+  $ glyn-node events --follow --from now --json
+
+  # Start after a position token
+  $ glyn-node events --from 3:17,5:2
+
+The events of one aggregate are printed in sequence, and those of one partition
+in log order. By default, partitions are interleaved in no defined order.`
 
 /** The number of events per request. */
 const pageEvents = 500
@@ -44,11 +49,14 @@ interface Reading {
 export function createEventsCommand({ io }: CommandContext): Command {
   const command = new Command('events')
     .description('Shows the events of an aggregate, or of all aggregates.')
-    .argument('[type]', 'the type of the aggregate; all without')
-    .argument('[id]', 'its id; all of the type without')
-    .option('--from <place>', 'start, now, a token, or with an id a sequence (default: the beginning)')
-    .option('--follow', 'go on with new events until stopped')
-    .option('--json', 'one JSON object per line')
+    .argument('[type]', 'the aggregate type (default: all types)')
+    .argument('[id]', 'the aggregate id (default: all aggregates of the type)')
+    .option(
+      '--from <position>',
+      'where to start: start, now, a position token, or a sequence if you name an id (default: start)',
+    )
+    .option('--follow', 'keep printing new events until stopped')
+    .option('--json', 'print one JSON object per line')
     .addHelpText('after', examples)
   addFlags(command, streamOptions)
   return addPeerOptions(addTargetOptions(command)).action(
@@ -120,7 +128,11 @@ async function readAggregate(reading: Reading, type: string, id: string): Promis
     next = (events.at(-1)?.sequence ?? next - 1) + 1
     if (events.length < pageEvents) break
   }
-  if (next === 1) throw new GlynError('ENTITY_NOT_FOUND', `${type} ${JSON.stringify(id)} has no events`)
+  if (next === 1)
+    throw new GlynError(
+      'ENTITY_NOT_FOUND',
+      `${type} ${JSON.stringify(id)} not found: it has no events. Check the type and the id`,
+    )
   if (next === first && flags.json !== true) await writeLine(io.stderr, `no events from sequence ${first} on`)
 }
 

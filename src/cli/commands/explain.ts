@@ -12,7 +12,8 @@ Examples:
   $ glyn-node explain bank_account acc-1
   $ glyn-node explain bank_account acc-1 --json | jq '.replicas[] | {name, behind}'
 
-It asks every node that can be reached, and works without a leader too. The aggregate need not exist yet.`
+\`explain\` asks every reachable node, and also works without a leader. The
+aggregate does not have to exist yet.`
 
 /** The number of leadership changes printed as text. --json includes all retained ones. */
 const changesShownMax = 8
@@ -20,11 +21,11 @@ const changesShownMax = 8
 export function createExplainCommand({ io }: CommandContext): Command {
   const command = new Command('explain')
     .description(
-      'Shows where an aggregate lives, why there, how far everything is, and why commands were refused.',
+      'Shows the partition, leader and replicas of an aggregate, the lag of its replicas and queries, and its refused commands.',
     )
-    .argument('<type>', 'the type of the aggregate, such as bank_account')
-    .argument('<id>', 'its id')
-    .option('--json', 'one JSON object')
+    .argument('<type>', 'the aggregate type, such as bank_account')
+    .argument('<id>', 'the aggregate id')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (type: string, id: string, flags: TargetFlags & { readonly json?: boolean }) => {
@@ -61,7 +62,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
   const parts = [
     formatLines(lines),
     formatReplicas(io, explanation),
-    `${paint('bold', 'why there')}\n${formatLines(explanation.why)}`,
+    `${paint('bold', 'placement')}\n${formatLines(explanation.why)}`,
     formatChanges(io, explanation.changes),
   ]
   if (queries.length > 0) {
@@ -73,7 +74,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
       String(behind),
       reason,
     ])
-    parts.push(formatTable(io, ['query', 'on', 'state', 'index', 'behind', 'why'], rows))
+    parts.push(formatTable(io, ['query', 'node', 'state', 'index', 'behind', 'reason'], rows))
   }
   // A node of an earlier release does not report refusals.
   const { refusals = [] } = explanation as Partial<Explanation>
@@ -81,7 +82,7 @@ function formatExplanation(io: Io, explanation: Explanation): string {
     parts.push(
       formatTable(
         io,
-        ['refused', 'command', 'code', 'why'],
+        ['refused', 'command', 'code', 'reason'],
         refusals.map(({ time, command, code, message }) => [clockTime(time), command, code, message]),
       ),
     )
@@ -99,7 +100,7 @@ function formatQuarantined(
   { sequence, eventType, version, reason, since }: NonNullable<Explanation['quarantined']>,
 ): string {
   const paint = createPaint(io, io.stdout)
-  return `${paint('red', 'quarantined')} since ${clockTime(since)}: it takes no commands. Event ${sequence}, ${eventType} v${version}: ${showText(reason)}\n`
+  return `${paint('red', 'quarantined')} since ${clockTime(since)}: it accepts no commands. Event ${sequence}, ${eventType} v${version}: ${showText(reason)}\n`
 }
 
 function formatPending({ commands, reads }: Explanation['pending']): string {
@@ -115,7 +116,7 @@ function formatReplicas(io: Io, { replicas, ranking }: Explanation): string {
   }
   return formatTable(
     io,
-    ['replica', 'seat', 'rank', 'index', 'behind', 'contact', 'peer id'],
+    ['replica', 'role', 'rank', 'index', 'behind', 'contact', 'peer id'],
     replicas.map(replica => [
       replica.name,
       formatSeat(replica),
@@ -130,13 +131,13 @@ function formatReplicas(io: Io, { replicas, ranking }: Explanation): string {
 
 function formatSeat({ seat, isLeader, isWanted }: ReplicaExplanation): string {
   const leads = isLeader ? 'leader, ' : ''
-  return `${leads}${seat}${isWanted ? '' : ', on its way out'}`
+  return `${leads}${seat}${isWanted ? '' : ', being removed'}`
 }
 
 function formatContact(io: Io, { isReachable, unreachableSince, isActive }: ReplicaExplanation): string {
   const paint = createPaint(io, io.stdout)
   if (!isReachable) return paint('red', `none since ${clockTime(unreachableSince ?? '')}`)
-  return isActive ? 'yes' : paint('yellow', 'connected, not heard by a leader')
+  return isActive ? 'yes' : paint('yellow', 'connected, but not in contact with a leader')
 }
 
 function formatChanges(io: Io, changes: readonly LeadershipChange[]): string {
@@ -148,9 +149,9 @@ function formatChanges(io: Io, changes: readonly LeadershipChange[]): string {
     return `${clockTime(time)}  term ${term}  ${name} ${what}: ${why}`
   })
   const more = changes.length - shown.length
-  const rest = more > 0 ? `${more} earlier with --json\n` : ''
-  const none = shown.length === 0 ? 'none since these nodes run\n' : ''
-  return `${paint('bold', 'changes of leadership')}\n${formatLines(lines)}${rest}${none}`
+  const rest = more > 0 ? `and ${more} earlier; --json lists them\n` : ''
+  const none = shown.length === 0 ? 'none since these nodes started\n' : ''
+  return `${paint('bold', 'leadership changes')}\n${formatLines(lines)}${rest}${none}`
 }
 
 /** Formats a UTC time as `2026-01-31 08:31:04.120`. */

@@ -19,20 +19,31 @@ import { addTargetOptions } from '../target.ts'
 
 const examples = `
 Examples:
-  $ glyn-node export events.ndjson                               everything, from the node of ./data
-  $ glyn-node export events.ndjson --data-dir ./old              from a folder; no node has to run there
-  $ glyn-node export events.ndjson --store postgres://db/bank    from PostgreSQL, also while nodes use it
+  $ glyn-node export events.ndjson
   $ glyn-node export accounts.ndjson --type bank_account
-  $ glyn-node export today.ndjson --upcast                       with today's names and versions of events
-  $ glyn-node export later.ndjson --from 3:17,5:2                what came after a token, as an export says it at its end
-  $ glyn-node export events.ndjson --format cloudevents          CloudEvents 1.0, one per line
-  $ glyn-node export events.db --format sqlite --since 2026-01-01    one table, for SQL and BI tools
+  $ glyn-node export events.ndjson --format cloudevents
   $ glyn-node export - | gzip > events.ndjson.gz
 
-One JSON object per line. The lines between the events prove that the file is whole; \`glyn-node import --check\` looks.
-Run it again after an interruption: it goes on where it was. Events of your aggregates are exported, and nothing that
-glyn-node keeps for itself: where handlers, processes and queries are. \`glyn-node backup\` has that, too.
-docs/moving.md tells more. A SQLite export cannot be resumed or imported; see docs/history-sql.md.`
+  # Read a data directory, whether or not its node is running
+  $ glyn-node export events.ndjson --data-dir ./old
+
+  # Read PostgreSQL directly, even while nodes use it
+  $ glyn-node export events.ndjson --store postgres://db/bank
+
+  # Continue after the position token that an earlier export printed
+  $ glyn-node export later.ndjson --from 3:17,5:2
+
+  # Write one table, for SQL and BI tools
+  $ glyn-node export events.db --format sqlite --since 2026-01-01
+
+The ndjson and cloudevents (CloudEvents 1.0) formats have one JSON object per
+line. Checksum lines between the events let \`glyn-node import --check\` verify
+the file. To resume an interrupted export, run it again.
+
+An export has only the events of your aggregates. The checkpoints and state of
+handlers and processes are only in a backup. See docs/moving.md.
+
+A SQLite export cannot be resumed or imported. See docs/history-sql.md.`
 
 interface ExportFlags extends HistoryFlags {
   readonly format: ExportFormatName | 'sqlite'
@@ -41,21 +52,21 @@ interface ExportFlags extends HistoryFlags {
 
 export function createExportCommand({ io }: CommandContext): Command {
   const command = new Command('export')
-    .description('Writes the events of a store to a file, from a running node or a stopped one.')
-    .argument('<file>', 'where to; - for stdout')
+    .description('Exports events to a file, from a running or stopped node.')
+    .argument('<file>', 'the file to write, or - for stdout')
     .addOption(
-      new Option('--format <format>', 'how events are written')
+      new Option('--format <format>', 'the file format')
         .choices([...exportFormats, 'sqlite'])
         .default('ndjson'),
     )
-    .option('--json', 'the summary as one JSON object (on stderr when the events are on stdout)')
+    .option('--json', 'print the summary as JSON (to stderr if the events go to stdout)')
     .addHelpText('after', examples)
   addHistoryOptions(command, ' (with --format sqlite)')
   return addStoreOptions(addTargetOptions(command)).action(async (file: string, flags: ExportFlags) => {
     const { format } = flags
     checkFormat(file, flags)
     const selection = readSelection(flags)
-    const textAdvice = file === '-' ? 'the output is cut off' : 'run it again, and it goes on where it was'
+    const textAdvice = file === '-' ? 'the output is incomplete' : 'run the command again to resume'
     await untilStopped(io, format === 'sqlite' ? 'no file was written' : textAdvice, async signal => {
       const bar = createProgressBar(io, 'exporting')
       try {

@@ -15,16 +15,27 @@ const forgetting = { what: 'forgetting', done: 'forgotten' }
 
 const examples = `
 Examples:
-  $ glyn-node forget customer-4711              asks before it does it
-  $ glyn-node forget customer-4711 --yes        in scripts
-  $ glyn-node forget customer-4711 --status     who has forgotten it; changes nothing
-  $ glyn-node forget --lost-keys --status       which keys no member has any more, though events need them
-  $ glyn-node forget --lost-keys                declares them lost, so that queries pass over these events
+  $ glyn-node forget customer-4711
 
-There is no way back: no node and no backup of glyn-node can read the data of its events again, and nothing is stored for
-this subject any more. A node that is away forgets when it comes back, before it shows anything.
-It ends with a list of what it cannot reach, such as read models of your own and logs. See docs/erasure.md.
-Exit code: 0 when every member has confirmed and the keys have left the key copy (--keys-to), 4 while either is pending.`
+  # Show which members have destroyed the keys, without changing anything
+  $ glyn-node forget customer-4711 --status
+
+  # List the keys that events need but no member has
+  $ glyn-node forget --lost-keys --status
+
+  # Declare those keys lost, so that queries skip their events
+  $ glyn-node forget --lost-keys
+
+WARNING: This cannot be undone. No node and no backup of glyn-node can read the
+data of the subject's events again, and no new data can be stored for the
+subject. A node that is down destroys its keys when it returns, before it serves
+any data.
+
+The output ends with the copies that you must erase yourself, such as external
+read models and logs. See docs/erasure.md.
+
+Exit code: 0 if every member has confirmed and the keys are removed from the key
+copy (--keys-to), 4 while either is pending.`
 
 interface ForgetFlags extends TargetFlags {
   readonly lostKeys?: boolean
@@ -37,23 +48,21 @@ interface ForgetFlags extends TargetFlags {
 
 export function createForgetCommand({ io, setExitCode }: CommandContext): Command {
   const command = new Command('forget')
-    .description(
-      'Destroys the keys of a subject on every node: nobody can read the data of its events any more.',
-    )
-    .argument('[subject]', 'as the `subject` function of the aggregate names it')
-    .option('--lost-keys', 'in place of a subject: keys that no member has any more')
-    .option('--yes', 'do not ask')
-    .option('--status', 'only show who has forgotten it')
-    .option('--force', 'also a subject that nothing is encrypted for')
+    .description('Erases personal data, by destroying the encryption keys of a subject on every node.')
+    .argument('[subject]', 'the subject, as returned by the `subject` function of the aggregate')
+    .option('--lost-keys', 'instead of a subject: declare the keys that no member has as lost')
+    .option('--yes', 'skip the confirmation prompt')
+    .option('--status', 'only show the status, and change nothing')
+    .option('--force', 'forget the subject even if no data is encrypted for it')
     .option(
       '--timeout <duration>',
-      'how long to wait for members that do not confirm (default 10s), or to read the history for lost keys (10m)',
+      'how long to wait for members to confirm (default: 10s), or to scan the history for lost keys (default: 10m)',
     )
-    .option('--json', 'one JSON object')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(async (subject: string | undefined, flags: ForgetFlags) => {
     if ((subject === undefined) === (flags.lostKeys !== true)) {
-      throw new GlynError('INVALID_ARGUMENT', 'what is to be forgotten? Give either a subject or --lost-keys')
+      throw new GlynError('INVALID_ARGUMENT', 'name either a subject or --lost-keys')
     }
     if (subject === undefined) return await forgetLostKeys(io, flags)
     const timeoutMs = parseDuration('--timeout', flags.timeout ?? '10s')
@@ -64,12 +73,12 @@ export function createForgetCommand({ io, setExitCode }: CommandContext): Comman
         if (flags.force !== true && isUnknown(await client.forgetStatus(subject, { timeoutMs })))
           throw new GlynError(
             'ENTITY_NOT_FOUND',
-            `${nothingFor(subject)}; look at how it is written, or add --force`,
+            `${nothingFor(subject)}; check the spelling, or add --force`,
           )
         await confirm(
           io,
           subject,
-          `The data of all events of ${subject} become unreadable, on every node and for ever.`,
+          `The data of all events of ${subject} will become permanently unreadable, on every node.`,
           forgetting,
         )
       }
@@ -104,7 +113,7 @@ async function forgetLostKeys(io: Io, flags: ForgetFlags): Promise<void> {
     else if (hasMore)
       await writeLine(
         io.stdout,
-        `${lost.keys} keys are declared lost; readers go on without ${lost.events} events`,
+        `${lost.keys} keys are declared lost; readers will skip ${lost.events} events`,
       )
   })
 }
@@ -113,10 +122,10 @@ function describeLostKeys({ keys, events, aggregates, notAsked }: LostKeys): str
   const silent =
     notAsked.length === 0
       ? ''
-      : `${notAsked.join(', ')} did not say which keys they have: start them first, or remove those that never come back\n`
+      : `${notAsked.join(', ')} did not report their keys. Start these members first, or remove those that are permanently lost\n`
   if (keys === 0) return `no key is missing\n${silent}`
   const named = aggregates.map(aggregateName).join(', ')
-  return `${keys} keys are missing, and ${events} events cannot be read without them, of ${showText(named)}${aggregates.length < keys ? ' and others' : ''}\n${silent}`
+  return `${keys} keys are missing, and ${events} events cannot be read without them. Affected: ${showText(named)}${aggregates.length < keys ? ' and others' : ''}\n${silent}`
 }
 
 /** Returns true if every member reports that it has no data for the subject and never had any. */
@@ -141,7 +150,7 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
   // A node of the first release does not report this field.
   const notReached = report.notReached ?? []
   if (notReached.length === 0) return
-  await writeLine(io.stdout, `\nNot reached, and up to you:`)
+  await writeLine(io.stdout, `\nforget cannot erase these copies, so check them yourself:`)
   for (const { text, nodes } of notReached) {
     const where = nodes.length === report.members.length ? '' : ` (on ${nodes.join(', ')})`
     await writeLine(io.stdout, `- ${asCalled(io, showText(text))}${where}`)
@@ -155,21 +164,21 @@ const formatState = ({ state }: MemberMemory): string =>
   state === 'forgotten' ? 'has forgotten' : state === 'remembers' ? 'remembers' : 'has not confirmed'
 
 function noteOf({ state, untold, error }: MemberMemory): string {
-  if (state === 'unknown') return `forgets when it is back (${error ?? 'it did not answer'})`
-  if (error !== null) return `whether its logs say so is not known (${error})`
-  if (untold !== null && untold > 0) return `${untold} aggregates whose log does not say so yet`
+  if (state === 'unknown') return `destroys its keys when it returns (${error ?? 'it did not answer'})`
+  if (error !== null) return `could not check whether the erasure is recorded in its logs (${error})`
+  if (untold !== null && untold > 0) return `the erasure is not yet recorded for ${untold} aggregates`
   return ''
 }
 
 function sumUp(report: SubjectReport, isStatus: boolean): string {
   const { subject, complete, members } = report
-  if (isStatus && isUnknown(report)) return `${nothingFor(subject)}; it may be written in another way`
+  if (isStatus && isUnknown(report)) return `${nothingFor(subject)}; check the spelling`
   if (complete) return `${subject} is forgotten on all ${members.length} members`
   const count = members.filter(({ state }) => state === 'forgotten').length
   if (count === 0 && isStatus) return `${subject} is not forgotten`
   if (count === members.length && report.keyCopy?.isRemoved === false)
     return `the keys of ${subject} are destroyed on all ${count} members, but a restore could still bring them back. The cluster keeps trying; check with \`glyn-node forget ${subject} --status\``
   if (count === members.length)
-    return `the keys of ${subject} are destroyed on all ${count} members; the logs that tell read models follow by themselves: \`glyn-node forget ${subject} --status\``
-  return `${subject} is forgotten on ${count} of ${members.length} members; the others follow by themselves: \`glyn-node forget ${subject} --status\``
+    return `the keys of ${subject} are destroyed on all ${count} members; read models will be notified automatically. Check with \`glyn-node forget ${subject} --status\``
+  return `${subject} is forgotten on ${count} of ${members.length} members; the others will follow automatically. Check with \`glyn-node forget ${subject} --status\``
 }

@@ -12,25 +12,31 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node handlers                     all of them, as far as this node runs them
-  $ glyn-node handlers pause charge        stops new calls in the whole cluster
-  $ glyn-node handlers parked              events that they failed at too often
-  $ glyn-node handlers retry mail acc-1    hands that of this aggregate to the handler again
+  # List the handlers and activities, with their state on this node
+  $ glyn-node handlers
 
-A handler parks events with onError: 'park'.`
+  # Stop new calls in the whole cluster
+  $ glyn-node handlers pause charge
+
+  # List the parked events, and retry that of one aggregate
+  $ glyn-node handlers parked
+  $ glyn-node handlers retry mail acc-1
+
+A handler parks failed events if its definition has \`onError: 'park'\`. See
+docs/failed-events.md.`
 
 export function createHandlersCommand(context: CommandContext): Command {
   const { io } = context
   const handlers = new Command('handlers')
     .description('Shows, pauses and resumes event handlers and activities, and manages their parked events.')
-    .option('--json', 'JSON for programs')
+    .option('--json', 'print the result as JSON')
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(handlers).action(async (flags: TargetFlags & { readonly json?: boolean }) => {
     const [other] = handlers.args
     if (other !== undefined) {
       const names = handlers.commands.map(command => command.name()).join(', ')
-      const text = `handlers has no command ${JSON.stringify(other)}; allowed: ${names}, or nothing to list them`
+      const text = `handlers has no command ${JSON.stringify(other)}; allowed: ${names}, or no subcommand for the list`
       throw new GlynError('INVALID_ARGUMENT', text)
     }
     await withControlClient(io, flags, async client => {
@@ -44,7 +50,7 @@ export function createHandlersCommand(context: CommandContext): Command {
         showText(each.lastError?.message ?? ''),
       ])
       const head = ['handler', 'state', 'behind', 'parked', 'last error']
-      const none = 'no handlers; they are files in the handlers folder of the config directory\n'
+      const none = 'no handlers; add a file to the handlers folder of the config directory\n'
       await write(io.stdout, rows.length === 0 ? none : formatTable(io, head, rows))
     })
   })
@@ -55,7 +61,7 @@ export function createHandlersCommand(context: CommandContext): Command {
 const descriptions = {
   pause:
     'Stops new calls of a handler or an activity in the whole cluster, also across restarts. Running calls finish.',
-  resume: 'Ends the pause of a handler or an activity, including the pause after a restore.',
+  resume: 'Resumes a paused handler or activity, including one that was paused by a restore.',
 }
 
 const pauseExamples = `
@@ -85,21 +91,26 @@ const deadLetters: DeadLetterCommandSpec = {
   owner: 'handler',
   listed: 'parked',
   list: {
-    description: 'Lists events that handlers failed at too often. Later events of their aggregates wait.',
+    description:
+      'Lists the events that were parked after repeated failures. Later events of their aggregates wait.',
     examples: `
 Examples:
-  $ glyn-node handlers parked               of every handler
+  $ glyn-node handlers parked
   $ glyn-node handlers parked mail`,
   },
   retry: {
-    description: 'Hands parked events to the handler again, and then what waits behind them.',
+    description: 'Redelivers parked events, followed by the events that wait behind them.',
     examples: `
 Examples:
-  $ glyn-node handlers retry mail bank_account/acc-1/7     this event
-  $ glyn-node handlers retry mail acc-1                    that of this aggregate
   $ glyn-node handlers retry mail --all
 
-An event at which it fails again is parked again.`,
+  # Retry one event
+  $ glyn-node handlers retry mail bank_account/acc-1/7
+
+  # Retry the parked event of one aggregate
+  $ glyn-node handlers retry mail acc-1
+
+If the handler fails again, the event is parked again.`,
   },
   drop: {
     description:
@@ -110,7 +121,7 @@ Examples:
   $ glyn-node handlers drop mail --all --yes`,
   },
   chosenBy: 'an event (bank_account/acc-1/7) or an aggregate (acc-1)',
-  retried: 'handed to it again',
+  retried: 'queued for redelivery',
   timeout: '10s',
   toJson: (handler, events) => ({ handler, events }),
 }

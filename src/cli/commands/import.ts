@@ -31,19 +31,29 @@ import { addTargetOptions, withControlClient } from '../target.ts'
 
 const examples = `
 Examples:
-  $ glyn-node import events.ndjson                      into the cluster of the node of ./data
-  $ glyn-node import events.ndjson --data-dir ./new
-  $ glyn-node import events.ndjson --store postgres://db/bank    into PostgreSQL, before nodes use it
+  $ glyn-node import events.ndjson
   $ gunzip < events.ndjson.gz | glyn-node import -
-  $ glyn-node import --check events.ndjson              only whether the file is whole; no node is needed
 
-  $ glyn-node import members.csv --records --type member --event Joined    records of your own, with their dates
+  # Write to PostgreSQL directly, before nodes use it
+  $ glyn-node import events.ndjson --store postgres://db/bank
+
+  # Only verify the file; this needs no node
+  $ glyn-node import --check events.ndjson
+
+  # Import your own records as events, with their original times
+  $ glyn-node import members.csv --records --type member --event Joined
+
+  # Map columns that have other names
   $ glyn-node import log.csv --records --type permit --column id=case:concept:name --column event=concept:name --column time=time:timestamp
 
-Takes what \`glyn-node export\` writes, in both formats. The file is checked first: a cut or altered one is refused with the
-number of the line. Events keep their times, versions, metadata, command ids and commands. Run it again after an interruption:
-what is there already is not written twice. Queries, handlers and processes of the cluster see imported events as any others:
-start it without the files of handlers and processes when what they do was done already. docs/moving.md tells more.`
+\`import\` reads the ndjson and cloudevents formats of \`glyn-node export\`. It
+verifies a file first, and refuses a truncated or altered one with the line
+number. Events keep their times, versions, metadata, command ids and commands.
+To resume an interrupted import, run it again: no event is written twice.
+
+WARNING: Queries, handlers and processes receive the events of an export like
+new ones. If their side effects have already happened, start the cluster without
+the handler and process files. See docs/moving.md.`
 
 const defaultTimeoutMs = 60_000
 
@@ -61,23 +71,20 @@ interface ImportFlags extends StoreFlags {
 
 export function createImportCommand({ io }: CommandContext): Command {
   const command = new Command('import')
-    .description('Reads the events of an export into a running node.')
-    .argument('<file>', 'the export; - for stdin')
-    .option(
-      '--check',
-      'only look whether the file is whole, and whether the files in config/aggregates know its --records',
-    )
-    .option('--records', 'the file is no export: each row is an event of the past, in CSV or JSON')
-    .option('--type <type>', 'with --records: the type of all aggregates, when no column says it')
-    .option('--event <event>', 'with --records: the type of all events, when no column says it')
+    .description('Imports an export, or your own records, into a running cluster.')
+    .argument('<file>', 'the file to read, or - for stdin')
+    .option('--check', 'only verify the file; with --records, also validate it against config/aggregates')
+    .option('--records', 'read CSV or JSON records instead of an export; each row becomes one past event')
+    .option('--type <type>', 'with --records: the aggregate type, if no column has it')
+    .option('--event <event>', 'with --records: the event type, if no column has it')
     .option(
       '--column <field=header>',
-      'with --records: read this field from the column with this header; field:=header for JSON values; several times',
+      'with --records: read this field from the column with this header; field:=header for JSON values; repeatable',
       (value: string, before: readonly string[] = []) => [...before, value],
     )
-    .option('--as-listed', 'with --records: they happened in the order of the file, whatever their times say')
-    .option('--timeout <time>', 'how long to try again while the node is away (default: 60s)')
-    .option('--json', 'the summary as one JSON object')
+    .option('--as-listed', 'with --records: keep the order of the file, even if the times contradict it')
+    .option('--timeout <time>', 'how long to keep retrying while the node is unreachable (default: 60s)')
+    .option('--json', 'print the summary as JSON')
     .addHelpText('after', examples)
   return addStoreOptions(addTargetOptions(command)).action(async (file: string, flags: ImportFlags) => {
     const timeoutMs =
@@ -86,11 +93,11 @@ export function createImportCommand({ io }: CommandContext): Command {
     if (flags.records !== true && (flags.type ?? flags.event) !== undefined)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        '--type and --event go with --records: an export says them itself',
+        '--type and --event need --records, because an export already contains the types',
       )
     if (flags.records !== true && flags.column !== undefined)
       throw new GlynError('INVALID_ARGUMENT', '--column needs --records, because an export has no columns.')
-    const again = 'run it again: what is there already is not written twice'
+    const again = 'run the command again to resume; no event is written twice'
     if (flags.records === true)
       return await untilStopped(io, again, signal => importRecords(io, flags, input, { signal, timeoutMs }))
     await untilStopped(io, again, async signal => {
@@ -152,7 +159,7 @@ async function importRecords(
   if ((flags.store ?? flags.scope ?? flags.partitions) !== undefined)
     throw new GlynError(
       'INVALID_ARGUMENT',
-      '--records does not go with --store: only a running node knows whether handlers of an older release would act on the records; leave --store out, and name the node with --data-dir or --url',
+      '--records cannot be combined with --store, because only a running node can check that no older release would react to the records. Name a node with --data-dir or --url instead',
     )
   const recordOptions = {
     ...(type === undefined ? {} : { type }),
@@ -183,8 +190,8 @@ async function importRecords(
   const warnOfOlder = async (): Promise<void> => {
     const { count, firstLine } = older
     if (count === 0) return
-    const text = `${count} records are older than the one before them of their aggregate, the first in line ${firstLine}`
-    await writeLine(io.stderr, `${text}: the history has them in the order of the file`)
+    const text = `${count} records are older than the previous record of their aggregate, first in line ${firstLine}`
+    await writeLine(io.stderr, `${text}; they keep the order of the file`)
   }
   // Validate a file before writing anything. A stream is validated as it arrives.
   if (flags.check === true || input.isFile) {
@@ -201,12 +208,12 @@ async function importRecords(
     if (flags.check === true)
       return await (flags.json === true
         ? writeJson(io.stdout, { file: input.name, events })
-        : writeLine(io.stdout, `${input.name} has ${events} records, and all can be read`))
+        : writeLine(io.stdout, `${input.name} has ${events} records, and all are valid`))
   }
   await withControlClient(io, flags, async client => {
     if (levelOf((await client.status()).cluster) < pastLevel) {
       const text =
-        'some members run an older release, or did within the last hour, whose handlers would act on the records'
+        'some members run an older release, or did within the last hour, and its handlers would react to the records'
       throw new GlynError('UNAVAILABLE', `${text}; \`glyn-node status\` shows when the upgrade is complete`)
     }
     const summary = await withBar(io, input, 'importing', onProgress =>
@@ -214,7 +221,7 @@ async function importRecords(
     )
     if (!input.isFile) await warnOfOlder()
     if (flags.json === true) return await writeJson(io.stdout, { file: input.name, ...summary })
-    const before = summary.there === 0 ? '' : `; ${summary.there} were there already`
+    const before = summary.there === 0 ? '' : `; ${summary.there} were already imported`
     await writeLine(
       io.stdout,
       `${summary.events} records from ${input.name}: ${summary.appended} events written${before}`,
@@ -273,7 +280,7 @@ async function printContents(
   const { header, events, commands, hash, token } = contents
   const types = header.types === null ? '' : `, only of ${header.types.join(', ')}`
   const lines = [
-    `${name} is whole: ${events} events of ${commands} commands${types}`,
+    `${name} is intact: ${events} events of ${commands} commands${types}`,
     `hash   ${hash}`,
     `token  ${token === '' ? 'none' : token}`,
   ]
@@ -283,7 +290,7 @@ async function printContents(
 async function printSummary(io: Io, flags: ImportFlags, name: string, summary: ImportSummary): Promise<void> {
   if (flags.json === true) return await writeJson(io.stdout, { file: name, ...summary })
   const { events, commands, appended, there, hash } = summary
-  const before = there === 0 ? '' : `; ${there} were there already`
+  const before = there === 0 ? '' : `; ${there} were already imported`
   const lines = [
     `${events} events of ${commands} commands from ${name}: ${appended} commands written${before}`,
     `hash   ${hash}`,

@@ -10,16 +10,22 @@ import { type CommandContext, writeJson, writeLine } from '../io.ts'
 
 const examples = `
 Examples:
-  $ glyn-node init            makes ./config
-  $ glyn-node init my-bank    makes ./my-bank/config
+  # Create ./config
+  $ glyn-node init
 
-It also writes AGENTS.md, a guide for coding assistants, unless that file exists.`
+  # Create ./my-bank/config
+  $ glyn-node init my-bank
+
+\`init\` also writes AGENTS.md, a guide for coding assistants, unless that file
+exists. It never overwrites your files.`
 
 export function createInitCommand({ io }: CommandContext): Command {
   return new Command('init')
-    .description('Makes a config folder with a bank account, two queries and glyn.yaml.')
-    .argument('[dir]', 'the folder to make it in', '.')
-    .option('--json', 'one JSON object')
+    .description(
+      'Creates an example config directory, with a bank account aggregate, two queries and glyn.yaml.',
+    )
+    .argument('[dir]', 'the project directory', '.')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
     .action(async (dir: string, flags: { readonly json?: boolean }) => {
       const target = join(resolve(io.cwd, dir), 'config')

@@ -8,19 +8,20 @@ import { type CommandContext, writeJson, writeLine } from '../io.ts'
 
 const examples = `
 Examples:
-  $ glyn-node keygen                       writes swarm.key
   $ glyn-node keygen /etc/glyn/swarm.key
+
+  # Write swarm.key, and start a node with it
+  $ glyn-node keygen
   $ glyn-node start --topic bank_events --listen /ip4/0.0.0.0/tcp/4001 --secret-file swarm.key
 
-Copy the file to every node over a channel you trust. Who has it can join.`
+Copy the file to every node over a secure channel. Anyone who has it can join
+the cluster. See docs/security.md.`
 
 export function createKeygenCommand({ io }: CommandContext): Command {
   return new Command('keygen')
-    .description(
-      'Makes the secret that the nodes of a cluster share; without it no node listens beyond loopback.',
-    )
-    .argument('[file]', 'where to write it; must not exist', 'swarm.key')
-    .option('--json', 'one JSON object')
+    .description('Generates the cluster secret. A node needs it to listen on an address other than loopback.')
+    .argument('[file]', 'the file to create, which must not exist', 'swarm.key')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
     .action(async (file: string, flags: { readonly json?: boolean }) => {
       const path = resolve(io.cwd, file)
@@ -30,7 +31,7 @@ export function createKeygenCommand({ io }: CommandContext): Command {
         const { code, message } = cause as NodeJS.ErrnoException
         const text =
           code === 'EEXIST'
-            ? `${file} exists and is not overwritten: nodes may be using it; name another file`
+            ? `${file} already exists, and nodes may be using it. Name another file`
             : `${file} cannot be written: ${message}`
         throw new GlynError('INVALID_ARGUMENT', text, { cause })
       }

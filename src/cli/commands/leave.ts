@@ -12,15 +12,19 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node leave                        the node of ./data
+  $ glyn-node leave
   $ glyn-node leave --data-dir ./node-2
-  $ glyn-node leave --json                 one line per step
-  $ glyn-node leave --cancel               it stays after all
+  $ glyn-node leave --cancel
 
-Replicas and leaderships move to the other nodes; commands go on meanwhile. Then the node is removed, and its process ends
-with exit code 0. Its identity is refused for ever: to come back, start it with an empty data folder.
-Ctrl-C ends only this command; the node goes on leaving, also after a crash or a restart.
-For a node that is dead there is \`glyn-node members remove\`.`
+The node's replicas and leaderships move to the other nodes, while commands
+continue. The node is then removed, and exits with code 0. Its identity is
+refused permanently, so it needs an empty data directory to join again.
+
+Ctrl-C stops only this command. The node continues to leave, even after a crash
+or a restart.
+
+To remove a node that is down permanently, use \`glyn-node members remove\`. See
+docs/replace-node.md.`
 
 interface LeaveFlags extends TargetFlags {
   readonly cancel?: boolean
@@ -29,9 +33,11 @@ interface LeaveFlags extends TargetFlags {
 
 export function createLeaveCommand({ io }: CommandContext): Command {
   const command = new Command('leave')
-    .description('Takes a running node out of the cluster for ever; what it holds moves to others first.')
-    .option('--cancel', 'call it off: the node stays, and what moved away comes back')
-    .option('--json', 'one JSON object per line')
+    .description(
+      'Moves the replicas of a running node to other members, and then removes the node permanently.',
+    )
+    .option('--cancel', 'cancel leaving: the node stays, and its replicas move back')
+    .option('--json', 'print one JSON object per line')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(async (flags: LeaveFlags) => {
     const stop = new AbortController()
@@ -39,7 +45,7 @@ export function createLeaveCommand({ io }: CommandContext): Command {
       stop.abort(
         new GlynError(
           'UNAVAILABLE',
-          `stopped by ${signal}; the node goes on leaving: \`glyn-node leave\` shows how far it is, \`glyn-node leave --cancel\` calls it off`,
+          `stopped by ${signal}; the node continues to leave. Run \`glyn-node leave\` to see its progress, or \`glyn-node leave --cancel\` to keep it`,
         ),
       ),
     )
@@ -48,7 +54,7 @@ export function createLeaveCommand({ io }: CommandContext): Command {
         if (flags.cancel === true) {
           await client.cancelLeave()
           if (flags.json === true) return await writeJson(io.stdout, { event: 'staying' })
-          return await writeLine(io.stdout, 'the node stays; what moved away comes back')
+          return await writeLine(io.stdout, 'the node stays, and its replicas move back')
         }
         await warn(io, client, flags.json === true)
         const report = flags.json === true ? createJsonReport(io) : createTextReport(io)
@@ -73,15 +79,15 @@ async function warn(io: Io, client: Pick<ControlClient, 'status'>, isJson: boole
   const status = await statusIfAllowed(client)
   const fewer =
     status === null
-      ? 'this token may not see how many copies will be left'
+      ? 'this access token lacks the status permission, so the number of remaining replicas was not checked'
       : fewerCopies(status, status.node.peerId)
   if (fewer !== null)
-    await writeWarning(io, `${fewer}; ${asCalled(io, 'glyn-node leave --cancel calls it off')}`)
+    await writeWarning(io, `${fewer}; ${asCalled(io, 'to keep this node, run glyn-node leave --cancel')}`)
   const lost = status === null ? null : fullCopyLostWithout(status, status.node.peerId)
   if (lost === null) return
   await writeWarning(io, lost)
   if (!(await isNotStopped(io, 'This node leaves permanently', { isJson })))
-    throw new GlynError('INVALID_ARGUMENT', 'the node stays: the answer was not yes')
+    throw new GlynError('INVALID_ARGUMENT', 'the node stays, because you did not confirm')
 }
 
 interface Report {
@@ -136,7 +142,7 @@ function createTextReport(io: Io): Report {
     onLeft: () =>
       writeLine(
         io.stdout,
-        'the node has left the cluster; its process ends, its identity is refused for ever',
+        'the node has left the cluster; it exits, and its identity is refused permanently',
       ),
     close() {
       bar?.stop()

@@ -9,24 +9,33 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 const examples = `
 Examples:
   $ glyn-node left-behind
-  $ glyn-node left-behind hand-over process payment payment-deadline   its timers go on in the other one
-  $ glyn-node left-behind hand-over handler mail letters               the other one does what is left to do
-  $ glyn-node left-behind drop process payment                         timers, places and parked events are gone for ever
 
-If the other one is the same under another name, and is new, write formerly in its definition instead.`
+  # Move the timers of a deleted process to another process
+  $ glyn-node left-behind hand-over process payment payment-deadline
+
+  # Let another handler finish the work of a deleted handler
+  $ glyn-node left-behind hand-over handler mail letters
+
+  # Permanently drop what a deleted process left behind
+  $ glyn-node left-behind drop process payment
+
+If you only renamed a handler or a process, add \`formerly\` to its definition
+instead. See docs/reactions.md#what-a-deleted-file-leaves-behind.`
 
 type Flags = TargetFlags & { readonly json?: boolean; readonly yes?: boolean }
 
 export function createLeftBehindCommand({ io }: CommandContext): Command {
   const command = new Command('left-behind')
-    .description('Shows what handlers and processes have left whose files are gone.')
-    .option('--json', 'JSON for programs')
+    .description(
+      'Lists the checkpoints, timers and parked events of handlers and processes whose files were deleted.',
+    )
+    .option('--json', 'print the result as JSON')
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(command).action(async (flags: Flags) => {
     const [other] = command.args
     if (other !== undefined) {
-      const text = `left-behind has no command ${JSON.stringify(other)}; allowed: drop, hand-over, or nothing to list it`
+      const text = `left-behind has no command ${JSON.stringify(other)}; allowed: drop, hand-over, or no subcommand for the list`
       throw new GlynError('INVALID_ARGUMENT', text)
     }
     await withControlClient(io, flags, async client => {
@@ -39,15 +48,20 @@ export function createLeftBehindCommand({ io }: CommandContext): Command {
   })
   command
     .command('drop')
-    .description('Gives it up for ever: place, parked events, timers, refused commands.')
+    .description(
+      'Permanently drops the checkpoint, parked events, timers and refused commands of a deleted handler or process.',
+    )
     .argument('<kind>', 'handler or process')
-    .argument('<name>', 'the name of the one that is gone')
-    .option('--yes', 'do not ask on a terminal')
+    .argument('<name>', 'the name of the deleted handler or process')
+    .option('--yes', 'skip the confirmation prompt')
     .action(async (kind: string, name: string, _: object, own: Command) => {
       const flags = own.optsWithGlobals<Flags>()
       const checked = checkKind(kind)
-      if (flags.yes !== true && !(await isWanted(io, `What ${kind} ${name} has left is gone for ever then`)))
-        throw new GlynError('INVALID_ARGUMENT', 'nothing was dropped: the answer was not yes')
+      if (
+        flags.yes !== true &&
+        !(await isWanted(io, `This permanently drops everything that ${kind} ${name} left behind`))
+      )
+        throw new GlynError('INVALID_ARGUMENT', 'nothing was dropped, because you did not confirm')
       await withControlClient(io, flags, async client => {
         const dropped = await client.leftBehind.drop(checked, name)
         if (flags.json === true) return await writeJson(io.stdout, dropped)
@@ -56,10 +70,12 @@ export function createLeftBehindCommand({ io }: CommandContext): Command {
     })
   command
     .command('hand-over')
-    .description('Another handler does what is left, or another process takes over the timers.')
+    .description(
+      'Transfers the remaining work of a deleted handler, or the timers of a deleted process, to another one.',
+    )
     .argument('<kind>', 'handler or process')
-    .argument('<name>', 'the name of the one that is gone')
-    .argument('<to>', 'the name of the other one, which has a file')
+    .argument('<name>', 'the name of the deleted handler or process')
+    .argument('<to>', 'the name of the existing handler or process that takes over')
     .action(async (kind: string, name: string, to: string, _: object, own: Command) => {
       const flags = own.optsWithGlobals<Flags>()
       await withControlClient(io, flags, async client => {
@@ -68,10 +84,10 @@ export function createLeftBehindCommand({ io }: CommandContext): Command {
         await writeLine(io.stdout, `handed over to ${to}: ${describe(handedOver)}`)
         const left = (await client.leftBehind.list()).find(one => one.kind === kind && one.name === name)
         if (left === undefined) return
-        const why = `${to} knows these cases already, or their instances wait for you`
+        const why = `${to} already has these instances, or they wait for you to retry or drop a failed event`
         await writeLine(
           io.stdout,
-          `still left: ${describe(left)}: ${why}. glyn-node left-behind drop ${kind} ${name} gives them up`,
+          `still left: ${describe(left)}: ${why}. To discard them, run glyn-node left-behind drop ${kind} ${name}`,
         )
       })
     })
@@ -81,7 +97,7 @@ export function createLeftBehindCommand({ io }: CommandContext): Command {
 const describe = ({ kind, name, timers, parked }: LeftBehind): string =>
   kind === 'process'
     ? `${timers} timers of process ${name}`
-    : `the place and ${parked} parked events of handler ${name}`
+    : `the checkpoint and ${parked} parked events of handler ${name}`
 
 function checkKind(kind: string): LeftBehind['kind'] {
   if (kind === 'handler' || kind === 'process') return kind

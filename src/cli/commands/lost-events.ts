@@ -15,12 +15,16 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node lost-events                          lists the quarantined aggregates
-  $ glyn-node lost-events accept account acc-1     releases one of them
-  $ glyn-node lost-events accept --unconfirmed     releases all for which no loss is confirmed
+  $ glyn-node lost-events
 
-A released aggregate continues from the events that it still has. Correct its state with your own commands afterwards.
-See docs/restore.md.`
+  # Release one aggregate from quarantine
+  $ glyn-node lost-events accept account acc-1
+
+  # Release all aggregates for which no loss is confirmed
+  $ glyn-node lost-events accept --unconfirmed
+
+A released aggregate continues from the events that it still has. Correct its
+state with your own commands afterwards. See docs/restore.md.`
 
 /** Commands in flight. */
 const concurrency = 32
@@ -41,7 +45,7 @@ export function createLostEventsCommand(context: CommandContext): Command {
     .description(
       'Lists the aggregates that are quarantined because a restore could not recover their events.',
     )
-    .option('--json', 'one JSON object')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   addTargetOptions(command).action((flags: Flags) =>
     withControlClient(io, flags, async client => {
@@ -61,11 +65,14 @@ export function createLostEventsCommand(context: CommandContext): Command {
 
 function createAcceptCommand({ io }: CommandContext): Command {
   const command = new Command('accept')
-    .description('Accepts the loss, so that the aggregate takes commands again.')
-    .argument('[type]', 'of the aggregate')
-    .argument('[id]', 'of the aggregate')
-    .option('--unconfirmed', 'every aggregate (of this type, if one is named) for which no loss is confirmed')
-    .option('--json', 'one JSON object')
+    .description('Accepts the loss, so that the aggregate accepts commands again.')
+    .argument('[type]', 'the aggregate type')
+    .argument('[id]', 'the aggregate id')
+    .option(
+      '--unconfirmed',
+      'release every aggregate (of this type, if one is named) for which no loss is confirmed',
+    )
+    .option('--json', 'print the result as JSON')
   return addTargetOptions(command).action(async (type: string | undefined, id: string | undefined) => {
     const flags = command.optsWithGlobals<Flags>()
     if ((id !== undefined) === (flags.unconfirmed === true))

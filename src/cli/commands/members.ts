@@ -15,24 +15,26 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 const examples = `
 Examples:
   $ glyn-node members
-  $ glyn-node members --all                              with those that were removed
   $ glyn-node members remove 12D3KooWPjceQrSwdWXPyLLeABRXmuqt69Rg3sBYbU1Nft9HyQ6X
 
-Remove a member that never comes back: its identity is refused for ever, and its replicas go to others. If that makes something worse, the command says so and asks; --yes answers.`
+Remove a member only if it will never return. Its identity is refused
+permanently, and its replicas move to other members. If the removal is risky,
+the command warns you and asks for confirmation. For a running node, use
+\`glyn-node leave\` instead. See docs/replace-node.md.`
 
 type MembersFlags = TargetFlags & { readonly all?: boolean; readonly json?: boolean }
 
 export function createMembersCommand({ io }: CommandContext): Command {
   const members = new Command('members')
-    .description('Lists the members of the cluster, or removes one for ever.')
-    .option('--all', 'also those that were removed')
-    .option('--json', 'one JSON array, of all')
+    .description('Lists the members of the cluster, or removes one permanently.')
+    .option('--all', 'include removed members')
+    .option('--json', 'print all members, including removed ones, as JSON')
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(members).action(async (flags: MembersFlags) => {
     const [other] = members.args
     if (other !== undefined) {
-      const text = `members has no command ${JSON.stringify(other)}; allowed: remove <peer-id>, or nothing to list them`
+      const text = `members has no command ${JSON.stringify(other)}; allowed: remove <peer-id>, or no subcommand for the list`
       throw new GlynError('INVALID_ARGUMENT', text)
     }
     await withControlClient(io, flags, async client => {
@@ -59,9 +61,9 @@ export function createMembersCommand({ io }: CommandContext): Command {
 
   members
     .command('remove')
-    .description('Removes a member for ever: its identity can never come back.')
-    .argument('<peer-id>', 'as `glyn-node members` shows it')
-    .option('--yes', 'do not ask')
+    .description('Removes a member permanently. It cannot rejoin with the same identity.')
+    .argument('<peer-id>', 'the peer id, as shown by `glyn-node members`')
+    .option('--yes', 'skip the confirmation prompt')
     .action(async (peerId: string, _: object, command: Command) => {
       const flags = command.optsWithGlobals<MembersFlags & { readonly yes?: boolean }>()
       await withControlClient(io, flags, async client => {
@@ -69,7 +71,7 @@ export function createMembersCommand({ io }: CommandContext): Command {
         else await warn(io, removalWarnings(await client.status(), peerId))
         await suggesting({ ENTITY_NOT_FOUND: peerId }, client.removeMember(peerId))
         if (flags.json === true) await writeJson(io.stdout, { removed: peerId })
-        else await writeLine(io.stdout, `removed ${peerId}; its seats go to other members`)
+        else await writeLine(io.stdout, `removed ${peerId}; its replicas move to other members`)
       })
     })
   return members
@@ -79,8 +81,8 @@ export function createMembersCommand({ io }: CommandContext): Command {
 async function warn(io: Io, warnings: readonly string[]): Promise<void> {
   if (warnings.length === 0) return
   for (const text of warnings) await writeWarning(io, text)
-  if (await isWanted(io, 'This removes the member for ever')) return
-  throw new GlynError('INVALID_ARGUMENT', 'nothing was removed: the answer was not yes')
+  if (await isWanted(io, 'This removes the member permanently')) return
+  throw new GlynError('INVALID_ARGUMENT', 'nothing was removed, because you did not confirm')
 }
 
 /** `--yes` skips the question, but a script's log still gets this warning. */
@@ -118,11 +120,11 @@ export function removalWarnings(
   const warnings: string[] = []
   if (isReachable(peerId) && held.length > 0)
     warnings.push(
-      `${name} is running. \`glyn-node leave\` there moves its replicas to other members first; removed now, partition ${idsOf(held)} has a copy less until others have caught up`,
+      `${name} is running. Run \`glyn-node leave\` on it to move its replicas first. If you remove it now, partition ${idsOf(held)} has one replica fewer until other members have caught up`,
     )
   if (stopped.length > 0)
     warnings.push(
-      `partition ${idsOf(stopped)} has no majority now. Without ${name}, only its other missing voters can bring it back`,
+      `partition ${idsOf(stopped)} has no quorum now. If you remove ${name}, only its other missing voters can restore the quorum`,
     )
   const fewer = fewerCopies(status, peerId)
   if (fewer !== null) warnings.push(fewer)

@@ -18,10 +18,8 @@ const blockColumns = 64
 
 export function createPlacementCommand({ io }: CommandContext): Command {
   const command = new Command('placement')
-    .description(
-      'Shows which node leads, votes on and learns which partition. Partition 0 is the controller.',
-    )
-    .option('--json', 'one JSON object')
+    .description('Shows the leader, voters and learners of each partition. Partition 0 is the controller.')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (flags: TargetFlags & { readonly json?: boolean }) => {
@@ -57,7 +55,7 @@ function formatPlacement(io: Io, placement: PlacementStatus): string {
       ].join('\n'),
     )
   }
-  const legend = paint('dim', 'L leads, v votes, l learns, · holds none; ? says that no leader is known')
+  const legend = paint('dim', 'L leader, v voter, l learner, · no replica, ? voter without a known leader')
   return `${blocks.join('\n\n')}\n\n${legend}\n\n${formatSpread(io, placement)}\n${formatMoves(io, placement)}`
 
   function markOf(peerId: string, partition: PlacementStatus['partitions'][number]): string {
@@ -88,12 +86,12 @@ function formatSpread(io: Io, { nodes }: PlacementStatus): string {
 
 function formatMoves(io: Io, { moves, asWanted }: PlacementStatus): string {
   const paint = createPaint(io, io.stdout)
-  if (asWanted) return `${paint('green', 'Everything is where it belongs.')}\n`
+  if (asWanted) return `${paint('green', 'All replicas and leaders are placed as planned.')}\n`
   if (moves.length === 0)
-    return 'Nothing moves; leaderships go to their preferred nodes, or places are being planned.\n'
+    return 'No replicas are moving. Leaderships are being transferred, or the placement is being planned.\n'
   const lines = moves
     .slice(0, movesShownMax)
     .map(({ partition, name, from, to }) => `  partition ${partition} on ${name}: ${from} → ${to}\n`)
   const more = moves.length > movesShownMax ? `  and ${moves.length - movesShownMax} more\n` : ''
-  return `on their way to where they belong:\n${lines.join('')}${more}`
+  return `replicas that are moving:\n${lines.join('')}${more}`
 }

@@ -9,28 +9,39 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node processes                          all of them, and how many of their commands were refused
-  $ glyn-node processes refused                  which, to whom, and why
-  $ glyn-node processes retry welcome acc-1      sends those of an instance again
-  $ glyn-node processes drop welcome 2.0/acc-1   this one is never sent again
+  $ glyn-node processes
 
-A command is refused when its aggregate says no to it, or cannot take it, and the process has not dealt with that itself. An event
-at which the code of the process threw is in the same list: its instance waits until you retry or drop it.`
+  # List the refused commands, with their targets and reasons
+  $ glyn-node processes refused
+
+  # Resend the refused commands of one instance
+  $ glyn-node processes retry welcome acc-1
+
+  # Drop one command permanently
+  $ glyn-node processes drop welcome 2.0/acc-1
+
+A command is listed as refused if its aggregate rejected it or could not accept
+it, and the process did not handle that itself. The same list has the events for
+which the process threw an error. Such an instance waits until you retry or drop
+the event. See docs/failed-events.md.
+
+The column "ignored" counts events that arrived after their instance had ended,
+since this node started.`
 
 type Flags = TargetFlags & { readonly json?: boolean }
 
 export function createProcessesCommand(context: CommandContext): Command {
   const { io } = context
   const processes = new Command('processes')
-    .description('Shows the processes (process managers), and what became of commands that were refused.')
-    .option('--json', 'JSON for programs')
+    .description('Lists the process managers, and retries or drops their refused commands.')
+    .option('--json', 'print the result as JSON')
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(processes).action(async (flags: Flags) => {
     const [other] = processes.args
     if (other !== undefined) {
       const names = processes.commands.map(command => command.name()).join(', ')
-      const text = `processes has no command ${JSON.stringify(other)}; allowed: ${names}, or nothing to list them`
+      const text = `processes has no command ${JSON.stringify(other)}; allowed: ${names}, or no subcommand for the list`
       throw new GlynError('INVALID_ARGUMENT', text)
     }
     await withControlClient(io, flags, async client => {
@@ -46,8 +57,8 @@ export function createProcessesCommand(context: CommandContext): Command {
         String(each.passedOver ?? 'unknown'),
         showText(each.lastError?.message ?? ''),
       ])
-      const head = ['process', 'state', 'behind', 'timers', 'refused', 'after the end', 'last error']
-      const none = 'no processes; they are files in the processes folder of the config directory\n'
+      const head = ['process', 'state', 'behind', 'timers', 'refused', 'ignored', 'last error']
+      const none = 'no processes; add a file to the processes folder of the config directory\n'
       await write(io.stdout, rows.length === 0 ? none : formatTable(io, head, rows))
     })
   })
@@ -62,30 +73,40 @@ const deadLetters: DeadLetterCommandSpec = {
       'Lists the refused commands of processes and activities, and the events at which processes failed.',
     examples: `
 Examples:
-  $ glyn-node processes refused            of every process
+  $ glyn-node processes refused
   $ glyn-node processes refused welcome
 
-The data of a command are in the step that decided it. Its sequence is the first number of the entry:
-  $ glyn-node events glyn.process.welcome acc-1`,
+  # Show the steps of an instance, which hold the data of its commands
+  $ glyn-node events glyn.process.welcome acc-1
+
+The first number of an entry is the sequence of the step that decided the
+command.`,
   },
   retry: {
-    description: 'Sends refused commands again, and tells instances again of events that they failed at.',
+    description: 'Resends refused commands, and redelivers failed events to their instances.',
     examples: `
 Examples:
-  $ glyn-node processes retry welcome 2.0/acc-1    this command
-  $ glyn-node processes retry welcome acc-1        those of this instance
   $ glyn-node processes retry welcome --all
 
-They are sent in the order in which they were decided. Exit code 1 when some were refused again.`,
+  # Retry one command
+  $ glyn-node processes retry welcome 2.0/acc-1
+
+  # Retry the commands of one instance
+  $ glyn-node processes retry welcome acc-1
+
+Commands are sent in the order in which they were decided.
+
+Exit code: 1 if a command is refused again.`,
   },
   drop: {
-    description: 'Gives up refused commands, and events that instances failed at, for ever.',
+    description: 'Drops refused commands and failed events permanently.',
     examples: `
 Examples:
   $ glyn-node processes drop welcome acc-1
   $ glyn-node processes drop welcome --all --yes
 
-The process is not told of refusals. After an event that is dropped, its instance goes on with what waited behind it.`,
+The process is not notified of a dropped command. After you drop a failed event,
+its instance continues with the events that waited behind it.`,
   },
   chosenBy: 'an entry (2.0/acc-1) or an instance (acc-1)',
   retried: 'sent',

@@ -12,8 +12,9 @@ Examples:
   $ glyn-node publish Viewed by=ann --aggregate bank_account/acc-1
   $ echo '{"rate":1.08}' | glyn-node publish RateChanged --data -
 
-Every query with an onMessage is told, on every node that can be reached, this one among them. The message is not stored,
-has no order and comes at most once: what must not be lost is an event of an aggregate.`
+Every query with an \`onMessage\` function receives the message, on every
+reachable node. Messages are not stored, have no order, and are delivered at
+most once. Use an event for anything that must not be lost. See docs/pubsub.md.`
 
 interface PublishFlags extends TargetFlags {
   readonly data?: string
@@ -23,12 +24,12 @@ interface PublishFlags extends TargetFlags {
 
 export function createPublishCommand({ io }: CommandContext): Command {
   const command = new Command('publish')
-    .description('Tells the queries of all nodes something that is not stored.')
+    .description('Sends a transient message to the queries on all nodes.')
     .argument('<type>', 'the type of the message, such as RateChanged')
     .argument('[pairs...]', 'the data of the message: key=text, or key:=json')
     .option('--data <json>', 'the data as JSON, @file, or - for stdin')
-    .option('--aggregate <type/id>', 'the aggregate that it is about')
-    .option('--json', 'one JSON object')
+    .option('--aggregate <type/id>', 'the aggregate that the message is about')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (type: string, pairs: string[], flags: PublishFlags) => {

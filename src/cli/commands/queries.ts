@@ -25,29 +25,31 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node queries                       all of them: state, how far behind, how fast, what is wrong
-  $ glyn-node queries --watch               again every second
-  $ glyn-node queries rebuild balance       from the first event, beside the old one
+  $ glyn-node queries
+  $ glyn-node queries --watch
+  $ glyn-node queries rebuild balance
   $ glyn-node queries pause balance
   $ glyn-node queries parked
 
-behind: entries (of one command each) that it has not seen. seconds: the age of the oldest of them.`
+The column "behind" is the lag: the number of log entries (one per command) that
+the query has not processed. "seconds" is the age of the oldest of them. See
+docs/queries.md.`
 
 type QueriesFlags = TargetFlags & { readonly json?: boolean; readonly watch?: boolean }
 
 export function createQueriesCommand(context: CommandContext): Command {
   const { io } = context
   const queries = new Command('queries')
-    .description('Shows how the queries (read models) of the node are, and changes what they do.')
-    .option('--watch', 'show it again every second')
-    .option('--json', 'JSON for programs')
+    .description('Shows the state and lag of the queries (projections) on a node, and manages them.')
+    .option('--watch', 'refresh every second')
+    .option('--json', 'print the result as JSON')
     .allowExcessArguments()
     .addHelpText('after', examples)
   addTargetOptions(queries).action(async (flags: QueriesFlags) => {
     const [other] = queries.args
     if (other !== undefined) {
       const names = queries.commands.map(command => command.name()).join(', ')
-      const text = `queries has no command ${JSON.stringify(other)}; allowed: ${names}, or nothing to list them`
+      const text = `queries has no command ${JSON.stringify(other)}; allowed: ${names}, or no subcommand for the list`
       throw new GlynError('INVALID_ARGUMENT', text)
     }
     const show = flags.watch === true ? watchQueries : listQueries
@@ -64,36 +66,47 @@ const deadLetters: DeadLetterCommandSpec = {
   owner: 'query',
   listed: 'parked',
   list: {
-    description: 'Lists the events that queries failed at and put aside, and those held back behind them.',
+    description:
+      'Lists the events that queries have parked after a failure, and the events held behind them.',
     examples: `
 Examples:
-  $ glyn-node queries parked                       of every query
-  $ glyn-node queries parked balance --verbose     with the stack of each error
+  $ glyn-node queries parked
+  $ glyn-node queries parked balance --verbose
 
-An entry is what one command stored. One that failed is shown with its error; one that is held waits behind a failed one of
-the same aggregate. \`queries retry\` has them handled again, \`queries drop\` discards them.`,
+An entry holds the events of one command. A failed entry is shown with its
+error. A held entry waits behind a failed entry of the same aggregate. Use
+\`queries retry\` to process them again, or \`queries drop\` to discard them.`,
   },
   retry: {
-    description:
-      'Has parked events handled again on every node, in order; those held back behind them follow.',
+    description: 'Retries parked events on every node, in order, followed by the events held behind them.',
     examples: `
 Examples:
-  $ glyn-node queries retry balance acc-1      what is parked of this aggregate, in order
-  $ glyn-node queries retry balance 3:17       this entry, and what is held behind it
   $ glyn-node queries retry balance --all
 
-Each entry leaves the table in the transaction of what its handling wrote. Exit code 1 when the handler failed again, or a node did
-not answer.`,
+  # Retry the parked entries of one aggregate, in order
+  $ glyn-node queries retry balance acc-1
+
+  # Retry one entry, and those held behind it
+  $ glyn-node queries retry balance 3:17
+
+An entry is unparked in the same transaction that updates the read model.
+
+Exit code: 1 if the query fails again, or if a node does not answer.`,
   },
   drop: {
-    description: 'Discards parked events on every node: the read model will never have seen them.',
+    description: 'Drops parked events on every node, without applying them to the read model.',
     examples: `
 Examples:
-  $ glyn-node queries drop balance 3:17        this entry; what is held behind it is handled
-  $ glyn-node queries drop balance acc-1       everything that is parked of this aggregate
   $ glyn-node queries drop balance --all --yes
 
-The history keeps the events; the read model never sees them, until it is built again.`,
+  # Drop one entry, and process those held behind it
+  $ glyn-node queries drop balance 3:17
+
+  # Drop all parked entries of one aggregate
+  $ glyn-node queries drop balance acc-1
+
+The events stay in the history, but the read model lacks them until you rebuild
+it.`,
   },
   chosenBy: 'an entry (3:17) or an aggregate (acc-1, or bank_account/acc-1)',
   retried: 'handled',
@@ -108,8 +121,8 @@ function createQueriesPauseCommand({ io }: CommandContext, action: 'pause' | 're
   return new Command(action)
     .description(
       action === 'pause'
-        ? 'Lets a query see no more events, also after a restart, until it is resumed. It keeps answering.'
-        : 'Lets a paused query go on.',
+        ? 'Pauses a query until you resume it, even across restarts. It processes no events, but keeps answering.'
+        : 'Resumes a paused query.',
     )
     .argument('<query>', 'the name of the query')
     .action(async (name: string, _: object, command: Command) => {
@@ -118,11 +131,14 @@ function createQueriesPauseCommand({ io }: CommandContext, action: 'pause' | 're
         const query = await suggesting({ UNKNOWN_QUERY: name }, client.queries[action](name))
         if (flags.json === true) await writeJson(io.stdout, query)
         else if (action === 'resume')
-          await writeLine(io.stdout, `${name} goes on, ${query.lag} entries behind`)
+          await writeLine(io.stdout, `${name} is resumed, ${query.lag} entries behind`)
         else
           await writeLine(
             io.stdout,
-            asCalled(io, `${name} is paused and keeps answering; glyn-node queries resume ${name}`),
+            asCalled(
+              io,
+              `${name} is paused and keeps answering. Resume it with: glyn-node queries resume ${name}`,
+            ),
           )
       })
     })
@@ -156,7 +172,7 @@ async function watchQueries(io: Io, client: ControlClient, isJson: boolean): Pro
       const text = await poll(io, client, isJson)
       if (inPlace) {
         const now = new Date().toTimeString().slice(0, 8)
-        const note = createPaint(io, io.stdout)('dim', `${now}, every second; Ctrl-C ends`)
+        const note = createPaint(io, io.stdout)('dim', `${now}, refreshed every second; Ctrl-C stops it`)
         await write(
           io.stdout,
           `${toTop}${`${text}\n${note}\n`.replaceAll('\n', `${clearLine}\n`)}${clearBelow}`,
@@ -190,8 +206,9 @@ Examples:
   $ glyn-node queries rebuild balance
   $ glyn-node queries rebuild balance --no-wait
 
-The old read model answers until the new one has seen every event; then they change places. Ctrl-C ends only this command;
-the node goes on, also after a restart: \`glyn-node queries --watch\` shows how far it is.`
+The old read model keeps answering until the new one has caught up and replaces
+it. Ctrl-C stops only this command. The rebuild continues, even after a restart,
+and \`glyn-node queries --watch\` shows its progress.`
 
 interface RebuildFlags extends TargetFlags {
   readonly wait: boolean
@@ -202,9 +219,9 @@ const pollIntervalMs = 200
 
 function createQueriesRebuildCommand({ io }: CommandContext): Command {
   return new Command('rebuild')
-    .description('Builds the read model of a query again from the first event, beside the old one.')
+    .description('Rebuilds the read model of a query from the first event, alongside the old one.')
     .argument('<query>', 'the name of the query')
-    .option('--no-wait', 'do not wait until it is built')
+    .option('--no-wait', 'return as soon as the rebuild has started')
     .addHelpText('after', queriesRebuildExamples)
     .action(async (name: string, _: object, command: Command) => {
       const flags = command.optsWithGlobals<RebuildFlags>()
@@ -216,7 +233,7 @@ function createQueriesRebuildCommand({ io }: CommandContext): Command {
         else
           await writeLine(
             io.stdout,
-            asCalled(io, `${name} is being built again; glyn-node queries --watch shows how far it is`),
+            asCalled(io, `${name} is being rebuilt; glyn-node queries --watch shows the progress`),
           )
       })
     })
@@ -232,7 +249,7 @@ async function waitForBuild(
     stop.abort(
       new GlynError(
         'UNAVAILABLE',
-        `stopped by ${signal}; the node goes on building: glyn-node queries --watch`,
+        `stopped by ${signal}; the rebuild continues. Follow it with: glyn-node queries --watch`,
       ),
     ),
   )
@@ -242,20 +259,23 @@ async function waitForBuild(
     for (;;) {
       const query = (await client.queries.list()).find(one => one.name === name)
       if (query === undefined)
-        throw new GlynError('UNKNOWN_QUERY', `query ${name} is gone: was its file removed?`)
+        throw new GlynError(
+          'UNKNOWN_QUERY',
+          `query ${name} no longer exists. Check whether its file was removed`,
+        )
       if (query.building === null) {
         report.close()
         const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
         if (isJson) await writeJson(io.stdout, { event: 'built', query })
-        else await writeLine(io.stdout, `${name} is built again, in ${seconds} s; the new read model answers`)
+        else await writeLine(io.stdout, `${name} was rebuilt in ${seconds} s; the new read model now answers`)
         return
       }
       const { state, lastError } = query.building
       if (state === 'stopped' || state === 'failed') {
-        const why = lastError?.message ?? 'for no reason that is known'
+        const why = lastError?.message ?? 'the reason is unknown'
         throw new GlynError(
           'QUERY_FAILED',
-          `query ${name} was not built again: ${why}. The old read model goes on`,
+          `query ${name} could not be rebuilt: ${why}. The old read model keeps answering`,
         )
       }
       if (query.building.hasTooManyParked === true) {

@@ -16,9 +16,15 @@ const examples = `
 Examples:
   $ glyn-node query balance get id=acc-1
   $ glyn-node query balance top limit:=10 --json
-  $ glyn-node query balance get id=acc-1 --after 3:17     wait for what a command did; 3:17 is the token it printed
-  $ glyn-node query balance get id=acc-1 --after now      wait for all commands that were acknowledged so far
-  $ glyn-node query balance top limit:=10 --watch         print the answer again whenever it changes`
+
+  # Read your own write: 3:17 is the position token that send-command printed
+  $ glyn-node query balance get id=acc-1 --after 3:17
+
+  # Wait for all commands that were acknowledged so far
+  $ glyn-node query balance get id=acc-1 --after now
+
+  # Print the answer again whenever it changes
+  $ glyn-node query balance top limit:=10 --watch`
 
 interface QueryFlags extends TargetFlags {
   readonly after?: string
@@ -30,15 +36,21 @@ interface QueryFlags extends TargetFlags {
 
 export function createQueryCommand({ io }: CommandContext): Command {
   const command = new Command('query')
-    .description('Asks a query (a read model) of the node a question.')
+    .description('Asks a query (projection) one of its questions, and prints the answer.')
     .argument('<name>', 'the name of the query')
-    .argument('<question>', 'one of its questions')
-    .argument('[parameters...]', 'key=text, or key:=json')
-    .option('--after <token>', 'wait until the query has seen this position; now for all commands so far')
-    .option('--partial', 'answer even if the read model is still being built, and so lacks events')
+    .argument('<question>', 'the name of the question')
+    .argument('[parameters...]', 'the parameters of the question: key=text, or key:=json')
+    .option(
+      '--after <token>',
+      'wait until the query has reached this position token, or "now" for all acknowledged commands',
+    )
+    .option('--partial', 'answer even if the read model is still being built and lacks events')
     .option('--watch', 'print the answer again whenever it changes, until stopped')
     .option('--timeout <duration>', 'how long to wait; with --watch, for the first answer', '10s')
-    .option('--json', 'the answer as JSON; with --watch, one line of {answer, token, isChanged} per update')
+    .option(
+      '--json',
+      'print the answer as JSON; with --watch, one line of {answer, token, isChanged} per update',
+    )
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (name: string, question: string, pairs: string[], flags: QueryFlags) => {

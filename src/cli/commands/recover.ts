@@ -11,18 +11,25 @@ import { formatTable } from '../table.ts'
 
 const examples = `
 Examples:
-  $ glyn-node recover --data-dir ./node-3                               shows what would be kept, and asks
-  $ glyn-node recover --data-dir ./node-3 --data-dir ./node-4           several nodes are left: give all of them
-  $ glyn-node recover --data-dir ./node-3 --i-accept-data-loss
+  # Show the plan, and ask for confirmation
+  $ glyn-node recover --data-dir ./node-3
 
-THIS LOSES DATA. What was acknowledged and rests only on the nodes that are not given is gone, and so is the promise
-that an acknowledged command is never lost. Use it only when those nodes can never come back: as long as their disks
-can be saved, save them and start the nodes again.
+  # If several nodes have survived, name all of them
+  $ glyn-node recover --data-dir ./node-3 --data-dir ./node-4
 
-All nodes must be stopped. Every member whose directory is not given is removed for ever, also if it is alive; it can
-join again with an empty directory. Where the given nodes are a majority nothing is changed. Elsewhere the replica that
-is furthest ahead goes on alone. Start the nodes as always afterwards; add new ones, and the replicas spread again.
-docs/operations.md tells more.`
+WARNING: THIS LOSES DATA. Acknowledged commands that only the other nodes stored
+are lost. Use it only if those nodes can never return. If their disks can be
+saved, save them and restart the nodes instead.
+
+Stop all nodes first. Every member whose directory you do not name is removed
+permanently, even if it is running. It can join again with an empty data
+directory.
+
+A partition in which the survivors are a quorum is not changed. Any other
+partition continues from its most advanced replica. Afterwards, start the
+survivors as usual, and add new nodes to restore the replicas.
+
+Follow the steps in docs/quorum-loss.md.`
 
 export interface RecoverFlags {
   readonly dataDir: readonly string[]
@@ -34,10 +41,10 @@ const collect = (value: string, before: readonly string[] = []): string[] => [..
 
 export function createRecoverCommand({ io }: CommandContext): Command {
   return new Command('recover')
-    .description('Goes on with the nodes that are left, after a majority is lost for good. LOSES DATA.')
-    .requiredOption('--data-dir <dir>', 'of a stopped node that is left; several times', collect)
-    .option('--i-accept-data-loss', 'do it without asking')
-    .option('--json', 'the plan as one JSON object')
+    .description('Recovers a cluster from its surviving nodes, after a permanent loss of quorum. LOSES DATA.')
+    .requiredOption('--data-dir <dir>', 'the data directory of a stopped surviving node; repeatable', collect)
+    .option('--i-accept-data-loss', 'skip the confirmation prompt')
+    .option('--json', 'print the plan as JSON')
     .addHelpText('after', examples)
     .action(async (flags: RecoverFlags) => {
       const { recoverDirectories } = await import('../../features/recovery/index.ts')
@@ -61,13 +68,15 @@ async function confirm(io: Io, plan: RecoveryPlan, flags: RecoverFlags): Promise
   const word = plan.clusterId.slice(-6)
   if (io.stdin.isTTY === true && flags.json !== true) {
     const line = createInterface({ input: io.stdin, output: io.stderr })
-    const answer = await line.question(`To do it, type the last six characters of the cluster id (${word}): `)
+    const answer = await line.question(
+      `To recover, type the last six characters of the cluster id (${word}): `,
+    )
     line.close()
     if (answer.trim() === word) return true
   }
   throw new GlynError(
     'INVALID_ARGUMENT',
-    'nothing was changed: recover loses data, and wants --i-accept-data-loss, or the cluster id typed on a terminal',
+    'nothing was changed: recover loses data, so it needs confirmation. Confirm at the prompt on a terminal, or add --i-accept-data-loss',
     { details: plan },
   )
 }
@@ -92,24 +101,24 @@ function formatPlan(io: Io, plan: RecoveryPlan): string {
   return [
     `cluster  ${plan.clusterId}\n`,
     `left     ${people(plan.survivors)}\n`,
-    `${paint('red', 'lost')}     ${people(plan.lost)}: removed for ever\n`,
+    `${paint('red', 'lost')}     ${people(plan.lost)}: will be removed permanently\n`,
     plan.olderCopies.length === 0
       ? ''
-      : `${paint('red', 'older')}    ${people(plan.olderCopies)}: an older copy of what was there, and so no voter that is left\n`,
+      : `${paint('red', 'stale')}    ${people(plan.olderCopies)}: a stale data directory, which does not count as a surviving voter\n`,
     '\n',
     formatTable(
       io,
-      ['partition', 'voters left', 'goes on', 'last index', 'known committed', 'term', 'others'],
+      ['partition', 'voters left', 'continues', 'last index', 'known committed', 'term', 'others'],
       rows,
     ),
-    `\n${paint('red', 'What was acknowledged beyond "last index" is lost.')} Nobody can tell from here how much that is.\n`,
-    'What lies between "known committed" and "last index" is kept, also where it was never acknowledged.\n',
+    `\n${paint('red', 'Commands that were acknowledged after "last index" are lost.')} Their number cannot be determined.\n`,
+    'Entries between "known committed" and "last index" are kept, even if they were never acknowledged.\n',
     former === 0
       ? ''
-      : `${paint('red', `Of ${former} partitions only a replica is left that they had moved away from`)}: all since then is lost.\n`,
+      : `${paint('red', `For ${former} partitions, only a former replica is left`)}: everything since they moved away from it is lost.\n`,
     emptyCount === 0
       ? ''
-      : `${paint('red', `No replica is left of ${emptyCount} partitions: they begin anew, empty.`)}\n`,
+      : `${paint('red', `No replica is left of ${emptyCount} partitions: they lose all their events.`)}\n`,
   ].join('')
 }
 
@@ -119,24 +128,27 @@ function whatHappens(
 ): string {
   switch (action) {
     case 'keep':
-      return 'as it is'
+      return 'unchanged'
     case 'recover':
       return `alone on ${nameOf(holder)}${isFormer ? ', which held it EARLIER' : ''}`
     case 'begin-anew':
-      return `anew on ${nameOf(holder)}, EMPTY`
+      return `recreated on ${nameOf(holder)}, EMPTY`
   }
 }
 
 function nothingText({ olderCopies }: RecoveryPlan): string {
   const advice = olderCopies.map(
     ({ peerId, path }) =>
-      ` ${path} is an older copy of what was there, and is not needed: empty it, start it with --bootstrap to join as a new node, and run glyn-node members remove ${peerId}.`,
+      ` ${path} is stale and is not needed: empty it, start it with --bootstrap to join as a new node, and run glyn-node members remove ${peerId}.`,
   )
-  return `Nothing was changed: every group has its majority.${advice.join('')}`
+  return `Nothing was changed: every group has a quorum.${advice.join('')}`
 }
 
 function doneText({ groups, lost }: RecoveryPlan): string {
   const count = groups.filter(({ action }) => action !== 'keep').length
-  const removed = lost.length === 0 ? '' : ` ${lost.map(({ name }) => name).join(', ')} can never come back.`
-  return `Recovered ${count} of ${groups.length} groups. Start the nodes that are left as always.${removed} Queries build their read models again.`
+  const removed =
+    lost.length === 0
+      ? ''
+      : ` ${lost.map(({ name }) => name).join(', ')} cannot rejoin with the same identity.`
+  return `Recovered ${count} of ${groups.length} groups. Start the surviving nodes as usual.${removed} Queries will rebuild their read models.`
 }

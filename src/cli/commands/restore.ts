@@ -23,16 +23,27 @@ import { untilStopped } from '../stopping.ts'
 const examples = `
 Examples:
   $ glyn-node restore bank.backup --data-dir ./new
-  $ glyn-node restore file:///mnt/archive --data-dir ./new                          the newest restore point
-  $ glyn-node restore file:///mnt/archive --data-dir ./new --at 2026-12-24T08:00    the last one before that moment (UTC)
-  $ glyn-node restore file:///mnt/archive --data-dir ./new --at 2026-12-24T08:00 --undelete account/acc-1
   $ ssh vault 'cat bank.backup' | glyn-node restore - --data-dir ./new
-  $ glyn-node start --topic bank_events --data-dir ./new
 
-The directory must be empty or not exist. It becomes the data directory of a new cluster with one node, and every event keeps
-its position. Add nodes with \`glyn-node start --bootstrap\`. Stop the old cluster permanently before clients use the new
-one, because the two know nothing of each other.
-No node starts on the directory of an interrupted restore; run the restore again. See docs/restore.md.`
+  # Restore the newest restore point of an archive
+  $ glyn-node restore file:///mnt/archive --data-dir ./new
+
+  # Restore the last restore point before a time (UTC)
+  $ glyn-node restore file:///mnt/archive --data-dir ./new --at 2026-12-24T08:00
+
+  # Also bring back an aggregate that was deleted after that time
+  $ glyn-node restore file:///mnt/archive --data-dir ./new --at 2026-12-24T08:00 --undelete account/acc-1
+
+The directory must be empty or not exist. It becomes the data directory of a new
+cluster with one node, and every event keeps its position. The output ends with
+the command that starts the node. Add more nodes with
+\`glyn-node start --bootstrap\`.
+
+WARNING: Stop the old cluster permanently before clients use the new one,
+because the two are independent.
+
+No node starts on the directory of an interrupted restore, so run the restore
+again. See docs/restore.md.`
 
 interface RestoreFlags extends ArchivedFlags {
   readonly dataDir: string
@@ -51,25 +62,31 @@ interface Report extends RestoreSummary {
 
 export function createRestoreCommand({ io }: CommandContext): Command {
   return new Command('restore')
-    .description('Makes a new data directory from a backup or an archive.')
-    .argument('<file>', 'the backup; - for stdin; or an archive: file:///mnt/archive, s3://bucket/prefix')
-    .requiredOption('--data-dir <dir>', 'the directory to make')
-    .option('--at <time>', 'of an archive: as it was then (default: the newest restore point)')
-    .option('--cluster <id>', 'of an archive: which cluster, if it has several')
+    .description('Creates a new data directory from a backup or an archive.')
+    .argument(
+      '<file>',
+      'a backup file, - for stdin, or an archive such as file:///mnt/archive or s3://bucket/prefix',
+    )
+    .requiredOption('--data-dir <dir>', 'the data directory to create')
     .option(
-      '--keys <place>',
-      'also restores the encryption keys from this location (the --keys-to of the cluster)',
+      '--at <time>',
+      'with an archive: restore the cluster as of this time (default: the newest restore point)',
+    )
+    .option('--cluster <id>', 'with an archive: the cluster to read, if it has several')
+    .option(
+      '--keys <location>',
+      'also restore the encryption keys from this location (the --keys-to of the cluster)',
     )
     .option(
       '--undelete <type/id>',
-      'of an archive: also restores this aggregate, which was deleted after --at; repeat it for more',
+      'with an archive: also restore this aggregate, which was deleted after --at; repeatable',
       (text: string, before: readonly AggregateKey[] = []) => [...before, parseAggregate(text)],
     )
     .option(
       '--skip-damaged',
-      'restores what is intact, lists what is lost, and quarantines the affected aggregates',
+      'restore what is intact, list what is lost, and quarantine the affected aggregates',
     )
-    .option('--json', 'one JSON object')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
     .action(async (file: string, flags: RestoreFlags) => {
       const progress = createReadProgress(io, 'restore', { isJson: flags.json })

@@ -5,21 +5,29 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node status                 which are stopped, and what was lost
-  $ glyn-node resume-reactions       all, on every node
+  # See which reactions have stopped, and what was lost
+  $ glyn-node status
 
-A shared store that fails over to a standby that lagged, or is restored from an older backup, loses its newest events. Handlers
-and processes may have acted on them, so they stop. They go on with the first event after the loss, and maybe some before it
-once more. A new event can have the id, and so the idempotency key, of a lost one: what knows that key outside may ignore it.`
+  # Resume all of them, on every node
+  $ glyn-node resume-reactions
+
+A shared store loses its newest events if it fails over to a lagging standby, or
+is restored from an older backup. Handlers and processes stop, because they may
+have acted on those events. They resume at the first event after the loss, and
+may receive some earlier events again.
+
+WARNING: A new event can have the id, and therefore the idempotency key, of a
+lost one. An outside service that knows the key may ignore the new call. See
+docs/stores.md#when-the-database-loses-events.`
 
 export function createResumeReactionsCommand({ io }: CommandContext): Command {
   const command = new Command('resume-reactions')
-    .description('Lets handlers and processes go on, on all nodes, after a shared store has lost events.')
-    .option('--json', 'JSON for programs')
+    .description('Resumes handlers and processes on all nodes, after a shared store has lost events.')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(async (flags: TargetFlags & { readonly json?: boolean }) => {
     await withControlClient(io, flags, client => client.resumeReactions())
     if (flags.json === true) return await writeJson(io.stdout, { resumed: true })
-    await writeLine(io.stdout, 'handlers and processes go on within seconds')
+    await writeLine(io.stdout, 'handlers and processes will resume within seconds')
   })
 }

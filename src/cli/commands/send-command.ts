@@ -20,17 +20,27 @@ Examples:
   $ glyn-node send-command bank_account acc-1 OpenAccount
   $ glyn-node send-command bank_account acc-1 DepositMoney amount:=100
   $ glyn-node send-command bank_account acc-1 DepositMoney --data '{"amount":100}' --metadata user=ann
-  $ echo '{"amount":100}' | glyn-node send-command bank_account acc-1 DepositMoney --data -
-  $ glyn-node send-command bank_account acc-1 WithDrawMoney amount:=5 --id 0192f0c1-… --retry    after no answer: done once
-  $ glyn-node send-command bank_account acc-1 CloseAccount --expected-sequence 7    only if nothing has happened since
-  $ glyn-node send-command bank_account acc-1 DepositMoney amount:=1 --peer /ip4/10.0.0.1/tcp/4001/p2p/12D3Koo…
+
+  # Retry after a timeout; the command takes effect at most once
+  $ glyn-node send-command bank_account acc-1 WithDrawMoney amount:=5 --id 0192f0c1-… --retry
+
+  # Send a command only if the aggregate has not changed
+  $ glyn-node send-command bank_account acc-1 CloseAccount --expected-sequence 7
+
+  # Spread a batch over two nodes, and fail over between them
   $ glyn-node send-command --batch deposits.ndjson --data-dir a --data-dir b
 
-key=text gives a text, key:=json a number, a boolean, a list, an object.
-A line of a batch: {"type":"bank_account","id":"acc-1","command":"DepositMoney","data":{"amount":1}}, and, if you like,
-"commandId", "expectedSequence", "unless", "after" and "metadata". Commands of one aggregate are sent in the order of their lines. Several --data-dir or --url
-share the work, and stand in for each other when one does not answer.
-Exits 0 when accepted, 3 when rejected by the domain, 4 when it is unavailable: send it again with its --id and --retry.`
+key=text passes a string, and key:=json any JSON value.
+
+Each line of a batch is one command:
+  {"type":"bank_account","id":"acc-1","command":"DepositMoney","data":{"amount":1}}
+
+A line may also have "commandId", "expectedSequence", "unless", "after" and
+"metadata". The commands of one aggregate are sent in the order of their lines.
+See docs/commands.md.
+
+Exit code: 0 if accepted, 3 if the aggregate rejects the command, 4 if the
+cluster is unavailable. After 4, resend the command with its --id and --retry.`
 
 const defaultTimeoutMs = 10_000
 const rejectedExitCode = 3
@@ -38,19 +48,21 @@ const rejectedExitCode = 3
 export function createSendCommandCommand(context: CommandContext): Command {
   const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]
   const command = new Command('send-command')
-    .description('Sends a command to an aggregate and shows the outcome; with --batch, many commands.')
-    .argument('[type]', 'the type of the aggregate, such as bank_account')
-    .argument('[id]', 'its id')
+    .description(
+      'Sends a command to an aggregate, and prints the outcome. With --batch, it sends a file of commands.',
+    )
+    .argument('[type]', 'the aggregate type, such as bank_account')
+    .argument('[id]', 'the aggregate id')
     .argument('[command]', 'the name of the command, such as DepositMoney')
     .argument('[pairs...]', 'the data of the command: key=text, or key:=json')
     .option('--data <json>', 'the data as JSON, @file, or - for stdin')
   addFlags(command, executeOptions)
   command
-    .option('--metadata <key=text>', 'travels with the command into its events; several times', collect)
-    .option('--timeout <duration>', 'how long to try (default: 10s, in a batch 60s for each command)')
-    .option('--batch <file>', 'commands from a file of JSON lines, or - for stdin')
-    .option('--concurrency <count>', 'in a batch: commands under way at once (default: 256)')
-    .option('--json', 'the outcome as one JSON object; in a batch one on each line, and a summary')
+    .option('--metadata <key=text>', 'metadata to store with the events of the command; repeatable', collect)
+    .option('--timeout <duration>', 'how long to keep retrying (default: 10s, or 60s per command in a batch)')
+    .option('--batch <file>', 'send the commands in this file of JSON lines, or - for stdin')
+    .option('--concurrency <count>', 'with --batch: the maximum number of commands in flight (default: 256)')
+    .option('--json', 'print the outcome as JSON; with --batch, one line per command and a summary')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (
@@ -68,7 +80,7 @@ export function createSendCommandCommand(context: CommandContext): Command {
           const names = ['<type>', '--data', ...flagsOf(ofOne).map(({ flag }) => flag.long)]
           throw new GlynError(
             'INVALID_ARGUMENT',
-            `--batch stands for all commands; it goes with none of ${names.join(', ')}`,
+            `--batch reads the commands from its file, and cannot be combined with ${names.join(', ')}`,
           )
         }
         const { sendBatch } = await import('../send-batch.ts')
@@ -108,7 +120,7 @@ async function sendOne(
   if (retry && options.commandId === undefined) {
     throw new GlynError(
       'INVALID_ARGUMENT',
-      '--retry is given and --id is missing; allowed: with the --id of the command that had no answer',
+      '--retry needs --id. Pass the id of the command that got no answer',
     )
   }
   let outcome: Outcome | null = null
@@ -116,7 +128,7 @@ async function sendOne(
   const onRetry = (error: Error): void => {
     if (hasWarned || flags.json === true || io.stderr.isTTY !== true) return
     hasWarned = true
-    void writeLine(io.stderr, `trying for ${timeoutMs / 1000} s: ${showText(error.message)}`)
+    void writeLine(io.stderr, `retrying for up to ${timeoutMs / 1000} s: ${showText(error.message)}`)
   }
   const send = async (client: PeerClient): Promise<void> => {
     const value = { ...options, commandId, retry, metadata, timeoutMs }
@@ -152,7 +164,7 @@ async function printOutcome(io: Io, outcome: Outcome): Promise<void> {
     return
   }
   const { aggregate, sequence, replicas, replayed, token, events, commandId } = outcome
-  const again = replayed ? ', decided before' : ''
+  const again = replayed ? ', replayed from an earlier attempt' : ''
   const head = `${paint('green', 'accepted')} ${aggregateName(aggregate)} is at sequence ${sequence}`
   await writeLine(io.stdout, `${head}, on ${replicas} ${replicas === 1 ? 'replica' : 'replicas'}${again}`)
   for (const event of events) {

@@ -13,10 +13,16 @@ const examples = `
 Examples:
   $ glyn-node settings
   $ glyn-node settings replicas=5
-  $ glyn-node settings replace-after=1h      before a long maintenance; 0: never
 
-replicas: how many nodes vote in each partition at most. Replicas move to where they are wanted then, while commands go on.
-replace-after: how long a member may be missing before others take its replicas, where there are more nodes than replicas.`
+  # Before a long maintenance
+  $ glyn-node settings replace-after=1h
+
+replicas is the maximum number of voters per partition. After a change, replicas
+move while commands continue.
+
+replace-after is how long a member may be down before its replicas move to other
+nodes, if there are more nodes than replicas. 0 means never. See
+docs/operations.md.`
 
 const change: Readonly<Record<string, (value: string) => Partial<SharedSettings>>> = {
   replicas: value => ({ replicas: parseSetting('replicas', value) }),
@@ -25,9 +31,9 @@ const change: Readonly<Record<string, (value: string) => Partial<SharedSettings>
 
 export function createSettingsCommand({ io }: CommandContext): Command {
   const command = new Command('settings')
-    .description('Shows what all members of the cluster share, or changes it.')
+    .description('Shows or changes the cluster-wide settings.')
     .argument('[name=value...]', 'replicas=<count>, replace-after=<time>')
-    .option('--json', 'one JSON object')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(
     async (pairs: readonly string[], flags: TargetFlags & { readonly json?: boolean }) => {
@@ -57,7 +63,7 @@ async function warn(
   if (lost === null) return
   await writeWarning(io, lost)
   if (!(await isNotStopped(io, 'This lowers the number of replicas', { isJson })))
-    throw new GlynError('INVALID_ARGUMENT', 'nothing was changed: the answer was not yes')
+    throw new GlynError('INVALID_ARGUMENT', 'nothing was changed, because you did not confirm')
 }
 
 function parseChange(text: string): Partial<SharedSettings> {
@@ -67,6 +73,6 @@ function parseChange(text: string): Partial<SharedSettings> {
   const allowed = Object.keys(change).map(name => `${name}=<value>`)
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${JSON.stringify(text)} changes nothing; allowed: ${allowed.join(', ')}`,
+    `${JSON.stringify(text)} is not a cluster setting; allowed: ${allowed.join(', ')}`,
   )
 }

@@ -12,12 +12,14 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node snapshot bank_account acc-1              the snapshot that its leader has
-  $ glyn-node snapshot bank_account acc-1 --json
-  $ glyn-node snapshot rebuild bank_account            all of them, again, from the first event
-  $ glyn-node snapshot rebuild bank_account acc-1
+  $ glyn-node snapshot bank_account acc-1
 
-A snapshot is a cache: the events are the truth. Exits 5 for an aggregate without a snapshot.`
+  # Rebuild all snapshots of a type from the first event
+  $ glyn-node snapshot rebuild bank_account
+
+A snapshot is only a cache of the events. See docs/snapshots.md.
+
+Exit code: 5 if the aggregate has no snapshot.`
 
 interface SnapshotFlags extends TargetFlags {
   readonly timeout: string
@@ -27,11 +29,11 @@ interface SnapshotFlags extends TargetFlags {
 export function createSnapshotCommand(context: CommandContext): Command {
   const { io } = context
   const command = new Command('snapshot')
-    .description('Shows the snapshot of an aggregate; makes snapshots again.')
-    .argument('<type>', 'the type of the aggregate, such as bank_account')
-    .argument('<id>', 'its id')
-    .option('--timeout <duration>', 'how long to try', '10s')
-    .option('--json', 'one JSON object')
+    .description('Shows the snapshot that the leader has of an aggregate, or rebuilds snapshots.')
+    .argument('<type>', 'the aggregate type, such as bank_account')
+    .argument('<id>', 'the aggregate id')
+    .option('--timeout <duration>', 'how long to keep retrying', '10s')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   addTargetOptions(command).action(async (type: string, id: string, flags: SnapshotFlags) => {
     const timeoutMs = parseDuration('--timeout', flags.timeout)
@@ -50,7 +52,7 @@ export function createSnapshotCommand(context: CommandContext): Command {
       if (!isCurrent)
         await writeLine(
           io.stdout,
-          paint('yellow', `ignored: made by other code (${definition}) than what is loaded`),
+          paint('yellow', `ignored: it was written by a different version of the code (${definition})`),
         )
       await writeLine(io.stdout, JSON.stringify(snapshot.state, null, 2))
     })
@@ -62,26 +64,33 @@ export function createSnapshotCommand(context: CommandContext): Command {
 
 const snapshotRebuildExamples = `
 Examples:
-  $ glyn-node snapshot rebuild bank_account            every aggregate that has a snapshot, or is due for one
   $ glyn-node snapshot rebuild bank_account acc-1
 
-Each is replayed from its first event on the node that leads it, at half of its pace at most; commands go on. A state that
-is not what the events say is reported: \`apply\` was not pure, or a package that it uses has changed.
-Ctrl-C ends it after the aggregate at work. Exits 1 when a snapshot could not be made or differed.`
+  # Rebuild every aggregate that has a snapshot, or is due for one
+  $ glyn-node snapshot rebuild bank_account
+
+The leader replays each aggregate from its first event, at no more than half
+speed, while commands continue. A state that differs from the replay is
+reported. It means that \`apply\` was not pure, or that a package it uses has
+changed. Ctrl-C stops after the current aggregate.
+
+Exit code: 1 if a snapshot differed or could not be rebuilt.`
 
 type RebuildFlags = TargetFlags & { readonly json?: boolean }
 
 function createSnapshotRebuildCommand({ io, setExitCode }: CommandContext): Command {
   return new Command('rebuild')
-    .description('Makes snapshots again from the first event, and compares them with what they were.')
-    .argument('<type>', 'the type of the aggregates, such as bank_account')
-    .argument('[id]', 'one of them; all when left out')
+    .description('Rebuilds snapshots from the first event, and compares them with the previous ones.')
+    .argument('<type>', 'the aggregate type, such as bank_account')
+    .argument('[id]', 'the aggregate id (default: all aggregates of the type)')
     .addHelpText('after', snapshotRebuildExamples)
     .action(async (type: string, id: string | undefined, _: object, command: Command) => {
       const flags = command.optsWithGlobals<RebuildFlags>()
       const stop = new AbortController()
       const unsubscribe = io.onStopSignal(signal =>
-        stop.abort(new GlynError('UNAVAILABLE', `stopped by ${signal}; what was made again stays`)),
+        stop.abort(
+          new GlynError('UNAVAILABLE', `stopped by ${signal}; the snapshots rebuilt so far are kept`),
+        ),
       )
       const report = createReport(io, flags.json === true)
       try {
@@ -116,14 +125,17 @@ async function printSummary(io: Io, type: string, summary: SnapshotRebuildSummar
     const what = where === 'snapshot' ? 'its snapshot' : 'its state in memory'
     await writeLine(
       io.stdout,
-      `${paint('yellow', 'differs')}  ${nameOf(aggregate)}, sequence ${sequence}: ${what} was ${found}, its events say ${replayed}`,
+      `${paint('yellow', 'differs')}  ${nameOf(aggregate)}, sequence ${sequence}: ${what} was ${found}, but its events give ${replayed}`,
     )
   }
-  const left = [failed > 0 ? `${failed} failed` : '', busy > 0 ? `${busy} were at work all the time` : '']
+  const left = [
+    failed > 0 ? `${failed} failed` : '',
+    busy > 0 ? `${busy} skipped because they were busy` : '',
+  ]
   const parts = [
-    `${rebuilt} snapshot${rebuilt === 1 ? '' : 's'} made again`,
+    `${rebuilt} snapshot${rebuilt === 1 ? '' : 's'} rebuilt`,
     ...left.filter(text => text !== ''),
-    differencesTotal === 0 ? 'all as the events say' : `${differencesTotal} differed, and are corrected`,
+    differencesTotal === 0 ? 'no differences' : `${differencesTotal} differed and were corrected`,
   ]
   await writeLine(io.stdout, parts.join(', '))
 }

@@ -17,17 +17,24 @@ const examples = `
 Examples:
   $ glyn-node sql balance 'select * from balance order by amount desc limit 3'
   $ glyn-node sql balance 'select amount from balance where id = :id' id=acc-1 --json
-  $ glyn-node sql balance 'select name, sql from sqlite_schema'          its tables
-  $ glyn-node sql balance 'select * from glyn_checkpoint' --csv          how far it is, by partition
+
+  # List the tables of a read model
+  $ glyn-node sql balance 'select name, sql from sqlite_schema'
+
+  # Show its checkpoint for each partition
+  $ glyn-node sql balance 'select * from glyn_checkpoint' --csv
+
+  # Query the history
   $ glyn-node sql --events 'select event_type, count(*) from events group by 1'
   $ glyn-node sql --events "select sum(data ->> 'amount') from events" --type bank_account --since 2026-03-01
 
-It runs in a process of its own, which can only read. :name in the statement takes the value of name=text or name:=json.
---json gives an integer beyond 2^53 as text, and a blob as {"base64":"…"}.
+The statement runs in a separate, read-only OS process. --json prints an integer
+beyond 2^53 as a string, and a blob as {"base64":"…"}.
 
---events copies the history into a private temporary file first. Its table \`events\` has the columns aggregate_type,
-aggregate_id, sequence, event_type, version, time, data, metadata, command_id, log_partition and log_index.
-See docs/history-sql.md.`
+--events first copies the history into a private temporary file. Its table
+\`events\` has the columns aggregate_type, aggregate_id, sequence, event_type,
+version, time, data, metadata, command_id, log_partition and log_index. See
+docs/history-sql.md.`
 
 interface SqlFlags extends HistoryFlags {
   readonly events?: boolean
@@ -41,18 +48,21 @@ interface SqlFlags extends HistoryFlags {
 
 export function createSqlCommand({ io }: CommandContext): Command {
   const command = new Command('sql')
-    .description("Reads a query's read model, or the history, with SQL: one select, nothing is ever written.")
+    .description("Runs one read-only SELECT statement on a query's read model, or on the history.")
     .usage('[options] (<query> | --events) <statement> [parameters...]')
     .argument('[query]', 'the name of the query; omit it with --events')
-    .argument('[statement]', 'one select')
-    .argument('[parameters...]', 'for :name in the statement: name=text, or name:=json')
+    .argument('[statement]', 'one SELECT statement')
+    .argument('[parameters...]', 'the values for :name in the statement: name=text, or name:=json')
     .option('--events', 'read the table `events`, a temporary copy of the history, instead of a read model')
-    .option('--limit <rows>', 'rows at most', String(sqlLimits.rowsDefault))
-    .option('--timeout <duration>', 'the statement is ended after it', '10s')
-    .option('--after <token>', 'wait until the query has seen this position; now for all commands so far')
-    .option('--partial', 'answer even if the read model is still being built, and so lacks events')
-    .option('--json', 'one object: columns, rows, truncated')
-    .option('--csv', 'comma-separated, with the names of the columns first')
+    .option('--limit <rows>', 'the maximum number of rows', String(sqlLimits.rowsDefault))
+    .option('--timeout <duration>', 'cancel the statement after this time', '10s')
+    .option(
+      '--after <token>',
+      'wait until the query has reached this position token, or "now" for all acknowledged commands',
+    )
+    .option('--partial', 'answer even if the read model is still being built and lacks events')
+    .option('--json', 'print one JSON object with columns, rows and truncated')
+    .option('--csv', 'print CSV with a header row')
     .addHelpText('after', examples)
   addTargetOptions(command).optionsGroup('Options with --events:')
   addHistoryOptions(command)
@@ -95,7 +105,7 @@ const readModelOnly = ['after', 'partial'] as const
 
 function checkFlags(flags: SqlFlags): void {
   if (flags.json === true && flags.csv === true) {
-    throw new GlynError('INVALID_ARGUMENT', '--json and --csv are both given; allowed: one of them')
+    throw new GlynError('INVALID_ARGUMENT', '--json and --csv cannot be combined. Choose one of them')
   }
   const misplaced = (flags.events === true ? readModelOnly : historyOnly).find(
     name => flags[name] !== undefined,
@@ -158,8 +168,10 @@ async function printAnswer(io: Io, flags: SqlFlags, answer: SqlAnswer, limit: nu
 
 function explainTruncated({ rows }: SqlAnswer, limit: number): string {
   const why =
-    rows.length < limit ? `an answer holds ${sqlLimits.bytesMax / 1024 / 1024} MiB` : '--limit asks for more'
-  return `there are more rows than these ${rows.length}; ${why}`
+    rows.length < limit
+      ? `a result is limited to ${sqlLimits.bytesMax / 1024 / 1024} MiB`
+      : 'raise --limit to see more'
+  return `only the first ${rows.length} rows are shown; ${why}`
 }
 
 function toTable(io: Io, { columns, rows }: SqlAnswer): string {

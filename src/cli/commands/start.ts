@@ -14,6 +14,7 @@ import {
   nodeSettingNames,
   optionsFromSettings,
 } from '../../options/node-settings.ts'
+import { settingGroups } from '../../options/option-table.ts'
 import { installResolveHook } from '../../plugin/resolve-hook.ts'
 import { type ServedNode, serveNode } from '../../server/serve-node.ts'
 import type { TlsFiles } from '../../server/tls-files.ts'
@@ -26,25 +27,42 @@ import { createStderrLog } from '../stderr-log.ts'
 
 const examples = `
 Examples:
+  # Start a single node
   $ glyn-node start --topic bank_events
-  $ glyn-node start --topic bank_events --data-dir ./node-2 --bootstrap 127.0.0.1:4001
-  $ glyn-node start --topic bank_events --listen /ip4/0.0.0.0/tcp/4001 --secret-file swarm.key --bootstrap nodes:4001 --expect 3
-  $ glyn-node start --topic bank_events --listen /ip4/0.0.0.0/tcp/4001 --secret-file swarm.key --http 127.0.0.1:8080
-  $ GLYN_STORE=postgres://bank:secret@db.example/bank glyn-node start --topic bank_events
-  $ GLYN_TOPIC=bank_events glyn-node start --json 2> node.log
 
-Without --bootstrap and --expect an empty data folder becomes a new cluster of one node. With --bootstrap the node joins, and keeps
-trying. With --expect 3 on each of three empty nodes they form one cluster; the same command serves all of them, and every restart.
-A folder that belongs to a cluster comes back to it. Stop it with Ctrl-C or SIGTERM: it hands over what it leads first.`
+  # Join a cluster through one of its members
+  $ glyn-node start --topic bank_events --data-dir ./node-2 --bootstrap 127.0.0.1:4001
+
+  # Form a cluster of three machines; use this command on each, and for restarts
+  $ glyn-node start --topic bank_events --listen /ip4/0.0.0.0/tcp/4001 --secret-file swarm.key --bootstrap nodes:4001 --expect 3
+
+  # Serve the HTTP API and the dashboard
+  $ glyn-node start --topic bank_events --http 127.0.0.1:8080
+
+  # Store the events in PostgreSQL
+  $ GLYN_STORE=postgres://bank:secret@db.example/bank glyn-node start --topic bank_events
+
+With an empty data directory, the node forms a new cluster, unless you pass
+--bootstrap or --expect. With --bootstrap, it retries until it has joined. A
+data directory that belongs to a cluster always rejoins that cluster.
+
+Stop the node with Ctrl-C or SIGTERM. It transfers its leaderships first.
+
+You can also set these options as GLYN_* variables or in glyn.yaml. See
+docs/settings.md.`
 
 const devExamples = `
 Examples:
   $ glyn-node dev
   $ glyn-node dev --http 127.0.0.1:8080
-  $ glyn-node dev --store memory                 begins empty each time
 
-As \`start\`, and files in config/aggregates, handlers and processes count as soon as they are saved; those in queries always do. An
-aggregate whose code has changed is made anew from its events: what does not fit them is printed, with the file and the line.`
+  # Start with an empty history each time
+  $ glyn-node dev --store memory
+
+\`dev\` takes the same options as \`start\`. It also reloads aggregates, handlers and
+processes when you save their files. Queries are always reloaded. Aggregates
+whose code has changed are replayed, and an event that the new code cannot read
+is reported with the file and the line.`
 
 /** The terminal and npx may both forward one Ctrl-C, so a second signal within this time is a duplicate. */
 const sameSignalMs = 1000
@@ -72,14 +90,18 @@ export function createStartCommand(
   ]
   const isDev = name === 'dev'
   const command = new Command(name).description(
-    isDev ? 'Runs a node that takes changed code at once.' : 'Runs a node.',
+    isDev ? 'Runs a node for development, and reloads your code when it changes.' : 'Runs a node.',
   )
-  for (const { usage, description, value } of nodeFlags) {
-    if (value?.isList === true) command.option(usage, description, collect)
-    else command.option(usage, description)
+  for (const heading of settingGroups) {
+    command.optionsGroup(`${heading} options:`)
+    for (const { usage, description, value } of nodeFlags.filter(({ group }) => group === heading)) {
+      if (value?.isList === true) command.option(usage, description, collect)
+      else command.option(usage, description)
+    }
   }
   return command
-    .option('--json', 'the ready line as one JSON object')
+    .optionsGroup('Options:')
+    .option('--json', 'print the ready line as JSON')
     .addHelpText('after', isDev ? devExamples : examples)
     .action(async (flags: { readonly json?: boolean }) => {
       const loaded = loadSettings(nodeSettingNames, sourcesOf(io, flags))
@@ -106,11 +128,11 @@ async function runNode(
   const { unknownVariables, notes } = run.loaded
   for (const note of notes) log.warn({}, note)
   if (unknownVariables.length > 0)
-    log.warn({ variables: unknownVariables }, 'these variables are no settings of glyn-node, and are ignored')
+    log.warn({ variables: unknownVariables }, 'ignoring GLYN_* variables that are not settings')
   if (configDirectory === null) {
     log.warn(
       {},
-      'there is no config folder here, so there are no aggregates and queries; `glyn-node init` makes one',
+      'no config directory was found, so no aggregates or queries are loaded. Create one with `glyn-node init`, or name one with --config',
     )
   }
   const end = createEnd(io, log)
@@ -166,7 +188,7 @@ async function runNode(
     warnOfIgnoredSettings(log, node, run.loaded).catch((error: unknown) => {
       log.debug(
         { error: String(error) },
-        'node: its settings could not be compared with those of the cluster',
+        'node: could not compare the local settings with those of the cluster',
       )
     })
     return await end.promise
@@ -185,8 +207,7 @@ async function runNode(
 function notifySystemd({ env }: Io, log: Log): void {
   if (env['NOTIFY_SOCKET'] === undefined) return
   execFile('systemd-notify', ['--ready'], { env, timeout: notifyMsMax }, error => {
-    if (error !== null)
-      log.warn({ error: String(error) }, 'systemd could not be told that this node is ready')
+    if (error !== null) log.warn({ error: String(error) }, 'could not notify systemd that this node is ready')
   })
 }
 
@@ -288,7 +309,7 @@ function createEnd(io: Io, log: Log): End {
       stop.abort(new GlynError('SHUTTING_DOWN', `stopped by ${signal}`))
       settle.resolve(0)
     } else if (now - firstAt > sameSignalMs) {
-      log.warn({}, `stopping at once, because of a second ${signal}; what was acknowledged is on disk`)
+      log.warn({}, `exiting immediately after a second ${signal}; acknowledged commands are safe on disk`)
       exitProcess(1)
     }
   })
@@ -344,10 +365,10 @@ function guardProcess(log: Log, fail: (error: unknown) => void): () => void {
   const guard = (error: unknown): void => {
     const fields = { error: String(error), stack: error instanceof Error ? error.stack : undefined }
     if (isBrokenStream(error)) {
-      log.warn(fields, 'mesh: a stream broke while it was written to; its connection is made anew')
+      log.warn(fields, 'mesh: a stream broke during a write; reconnecting')
       return
     }
-    log.error(fields, 'node: an error that nobody caught; stopping')
+    log.error(fields, 'node: uncaught exception; stopping')
     fail(error)
   }
   process.on('uncaughtException', guard)

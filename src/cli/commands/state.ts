@@ -10,12 +10,17 @@ import { addPeerOptions, addTargetOptions, type TargetFlags, withAggregateClient
 const examples = `
 Examples:
   $ glyn-node state bank_account acc-1
-  $ glyn-node state bank_account acc-1 --at 3                   after its third event
-  $ glyn-node state bank_account acc-1 --at 2026-03-01T12:00Z   as it was then
   $ glyn-node state bank_account acc-1 --json | jq .state.balance
-  $ glyn-node state bank_account acc-1 --peer /ip4/10.0.0.1/tcp/4001/p2p/12D3Koo…
 
-Shows what every command acknowledged before has done. Exits 5 for an aggregate without events.`
+  # Show the state after the third event
+  $ glyn-node state bank_account acc-1 --at 3
+
+  # Show the state at a point in time
+  $ glyn-node state bank_account acc-1 --at 2026-03-01T12:00Z
+
+The current state includes every command that was acknowledged before the call.
+
+Exit code: 5 if the aggregate has no events.`
 
 interface StateFlags extends TargetFlags {
   readonly timeout: string
@@ -26,14 +31,14 @@ interface StateFlags extends TargetFlags {
 export function createStateCommand({ io }: CommandContext): Command {
   const command = new Command('state')
     .description('Shows the state of an aggregate.')
-    .argument('<type>', 'the type of the aggregate, such as bank_account')
-    .argument('<id>', 'its id')
+    .argument('<type>', 'the aggregate type, such as bank_account')
+    .argument('<id>', 'the aggregate id')
     .option(
-      '--at <place>',
-      'the state as it was: after the event with this sequence, or at this moment (UTC)',
+      '--at <sequence|time>',
+      'show the state after the event with this sequence, or at this time (UTC)',
     )
-    .option('--timeout <duration>', 'how long to try', '10s')
-    .option('--json', 'one JSON object')
+    .option('--timeout <duration>', 'how long to keep retrying', '10s')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (type: string, id: string, flags: StateFlags) => {
@@ -44,7 +49,10 @@ export function createStateCommand({ io }: CommandContext): Command {
           client.loadAggregate(type, id, { timeoutMs, ...(flags.at === undefined ? {} : { at: flags.at }) }),
         )
         if (loaded.sequence === 0) {
-          const then = flags.at === undefined ? 'has no events' : `had no events at ${flags.at}`
+          const then =
+            flags.at === undefined
+              ? 'not found: it has no events. Check the type and the id'
+              : `had no events at ${flags.at}`
           throw new GlynError('ENTITY_NOT_FOUND', `${type} ${JSON.stringify(id)} ${then}`)
         }
         if (flags.json === true) return await writeJson(io.stdout, loaded)

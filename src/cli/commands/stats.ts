@@ -18,18 +18,21 @@ import {
 
 const examples = `
 Examples:
-  $ glyn-node stats                          the node: history on its disk, commands and questions since it runs
-  $ glyn-node stats bank_account acc-1       one aggregate: sequence, size, first and last event, snapshot
+  # Show the size of the node's history, and its counters since it started
+  $ glyn-node stats
   $ glyn-node stats --json | jq '.store.aggregates[] | {type, aggregates, events}'
 
-What rests on the disk are the partitions with a replica on that node.`
+  # Show an aggregate's sequence, size, first and last event, and snapshot
+  $ glyn-node stats bank_account acc-1
+
+The storage figures cover only the partitions with a replica on this node.`
 
 export function createStatsCommand({ io }: CommandContext): Command {
   const command = new Command('stats')
-    .description('Shows what a node has counted, or what the history of an aggregate amounts to.')
-    .argument('[type]', 'of an aggregate, such as bank_account; the node itself when left out')
-    .argument('[id]', 'its id')
-    .option('--json', 'one JSON object')
+    .description('Shows the statistics of a node, or of one aggregate.')
+    .argument('[type]', 'the aggregate type, such as bank_account; omit it for the node')
+    .argument('[id]', 'the aggregate id')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (
@@ -46,7 +49,7 @@ export function createStatsCommand({ io }: CommandContext): Command {
         if (flags.peer !== undefined)
           throw new GlynError(
             'INVALID_ARGUMENT',
-            'with --peer there is no node to count; allowed: stats <type> <id>, or a node named with --data-dir or --url',
+            '--peer works only with stats <type> <id>. For the statistics of a node, name it with --data-dir or --url',
           )
         return await withControlClient(io, flags, async client => {
           const stats = await client.systemStats()
@@ -70,7 +73,7 @@ function ofNode(io: Io, { node, store, commands, queries, mesh, quarantined }: S
   const lines = [
     `node       ${paint('bold', node.name)} ${node.peerId}, up ${node.uptimeSeconds} s, ${inBytes(node.memoryBytes)} of memory`,
     `store      ${formatCount(store.events)} events in ${formatCount(store.entries)} entries of ${store.partitions} partitions, ${inBytes(store.bytes)}, ${formatCount(store.commits)} commits`,
-    `commands   ${formatCount(accepted)} accepted, ${formatCount(rejected)} rejected, ${formatCount(failed)} failed, ${formatCount(replayed)} replayed, ${pending} under way`,
+    `commands   ${formatCount(accepted)} accepted, ${formatCount(rejected)} rejected, ${formatCount(failed)} failed, ${formatCount(replayed)} replayed, ${pending} in flight`,
     `queries    ${queries.running} of ${queries.total} running, ${formatCount(queries.lagMax)} behind; ${formatCount(queries.answered)} questions answered, ${formatCount(queries.failed)} failed`,
     `mesh       ${mesh.connected + 1} of ${mesh.members} members reachable; this node leads ${mesh.leads} partitions`,
     ...(quarantined === 0 ? [] : [paint('red', `quarantine ${quarantined} aggregates`)]),
@@ -100,7 +103,7 @@ function ofAggregate(io: Io, stats: AggregateStats): string {
     pending,
     quarantined,
   } = stats
-  const size = bytes === null ? 'too many to count their bytes' : inBytes(bytes)
+  const size = bytes === null ? 'too many to measure their size' : inBytes(bytes)
   const lines = [
     paint('bold', aggregateName(aggregate)),
     `events     ${formatCount(sequence)}, ${size}`,
@@ -109,7 +112,7 @@ function ofAggregate(io: Io, stats: AggregateStats): string {
     `snapshot   ${
       snapshot === null
         ? 'none'
-        : `sequence ${snapshot.sequence}, ${inBytes(snapshot.bytes)}, ${snapshot.time}${snapshot.isCurrent ? '' : ', ignored: made by other code'}`
+        : `sequence ${snapshot.sequence}, ${inBytes(snapshot.bytes)}, ${snapshot.time}${snapshot.isCurrent ? '' : ', ignored: written by a different version of the code'}`
     }`,
     `pending    ${pending} command${pending === 1 ? '' : 's'}`,
     `leader     ${leader.name} ${leader.peerId}, partition ${position.partition}`,

@@ -21,8 +21,8 @@ Examples:
 
 export function createStatusCommand({ io }: CommandContext): Command {
   const command = new Command('status')
-    .description('Shows the node, its cluster, queries, handlers and processes, and what is wrong with them.')
-    .option('--json', 'one JSON object')
+    .description('Shows the node, its cluster, queries, handlers and processes, and any problems.')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (flags: TargetFlags & { readonly json?: boolean }) => {
@@ -107,7 +107,7 @@ function formatStore({ store }: NodeStatus): string {
   const shared = store.type === 'shared' ? ', shared by all nodes' : ''
   const saved = Math.round((store.savesBytes ?? 0) / 1024 ** 2)
   const advice =
-    saved === 0 ? '' : `; --compress-after 1000000 would leave about ${saved} MiB of it to new events`
+    saved === 0 ? '' : `; --compress-after 1000000 would free about ${saved} MiB of it for new events`
   return `store      ${store.location}${shared}${advice}\n`
 }
 
@@ -132,7 +132,7 @@ function formatArchive({ archive }: NodeStatus): string {
   const progress =
     copying === null ? '' : `, ${Math.floor((100 * copying.done) / copying.total)} % of the rest copied`
   const old =
-    left === undefined ? '' : `; the events of ${left.entries} old entries of this node rest there only`
+    left === undefined ? '' : `; this node has offloaded the events of ${left.entries} old entries to it`
   return `archive    ${location}: ${point}${progress}${old}${problem === null ? '' : `; ${problem}`}\n`
 }
 
@@ -167,13 +167,13 @@ function formatZones({ cluster: { zones = [] } }: NodeStatus): string {
 function formatUpgrade({ cluster, members }: NodeStatus): string {
   const leftMs = cluster.levelRisesInMs ?? null
   if (leftMs !== null)
-    return `upgrade    all members run the new release, and can go back for ${formatDuration(leftMs)}; until then, what is new in it is refused\n`
+    return `upgrade    all members run the new release, and can be rolled back for ${formatDuration(leftMs)}; until then, features that need the new release are refused\n`
   const present = members.filter(({ state }) => state !== 'removed')
   const newest = Math.max(...present.map(levelOf))
   const older = present.filter(member => levelOf(member) < newest)
   if (older.length === 0 || levelOf(cluster) >= newest) return ''
   const names = older.map(({ name }) => name).join(', ')
-  return `upgrade    still on the older release: ${names}; every member can go back to it\n`
+  return `upgrade    still on the older release: ${names}; every member can still be rolled back to it\n`
 }
 
 function formatMembers(io: Io, status: NodeStatus, names: ReadonlyMap<string, string>): string {

@@ -9,18 +9,25 @@ import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } 
 const examples = `
 Examples:
   $ glyn-node story order o-300
-  $ glyn-node story order/o-300/2                # the event number 2 of that order, and what belongs to it
-  $ glyn-node story 01a2b3c4-…                   # a command, or a correlation id
-  $ glyn-node story order o-300 --json | jq '.boxes[] | {time, title}'`
+  $ glyn-node story order o-300 --json | jq '.boxes[] | {time, title}'
+
+  # Trace the second event of that order
+  $ glyn-node story order/o-300/2
+
+  # Trace a command id or a correlation id
+  $ glyn-node story 01a2b3c4-…`
 
 export function createStoryCommand({ io }: CommandContext): Command {
   const command = new Command('story')
     .description(
-      'Tells what became of an aggregate, an event or a command: what led to what, and what comes next.',
+      'Traces an aggregate, an event or a command through its causes, its effects and its pending timers.',
     )
-    .argument('<type>', 'the type of an aggregate; or the id of an event, a command or a correlation, alone')
-    .argument('[id]', 'the id of the aggregate')
-    .option('--json', 'one JSON object')
+    .argument(
+      '<type>',
+      'the aggregate type; or, as the only argument, an event id, command id or correlation id',
+    )
+    .argument('[id]', 'the aggregate id')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (type: string, id: string | undefined, flags: TargetFlags & { readonly json?: boolean }) => {
@@ -74,7 +81,7 @@ function linesOf(
     }),
     ...timers.map(({ name, due, state, commands: later }) => {
       const what = later.map(({ aggregate, command }) => `${command} ${aggregateName(aggregate)}`).join(', ')
-      const when = { waits: `at ${clockTime(due)}`, fired: 'ran out', cancelled: 'was cancelled' }[state]
+      const when = { waits: `at ${clockTime(due)}`, fired: 'fired', cancelled: 'was cancelled' }[state]
       return paint(
         state === 'waits' ? 'yellow' : 'dim',
         showText(`timer ${name} ${when}: ${what || askedAgain}`),
@@ -83,7 +90,7 @@ function linesOf(
     ...(reason === null ? [] : [paint('red', `failed: ${showText(reason)}`)]),
     ...(isEnd ? [paint('green', 'finished')] : []),
   ]
-  return [paint('dim', `told of ${showText(title)}`), ...decided]
+  return [paint('dim', `received ${showText(title)}`), ...decided]
 }
 
 /** Formats an offset as `+0.7 s` or `+3 min 1 s`. */

@@ -11,7 +11,8 @@ Examples:
   $ glyn-node subscribers
   $ glyn-node subscribers --json | jq '.[] | select(.state == "unknown").name'
 
-Asks every member. One that does not answer in time is listed as unknown: it may run queries all the same.`
+A member that does not answer in time is listed as unknown. It may still be
+running queries.`
 
 interface SubscribersFlags extends TargetFlags {
   readonly timeout: string
@@ -22,7 +23,7 @@ export function createSubscribersCommand({ io }: CommandContext): Command {
   const command = new Command('subscribers')
     .description('Shows which nodes run which queries.')
     .option('--timeout <duration>', 'how long to wait for each node', '2s')
-    .option('--json', 'one JSON array')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(async (flags: SubscribersFlags) => {
     const timeoutMs = parseDuration('--timeout', flags.timeout)

@@ -16,36 +16,46 @@ Examples:
   $ glyn-node token revoke billing
   $ glyn-node token list
 
-A caller sends its token as "authorization: Bearer <token>"; glyn-node takes it from GLYN_HTTP_TOKEN or --http-token-file. All
-members know a new token at once, and refuse one that is revoked.
+A client sends its access token as "authorization: Bearer <token>". The CLI
+reads it from GLYN_HTTP_TOKEN or --http-token-file. Creating or revoking a token
+takes effect on all members.
 
-Rights: a verb, and what it is about. * stands for any characters; what is left out may be anything.
-  execute <type>/<id> <command>   send commands              publish <type>      send messages to queries
-  load <type>/<id>                read states                metrics             read /metrics
-  events <type>/<id>              read and follow events     status              see how the cluster is
-  append <type>/<id>              store given events         operate             change the cluster, queries, consumers
-  query <name> <question>         ask queries                forget              erase personal data
-  sql <name>                      read read models with SQL  *                   everything, tokens included
-  consume <name>                  work for a consumer        delete <type>/<id>  delete aggregates`
+A permission is a verb, optionally followed by what it applies to. * matches any
+characters, and an omitted part matches everything. See docs/access.md.
+
+  execute <type>/<id> <command>  send commands
+  load <type>/<id>               read states
+  events <type>/<id>             read and follow events
+  append <type>/<id>             append events directly
+  delete <type>/<id>             delete aggregates
+  query <name> <question>        ask queries
+  sql <name>                     read a read model with SQL
+  consume <name>                 run a worker for a consumer
+  publish <type>                 send messages to queries
+  metrics                        read /metrics
+  status                         read the status of the cluster
+  operate                        change the cluster, queries and consumers
+  forget                         erase personal data
+  *                              everything, including managing tokens`
 
 type TokenFlags = TargetFlags & { readonly json?: boolean }
 
 export function createTokenCommand({ io }: CommandContext): Command {
   const token = new Command('token')
-    .description('Creates, lists and revokes tokens of the HTTP API, each with its own rights.')
-    .option('--json', 'one JSON value')
+    .description('Creates, lists and revokes the access tokens of the HTTP API.')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   addTargetOptions(token)
   const collect = (value: string, before: readonly string[] = []): string[] => [...before, value]
 
   token
     .command('create')
-    .description('Creates a token and prints it. Nobody can see it again.')
-    .argument('<name>', 'who gets it; events of its commands have the name')
-    .requiredOption('--may <right>', "such as 'query balance'; several times", collect)
+    .description('Creates an access token and prints it. It cannot be shown again.')
+    .argument('<name>', 'the name of the client, which is recorded in the events of its commands')
+    .requiredOption('--may <permission>', "a permission, such as 'query balance'; repeatable", collect)
     .option(
       '--expires <time>',
-      'after which time, such as 12h or 90d; or when, such as 2030-01-31 (default: never)',
+      'a lifetime such as 12h or 90d, or a date such as 2030-01-31 (default: never)',
     )
     .action(async (name: string, _: object, command: Command) => {
       const { may, expires, json, ...flags } = command.optsWithGlobals<
@@ -59,24 +69,24 @@ export function createTokenCommand({ io }: CommandContext): Command {
         if (json === true) return await writeJson(io.stdout, created)
         // Only the token goes to stdout, so that it can be redirected to a file.
         await writeLine(io.stdout, created.token)
-        await writeLine(io.stderr, `${describe(created)}; this is the only time that its token is shown`)
+        await writeLine(io.stderr, `${describe(created)}; save the token now, because it is not shown again`)
       })
     })
 
   token
     .command('list')
-    .description('Lists the tokens, without what makes them one.')
+    .description('Lists the access tokens and their permissions, without the secrets.')
     .action(async (_: object, command: Command) => {
       const flags = command.optsWithGlobals<TokenFlags>()
       await withControlClient(io, flags, async client => {
         const tokens = await client.tokens.list()
         if (flags.json === true) return await writeJson(io.stdout, tokens)
         if (tokens.length === 0)
-          return await writeLine(io.stdout, asCalled(io, 'no tokens; glyn-node token create makes one'))
+          return await writeLine(io.stdout, asCalled(io, 'no tokens; glyn-node token create adds one'))
         const paint = createPaint(io, io.stdout)
         const rows = tokens.map(({ name, may, created, expires }) => {
           const isOver = expires !== null && Date.parse(expires) <= Date.now()
-          return [name, may, created, isOver ? paint('red', `${expires} (over)`) : (expires ?? 'never')]
+          return [name, may, created, isOver ? paint('red', `${expires} (expired)`) : (expires ?? 'never')]
         })
         await write(io.stdout, formatTable(io, ['name', 'may', 'created', 'expires'], rows))
       })
@@ -84,9 +94,9 @@ export function createTokenCommand({ io }: CommandContext): Command {
 
   token
     .command('allow')
-    .description('Gives more rights to a token.')
-    .argument('<name>', 'as `glyn-node token list` shows it')
-    .argument('<right...>', "such as 'query balance'")
+    .description('Adds permissions to an access token.')
+    .argument('<name>', 'the name of the access token')
+    .argument('<permission...>', "the permissions, such as 'query balance'")
     .action(async (name: string, may: readonly string[], _: object, command: Command) => {
       const flags = command.optsWithGlobals<TokenFlags>()
       await withControlClient(io, flags, async client => {
@@ -98,8 +108,8 @@ export function createTokenCommand({ io }: CommandContext): Command {
 
   token
     .command('revoke')
-    .description('Revokes a token: it opens nothing any more, on any node, and its streams end.')
-    .argument('<name>', 'as `glyn-node token list` shows it')
+    .description('Revokes an access token on all nodes, and closes its streams.')
+    .argument('<name>', 'the name of the access token')
     .action(async (name: string, _: object, command: Command) => {
       const flags = command.optsWithGlobals<TokenFlags>()
       await withControlClient(io, flags, async client => {

@@ -16,7 +16,7 @@ export async function closeBooks({ nodes, signal, report }: Stage, deposits: Dep
   await report({
     event: 'phase',
     phase: 'compare',
-    text: 'No more deposits. Is every one that was acknowledged on every node, and once?',
+    text: 'The deposits stop. The demo checks that every node has each acknowledged deposit exactly once.',
     commands: [
       'glyn-node query balance total --data-dir node-1',
       'glyn-node events bank_account --data-dir node-1 | grep -c Deposited',
@@ -64,13 +64,13 @@ export function judge(books: Omit<Comparison, 'ok'>): Comparison & { readonly te
   const most = acknowledged + unanswered
   const wrong = totals.flatMap(({ where, sum }) => {
     if (sum < acknowledged) return [`${formatCount(acknowledged - sum)} are missing in ${where}`]
-    return sum > most ? [`${formatCount(sum - most)} are too many in ${where}`] : []
+    return sum > most ? [`${formatCount(sum - most)} are surplus in ${where}`] : []
   })
   const sums = new Set(totals.map(({ sum }) => sum))
   if (wrong.length === 0 && sums.size > 1) wrong.push('the nodes do not agree')
   const said = `${formatCount(acknowledged)} deposits were acknowledged`
   const open =
-    unanswered === 0 ? '' : ` (${formatCount(unanswered)} more got no answer, and may be there or not)`
+    unanswered === 0 ? '' : ` (${formatCount(unanswered)} more got no answer, and may or may not be stored)`
   return {
     ...books,
     ok: wrong.length === 0,

@@ -89,7 +89,7 @@ export function createDemoNode(io: Io, folder: string, name: string): DemoNode {
           if (child !== started) return
           child = null
           state = 'ended'
-          reject(new GlynError('UNAVAILABLE', `${name} ended by itself (${how})`))
+          reject(new GlynError('UNAVAILABLE', `${name} exited unexpectedly (${how})`))
         }
         started.once('error', error => end(error.message))
         started.once('exit', (code, by) => end(by ?? `exit code ${code}`))

@@ -48,15 +48,15 @@ function inLines(io: Io): ReportUpdate {
 }
 
 const titles: Readonly<Record<PhaseName, string>> = {
-  start: 'Three nodes become a cluster',
+  start: 'Three nodes form a cluster',
   deposit: 'Deposits',
   kill: 'One node is killed',
-  restart: 'It comes back',
-  compare: 'The books',
+  restart: 'The node restarts',
+  compare: 'Verification',
 }
 
 const afterwards =
-  'To begin with aggregates of your own: `glyn-node init`, and then `glyn-node start`. `glyn-node --help` lists the rest.'
+  'To start your own project, run `glyn-node init` and then `glyn-node dev`. `glyn-node --help` lists all commands.'
 
 function formatLasting(io: Io, update: Exclude<DemoUpdate, { event: 'picture' }>): string {
   const paint = createPaint(io, io.stdout)
@@ -77,7 +77,7 @@ function formatLasting(io: Io, update: Exclude<DemoUpdate, { event: 'picture' }>
       return `\n${formatBooks(io, update)}\n${verdict}${update.ok ? `\n${wrap(asCalled(io, afterwards))}\n` : ''}`
     }
     case 'kept':
-      return `\nThe folder of the nodes is kept: ${update.folder}\n`
+      return `\nThe data and logs of the nodes are kept in: ${update.folder}\n`
   }
 }
 
@@ -106,8 +106,8 @@ function formatPicture(io: Io, { nodes, acknowledged, perSecond, seconds }: Pict
   }
   const rows = nodes.map(node => [node.name, stateOf(node), String(node.leads), sumOf(node)])
   const table = formatTable(io, ['node', 'state', 'leads', 'sum of all balances'], rows)
-  const total = `deposits: ${formatCount(perSecond)} a second, ${formatCount(acknowledged)} acknowledged`
-  return `${table}${total}${paint('dim', `  ${seconds.toFixed(0)} s; Ctrl-C ends it`)}\n`
+  const total = `deposits: ${formatCount(perSecond)} per second, ${formatCount(acknowledged)} acknowledged`
+  return `${table}${total}${paint('dim', `  ${seconds.toFixed(0)} s; Ctrl-C stops it`)}\n`
 }
 
 /** Fits in 80 columns, and shows how many partitions each node leads and each node's sum. */

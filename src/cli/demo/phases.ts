@@ -19,7 +19,7 @@ export async function formCluster({ nodes, folder, signal, report, result, secon
   await report({
     event: 'phase',
     phase: 'start',
-    text: 'Three processes on this machine, in a temporary folder: the first forms a cluster, the others join it. Accounts are spread over partitions. Every node has a copy of each partition, and leads some.',
+    text: 'Three nodes start on this machine, in a temporary folder. The first forms a cluster, and the others join it. Accounts are spread over partitions. Every node has a replica of each partition, and leads some of them.',
     commands: [
       'glyn-node init',
       'glyn-node start --data-dir node-1',
@@ -35,7 +35,7 @@ export async function formCluster({ nodes, folder, signal, report, result, secon
     count = cluster.partitions
     return partitions.every(({ leader, voters }) => leader !== null && voters.length === nodes.length)
   }
-  await until(isFormed, { what: 'a copy of every partition on every node', ms: formMsMax, signal })
+  await until(isFormed, { what: 'a replica of every partition on every node', ms: formMsMax, signal })
   const took = inTenths(seconds())
   await result('start', `${count} partitions, each on all three nodes, after ${took} s.`, {
     partitions: count,
@@ -47,7 +47,7 @@ export async function beginDeposits({ nodes, perSecond, signal, report }: Stage)
   await report({
     event: 'phase',
     phase: 'deposit',
-    text: `Deposits of 1 go to ${accountsFor(perSecond)} accounts, through all three nodes. Each is acknowledged when two nodes have it on disk. Every node adds up the balances by itself.`,
+    text: `Deposits of 1 go to ${accountsFor(perSecond)} accounts, through all three nodes. Each is acknowledged when two nodes have it on disk. Every node keeps its own read model of the balances.`,
     commands: [
       'glyn-node send-command bank_account acc-1 OpenAccount --data-dir node-1',
       'glyn-node send-command bank_account acc-1 DepositMoney amount:=1 --data-dir node-1',
@@ -66,7 +66,7 @@ export async function watchDeposits({ result, linger }: Stage, deposits: Deposit
   const waited = inMilliseconds(longest(deposits.longestWaits()))
   await result(
     'deposit',
-    `${formatCount(acknowledged)} deposits acknowledged, ${formatCount(pace)} a second; the slowest took ${waited} ms.`,
+    `${formatCount(acknowledged)} deposits acknowledged, ${formatCount(pace)} per second; the slowest took ${waited} ms.`,
     { acknowledged, perSecond: pace, slowestMs: waited },
   )
 }
@@ -89,7 +89,7 @@ export async function killLeader(stage: Stage, deposits: Deposits): Promise<Kill
   await report({
     event: 'phase',
     phase: 'kill',
-    text: `${node.name} leads most, ${led.length} partitions: it is killed, without a warning. The others elect new leaders. Deposits that got no answer are sent again with their id, and count once.`,
+    text: `${node.name} leads the most partitions (${led.length}), and is killed without warning. The others elect new leaders. Deposits that got no answer are retried with the same command id, and count once.`,
     commands: [`kill -9 ${node.pid()}`, 'glyn-node status --data-dir <another node>'],
   })
   const acknowledged = deposits.acknowledged()
@@ -106,8 +106,9 @@ export async function killLeader(stage: Stage, deposits: Deposits): Promise<Kill
   const elsewhere = waits.filter(([partition]) => !led.includes(partition))
   const stoodStillMs = inMilliseconds(longest(waits.filter(([partition]) => led.includes(partition))))
   const elsewhereMs = inMilliseconds(longest(elsewhere))
-  const beside = elsewhere.length === 0 ? '' : ` Elsewhere the longest wait was ${inSeconds(elsewhereMs)}.`
-  await result('kill', `Writes to what it led stood still for ${inSeconds(stoodStillMs)}.${beside}`, {
+  const beside =
+    elsewhere.length === 0 ? '' : ` In the other partitions, the longest wait was ${inSeconds(elsewhereMs)}.`
+  await result('kill', `Writes to its partitions stalled for ${inSeconds(stoodStillMs)}.${beside}`, {
     node: node.name,
     led: led.length,
     stoodStillMs,
@@ -123,7 +124,7 @@ export async function startAgain(stage: Stage, deposits: Deposits, killed: Kille
   await report({
     event: 'phase',
     phase: 'restart',
-    text: `${node.name} is started again on its folder, and reads what it missed from the others.`,
+    text: `${node.name} restarts with its data directory, and catches up from the other nodes.`,
     commands: [`glyn-node start --data-dir ${node.name}`],
   })
   const startedAt = performance.now()
@@ -132,7 +133,7 @@ export async function startAgain(stage: Stage, deposits: Deposits, killed: Kille
   const wanted = deposits.acknowledged()
   const hasAll = async (): Promise<boolean> =>
     (await sumOfBalances(node.client, { timeoutMs: answerMsMax })) >= wanted
-  await until(hasAll, { what: `${node.name} to have what it missed`, ms: catchUpMsMax, signal })
+  await until(hasAll, { what: `${node.name} to catch up`, ms: catchUpMsMax, signal })
   const missed = wanted - killed.acknowledged
   const [readyMs, caughtUpMs] = [readyAt - startedAt, performance.now() - readyAt].map(inMilliseconds)
   await result(

@@ -15,7 +15,7 @@ const pollMs = 100
 /** Throws TIMEOUT or the signal's reason, without waiting for the promise to settle. */
 export const within = <Result>(promise: Promise<Result>, { what, ms, signal }: Wait): Promise<Result> =>
   withHardDeadline(systemClock, ms, () => promise, {
-    late: () => new GlynError('TIMEOUT', `waited ${ms / 1000} s for ${what}, in vain`),
+    late: () => new GlynError('TIMEOUT', `timed out after ${ms / 1000} s while waiting for ${what}`),
     outer: signal,
   })
 

@@ -43,7 +43,7 @@ t.test('a user starts a node with an archive, and restores it', { timeout: 120_0
     code: 2,
     err: `is a folder; allowed: a backup, or an archive: ${archive}`,
   })
-  t.match(await run('backup', 'verify', archive), { code: 0, out: /is whole: .* entries/ })
+  t.match(await run('backup', 'verify', archive), { code: 0, out: /is intact: .* entries/ })
   const [cluster = ''] = readdirSync(place).filter(name => !name.startsWith('.'))
   const again = await serveNode(t, join(folder, 'new'), { archive })
   t.equal((await again.node.loadAggregate('counter', 'b')).sequence, 1)

@@ -28,7 +28,7 @@ t.test('every night', { timeout: 120_000 }, async t => {
   const again = await run('fixed.backup')
   t.equal(again.code, 2)
   t.match(again.err, /already exists.*\{date\}.*folder/)
-  t.match((await run('fixed.backup', '--keep', '3')).err, /--keep needs a folder/)
+  t.match((await run('fixed.backup', '--keep', '3')).err, /--keep needs an existing folder/)
   t.match((await run('backups', '--keep', 'all')).err, /--keep is all; allowed: a whole number from 1/)
 
   const first = await run('backups/bank-{time}.backup', '--keep', '2')

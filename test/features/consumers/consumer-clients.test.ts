@@ -79,7 +79,7 @@ t.test(
     await node.execute('counter', 'cli', { type: 'Add', data: { by: 1 } })
     await eventually(() => io.out() !== '', 'the program is done')
     t.equal(io.out(), 'programs:counter/cli/1\n')
-    t.equal(io.err(), 'counter/cli/1: sh ended with exit code 3: no ink\n')
+    t.equal(io.err(), 'counter/cli/1: sh exited with exit code 3: no ink\n')
     io.signal('SIGTERM')
     t.equal(await ended, 0)
 

@@ -264,9 +264,9 @@ t.test('a handler with one bad address sends all other mail', async t => {
     (await cli('handlers parked')).out,
     /^mail: 1 failed\n.*\norder\/bad\/1 +order\/bad +Placed +failed +1 /,
   )
-  t.match(await cli('handlers drop mail bad'), { code: 2, err: /--yes is needed/ })
+  t.match(await cli('handlers drop mail bad'), { code: 2, err: /so add --yes/ })
   bad.clear()
-  t.match(await cli('handlers retry mail order/bad/1'), { code: 0, out: '1 handed to it again\n' })
+  t.match(await cli('handlers retry mail order/bad/1'), { code: 0, out: '1 queued for redelivery\n' })
   await eventually(() => sent.length === 5, 'they are sent after all')
   t.strictSame(sent.slice(3), ['order/bad/1', 'order/bad/2'])
   await eventually(async () => (await problems()).length === 0, 'all is well')

@@ -223,7 +223,7 @@ t.test('a refused command stays listed across a restart until an operator retrie
     err: /allowed: an entry \(2\.0\/acc-1\) or an instance/,
   })
   t.match(await cli('processes retry packing o-9'), { code: 5, err: /no refused command "o-9"/ })
-  t.match(await cli('processes drop packing --all'), { code: 2, err: /--yes is needed/ })
+  t.match(await cli('processes drop packing --all'), { code: 2, err: /so add --yes/ })
   t.match(await cli('processes drop packing --all --yes'), { code: 0, out: '1 dropped; 0 left\n' })
   t.match((await cli('processes refused')).out, /^nothing is refused/)
   t.equal(await sequenceOf(second, 'o-2'), 1, 'what was dropped was not sent')

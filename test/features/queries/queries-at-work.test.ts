@@ -163,7 +163,7 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     )
     const some = await cli(['sql', 'sums', 'select id from sums', '--limit', '2'])
     t.equal(some.out, 'id\na\nb\n')
-    t.match(some.err, /there are more rows than these 2; --limit asks for more/)
+    t.match(some.err, /only the first 2 rows are shown; raise --limit to see more/)
     t.match(await post('/v1/queries/sums/sql', { sql: 'select :n as n', parameters: { n: 4 } }), {
       status: 200,
       body: { columns: ['n'], rows: [{ n: 4 }], truncated: false },
@@ -197,7 +197,7 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     }
     t.match(
       (await cli(['sql', 'sums', 'select 1', '--json', '--csv'])).err,
-      /--json and --csv are both given/,
+      /--json and --csv cannot be combined/,
     )
     t.match((await cli(['sql', 'sum', 'select 1'])).err, /no query "sum"; allowed: sums; did you mean sums\?/)
     t.match(await post('/v1/queries/sums/sql', { query: 'select 1' }), {
@@ -239,7 +239,7 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     t.equal((await cli(['queries', 'retry', 'sums', 'q'])).code, 5)
     const unasked = await cli(['queries', 'drop', 'sums', poison])
     t.equal(unasked.code, 2)
-    t.match(unasked.err, /This drops .* for ever; nobody can be asked here, so --yes is needed/)
+    t.match(unasked.err, /This permanently drops .*; there is no terminal to confirm it on, so add --yes/)
     const terminal = (answer: string) => ({
       stdin: Object.assign(Readable.from([Buffer.from(answer)]), { isTTY: true }),
     })

@@ -1,0 +1,80 @@
+// Builds the Commander program from the list of commands, and configures its help and its output.
+import { Command, Help, Option } from 'commander'
+import { packageVersion } from '../platform/version.ts'
+import { asCalled } from './as-called.ts'
+import { commandGroups, helpHeading } from './command-groups.ts'
+import { type CommandContext, type Io, write } from './io.ts'
+
+const examples = `
+Examples:
+  # Create the bank example, and run a node
+  $ glyn-node init
+  $ glyn-node dev
+
+  # In a second terminal
+  $ glyn-node send-command bank_account acc-1 OpenAccount
+  $ glyn-node send-command bank_account acc-1 DepositMoney amount:=100
+  $ glyn-node query balance get id=acc-1
+
+Exit codes:
+  0  success
+  1  an unexpected error
+  2  invalid usage
+  3  the aggregate rejected the command
+  4  the cluster is unavailable; resend the command with its --id and --retry
+  5  not found
+  6  the store failed
+  7  start: the node was removed from its cluster; a restart does not help
+  8  start: the data directory is incompatible or stale; a restart does not help
+
+Flags override GLYN_* variables, which override config/glyn.yaml.
+Run \`glyn-node <command> --help\` for the options and examples of a command.`
+
+/** Loads only the wanted commands. The others are placeholders with a name and a summary. */
+export async function createProgram(
+  context: CommandContext,
+  isWanted: (name: string) => boolean,
+): Promise<Command> {
+  const program = new Command('glyn-node')
+    .description('An event-sourcing runtime that needs no message broker or database server.')
+    .version(packageVersion, '--version', 'print the version')
+    .addHelpText('after', examples)
+  const loadProgram = (): Promise<Command> => createProgram(context, () => true)
+  for (const [heading, entries] of Object.entries(commandGroups)) {
+    for (const { name, summary, load } of entries) {
+      const command = isWanted(name) ? await load(context, loadProgram) : new Command(name)
+      program.addCommand(command.summary(summary).helpGroup(heading))
+    }
+  }
+  program.commandsGroup(helpHeading).helpCommand('help [command]', 'show the help of a command')
+  configureCommand(program, context.io)
+  return program
+}
+
+/** Configures Commander so that it neither exits nor writes to the process's streams directly. */
+function configureCommand(command: Command, io: Io): void {
+  command
+    .exitOverride()
+    .addHelpOption(new Option('-h, --help', 'show this help').helpGroup('Options:'))
+    .showSuggestionAfterError()
+    .configureHelp({
+      showGlobalOptions: true,
+      // Only some commands are loaded, so the top-level list shows no arguments.
+      ...(command.parent === null ? { subcommandTerm: child => child.name() } : {}),
+      optionDescription: option =>
+        option.mandatory && option.defaultValue === undefined
+          ? `required; ${option.description}`
+          : new Help().optionDescription(option),
+      visibleGlobalOptions: ({ parent }) =>
+        parent?.parent ? parent.options.filter(({ hidden }) => !hidden) : [],
+    })
+    .configureOutput({
+      writeOut: text => void write(io.stdout, asCalled(io, text)),
+      writeErr: text => void write(io.stderr, text),
+      // The error is thrown as well, and reported in one place.
+      outputError: () => {},
+      getOutHelpWidth: () => io.stdout.columns ?? 100,
+      getOutHasColors: () => io.stdout.isTTY === true && (io.env['NO_COLOR'] ?? '') === '',
+    })
+  for (const child of command.commands) configureCommand(child, io)
+}
