@@ -53,7 +53,7 @@ t.test('a key has one value, and no blanks around it', async t => {
 })
 
 t.test('JSON whose quotes a shell took away says so', async t => {
-  const lost = /is not JSON.*PowerShell 5 and cmd\.exe want \\"/
+  const lost = /is not JSON.*PowerShell 5 and cmd\.exe, write each quote within an argument as \\"/
   for (const value of ['{by:1}', '[a,b]', "'{by:1}'"])
     t.throws(() => parsePairs([`data:=${value}`]), { code: 'INVALID_ARGUMENT', message: lost }, value)
   for (const value of ['{"by":1', '[1,2', '1o0'])

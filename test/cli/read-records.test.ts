@@ -184,13 +184,10 @@ t.test('what is wrong is named with its line', async t => {
       '{"type":"book","id":17,"event":"Lost","time":"2019-01-01"}',
       /^line 1: id is 17; allowed: a string, such as "17"/,
     ],
-    [
-      gzipSync(row('book,b-1,Lost,2019-01-01,')),
-      /^the table: it is a gzip file; allowed: text, so unpack it/,
-    ],
+    [gzipSync(row('book,b-1,Lost,2019-01-01,')), /^the table: it is a gzip file, not text; unpack it/],
     [
       Buffer.from('504b0304140006000800000021a8', 'hex'),
-      /^the table: it is an Excel workbook, or another ZIP file; allowed: text, so save the sheet as CSV/,
+      /^the table: it is an Excel workbook, or another ZIP file, not text; save the sheet as CSV/,
     ],
   ] as const)
     await t.rejects(read(file), { code: 'INVALID_ARGUMENT', message }, String(message))

@@ -229,7 +229,7 @@ async function answerTo(args: readonly string[]): Promise<Run> {
   await eventually(
     async () => {
       ran = await runHere(args)
-      return !/this node stood still|control\.sock did not answer within/.test(ran.stderr)
+      return !/this node (was stalled|stood still)|control\.sock did not answer within/.test(ran.stderr)
     },
     `the node answers ${args.join(' ')}`,
   )

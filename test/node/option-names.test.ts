@@ -11,18 +11,21 @@ const refused = (text: string) => ({ code: 'INVALID_ARGUMENT', message: text })
 t.test('a misspelt option of createNode and connect is refused before anything starts', async t => {
   const options = { topic: 'bank', dataDirectory: null }
   for (const [given, text] of [
-    [{ partitons: 4 }, 'partitons is no option of createNode; did you mean partitions?'],
-    [{ dataDir: './data' }, 'dataDir is no option of createNode; did you mean dataDirectory?'],
-    [{ http: { port: 0, tokn: 'secret' } }, 'tokn is no option of createNode({ http }); did you mean token?'],
+    [{ partitons: 4 }, 'partitons is not an option of createNode; did you mean partitions?'],
+    [{ dataDir: './data' }, 'dataDir is not an option of createNode; did you mean dataDirectory?'],
+    [
+      { http: { port: 0, tokn: 'secret' } },
+      'tokn is not an option of createNode({ http }); did you mean token?',
+    ],
     [
       { http: { port: 0, tls: { cert: 'a', key: 'b', clientCA: 'c' } } },
-      'clientCA is no option of createNode({ http: { tls } }); did you mean clientCa?',
+      'clientCA is not an option of createNode({ http: { tls } }); did you mean clientCa?',
     ],
   ] as const)
     await t.rejects(createNode(asJavaScript({ ...options, ...given })), refused(text))
   await t.rejects(
     connect('http://127.0.0.1:1', asJavaScript({ tokne: 'secret' })),
-    refused('tokne is no option of connect; did you mean token?'),
+    refused('tokne is not an option of connect; did you mean token?'),
   )
 })
 
@@ -53,15 +56,15 @@ t.test('a misspelt condition of a call is refused, and what is none of ours is i
   const open = { type: 'OpenAccount', data: {} } as const
   await t.rejects(
     node.execute(bankAccount, 'acc-1', open, asJavaScript({ expectedSequnce: 7 })),
-    refused('expectedSequnce is no option of execute; did you mean expectedSequence?'),
+    refused('expectedSequnce is not an option of execute; did you mean expectedSequence?'),
   )
   t.match(await node.execute(bankAccount, 'acc-1', open, asJavaScript(own)), { type: 'accepted' })
   await t.rejects(
     node.loadEvents(bankAccount, 'acc-1', asJavaScript({ fromSequnce: 2 })),
-    refused('fromSequnce is no option of loadEvents; did you mean fromSequence?'),
+    refused('fromSequnce is not an option of loadEvents; did you mean fromSequence?'),
   )
   t.throws(
     () => node.subscribe(asJavaScript({ from: 'start', untill: 'now' })),
-    refused('untill is no option of subscribe; did you mean until?'),
+    refused('untill is not an option of subscribe; did you mean until?'),
   )
 })

@@ -55,10 +55,10 @@ t.test('a client is told what to do about a certificate, and the command line do
   }
   await t.rejects(from(url), {
     code: 'INVALID_CONFIGURATION',
-    message: /does not know .*; start the program with NODE_EXTRA_CA_CERTS=/,
+    message: /does not trust .*; start the program with NODE_EXTRA_CA_CERTS=/,
   })
   await t.rejects(from(url.replace('https:', 'http:')), {
-    message: /if it speaks TLS, its address begins with https:/,
+    message: /if the node uses TLS, use an https:/,
   })
   const plain = await createControlServer({
     node: await startMemoryNode(t),
@@ -68,7 +68,7 @@ t.test('a client is told what to do about a certificate, and the command line do
   t.teardown(() => plain.close())
   await t.rejects(from(String(plain.url).replace('http:', 'https:')), {
     code: 'INVALID_CONFIGURATION',
-    message: /does not speak TLS/,
+    message: /does not use TLS/,
   })
 
   const env = { ...process.env, GLYN_HTTP_TOKEN: 'master', NODE_EXTRA_CA_CERTS: join(certificates, 'ca.crt') }
@@ -88,7 +88,7 @@ t.test('the command line and the library show a certificate instead of a token',
   t.match(await client.status(), { node: { peerId: '12D3KooWTest' } })
   await client.close()
   await t.rejects(connectTo(url.replace('https:', 'http:'), { tls }), {
-    message: 'tls is given; allowed: only with an address that begins with https',
+    message: 'the option tls applies only to an address that begins with https',
   })
   const { GLYN_HTTP_TOKEN: _, ...others } = process.env
   const env = { ...others, NODE_EXTRA_CA_CERTS: join(certificates, 'ca.crt') }
@@ -100,7 +100,7 @@ t.test('the command line and the library show a certificate instead of a token',
   await t.rejects(run(...cert), /client-key is missing; pass --client-cert and --client-key together/)
   await t.rejects(
     run(...cert, '--client-key', files.key),
-    /certificate of this client cannot be used: .*key values mismatch/,
+    /client certificate cannot be used: .*key values mismatch/,
   )
 })
 
