@@ -3,7 +3,7 @@ import t from 'tap'
 import { createReportBuffer } from '../../../src/readers/query/thread/report-buffer.ts'
 
 t.test(
-  'end and progress leave with the next report, or when the thread has nothing else to report',
+  'end, progress and answers leave with the next report, or when the thread has nothing else to report',
   async t => {
     const posted: string[] = []
     const deferred: (() => void)[] = []
@@ -26,5 +26,13 @@ t.test(
     report({ type: 'idle' })
     deferred.pop()?.()
     t.strictSame(posted, ['begin', 'end,progress,idle'], 'no empty message follows')
+    posted.length = 0
+    for (const id of [4, 5]) {
+      report({ type: 'begin', work: id, batch: null, ask: id })
+      report({ type: 'end', work: id })
+      report({ type: 'answer', id, json: new Uint8Array() })
+    }
+    deferred.pop()?.()
+    t.strictSame(posted, ['begin', 'end,answer,begin', 'end,answer'])
   },
 )

@@ -9,6 +9,8 @@ import { unknownQuestion } from '../unknown-question.ts'
 /** How long a request with `failover` waits for a read model that is being built. A short build ends within this time. */
 const failoverAfterMs = 250
 
+const noPositions: Positions = new Map()
+
 export interface AskOptions {
   /** Defaults to a question that the plugin answers. For other kinds, `question` is only a label for messages. */
   readonly kind?: AskKind
@@ -144,7 +146,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
   }
 
   const maybeAnswered = (): void => {
-    if ([...asks.values()].some(ask => ask.phase !== 'waiting')) return
+    if (onAnswered.size === 0 || asks.values().some(ask => ask.phase !== 'waiting')) return
     for (const resolve of onAnswered) resolve()
     onAnswered.clear()
   }
@@ -153,7 +155,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     ask(
       question,
       parameters,
-      { timeoutMs, signal, after = new Map(), kind = 'question', partial, failover },
+      { timeoutMs, signal, after = noPositions, kind = 'question', partial, failover },
     ) {
       return new Promise((resolve, reject) => {
         signal?.throwIfAborted()
@@ -212,7 +214,10 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
       maybeSend()
     },
     maybeSend,
-    isWaitedFor: () => [...asks.values()].some(({ phase }) => phase === 'waiting'),
+    isWaitedFor() {
+      for (const { phase } of asks.values()) if (phase === 'waiting') return true
+      return false
+    },
     begin(id) {
       const ask = asks.get(id)
       if (ask !== undefined) ask.phase = 'begun'

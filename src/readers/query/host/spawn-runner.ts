@@ -5,12 +5,13 @@ import type { PluginFile } from '../../../plugin/plugin-files.ts'
 import type { ThreadLimits } from '../../../plugin/plugin-thread.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import type { StartThread, ThreadEvents, ThreadHandle } from '../../../plugin/start-thread.ts'
-import { nativeMicrotask } from '../../../time/native-timers.ts'
+import { nativeImmediate, nativeMicrotask } from '../../../time/native-timers.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { startQueryRunner } from '../thread/query-runner.ts'
 import type { QueryThreadData } from '../thread/query-worker.ts'
 import type { ConnectReadModel } from '../thread/read-model.ts'
+import { groupAsks } from './group-asks.ts'
 
 /** Starts a runner that immediately loads its query: from `kept`, or from disk if that is null. */
 export type SpawnRunner = (events: ThreadEvents<FromRunner>, kept: KeptCode | null) => ThreadHandle<ToRunner>
@@ -32,7 +33,7 @@ export function spawnInThread(
     const { GLYN_DATA_DIR: _, ...inherited } = process.env as Readonly<Record<string, string | undefined>>
     const env = dataDirectory === null ? inherited : { ...inherited, GLYN_DATA_DIR: dataDirectory }
     const data: QueryThreadData = { kept }
-    return startThread<ToRunner, readonly FromRunner[], QueryThreadData>(
+    const thread = startThread<readonly ToRunner[], readonly FromRunner[], QueryThreadData>(
       { name: 'glyn-query', entry: 'readers/query/thread/query-worker', plugin, data, env, limits },
       {
         ...events,
@@ -41,6 +42,7 @@ export function spawnInThread(
         },
       },
     )
+    return groupAsks(thread, nativeImmediate)
   }
 }
 

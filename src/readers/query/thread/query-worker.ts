@@ -5,6 +5,7 @@ import { type KeptCode, recordParts } from '../../../plugin/resolve-hook.ts'
 import { normalizeQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import { deliverGroup } from './deliver-group.ts'
 import { startQueryRunner } from './query-runner.ts'
 import { createReportBuffer } from './report-buffer.ts'
 
@@ -13,7 +14,7 @@ export interface QueryThreadData {
   readonly kept: KeptCode | null
 }
 
-const thread = insideThread<ToRunner, readonly FromRunner[], QueryThreadData>()
+const thread = insideThread<readonly ToRunner[], readonly FromRunner[], QueryThreadData>()
 const code = recordParts(thread.data.kept)
 /** A catch-up of at least this many events is followed by a release of memory. */
 const longCatchUpEvents = 10_000
@@ -22,9 +23,9 @@ let hasBeenIdle = false
 
 const report = createReportBuffer({
   post(reports) {
-    const last = reports.at(-1)
-    // The answer's buffer is transferred, not copied.
-    thread.post(reports, last?.type === 'answer' ? [last.json.buffer] : [])
+    // The buffers of answers are transferred, not copied.
+    const buffers = reports.filter(report => report.type === 'answer').map(({ json }) => json.buffer)
+    thread.post(reports, buffers)
   },
   // This runs before any timer or message, so the query's code cannot block the thread first.
   defer: process.nextTick,
@@ -32,7 +33,8 @@ const report = createReportBuffer({
 
 startQueryRunner({
   port: {
-    ...thread,
+    close: thread.close,
+    onMessage: listener => thread.onMessage(group => deliverGroup(group, listener)),
     post(message) {
       report(message)
       if (message.type === 'progress') handled += message.events

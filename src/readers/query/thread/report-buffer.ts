@@ -1,10 +1,12 @@
 // Combines the reports of a query's thread, because each message wakes the main thread.
 import type { FromRunner } from '../runner-messages.ts'
 
+const waitingTypes: ReadonlySet<FromRunner['type']> = new Set(['end', 'progress', 'answer'])
+
 /**
- * Returns a function that posts reports in order. `end` and `progress` are nearly always followed by another report at
- * once, so they wait for it, but only until `defer` runs its action. All other reports leave immediately. In particular,
- * the host always receives `begin` before the query's code runs.
+ * Returns a function that posts reports in order. Under load, `end`, `progress` and `answer` are followed by another
+ * report at once, so they wait for it, but only until `defer` runs its action. All other reports leave immediately. In
+ * particular, the host always receives `begin`, and everything before it, before the query's code runs.
  */
 export function createReportBuffer(init: {
   post(reports: readonly FromRunner[]): void
@@ -21,7 +23,7 @@ export function createReportBuffer(init: {
 
   return report => {
     waiting.push(report)
-    if (report.type !== 'end' && report.type !== 'progress') flush()
+    if (!waitingTypes.has(report.type)) flush()
     else if (!isFlushDue) {
       isFlushDue = true
       init.defer(() => {

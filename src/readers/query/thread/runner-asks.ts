@@ -20,6 +20,8 @@ type Reply = Extract<FromRunner, { type: 'answer' | 'answer-failed' }>
 
 type Json = Extract<FromRunner, { type: 'answer' }>['json']
 
+const encoder = new TextEncoder()
+
 export interface RunnerAsksInit extends Pick<ParkedOperationsInit, 'readAt'> {
   readonly query: NormalQuery
   /** Larger answers are rejected here, before they reach another thread. */
@@ -76,7 +78,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
         const end = init.begin(id)
         try {
           const json = await answerQuestion({ query, model: init.model }, { question, parameters })
-          return checkSize(question, new TextEncoder().encode(json))
+          return checkSize(question, encoder.encode(json))
         } finally {
           end()
         }
