@@ -1,5 +1,5 @@
 // The API of named HTTP access tokens, shared by the library, HTTP and the CLI.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { AccessToken, Verb } from '../core/rights.ts'
 import type { ReadOptions } from './queries-api.ts'
 
@@ -7,7 +7,7 @@ import type { ReadOptions } from './queries-api.ts'
 export const secretPrefix = 'glyn_'
 
 /** Tokens are random: their hashes need no salt. */
-export const hashOfToken = (token: string): string => createHash('sha256').update(token).digest('hex')
+export const hashOfToken = (token: string): string => hash('sha256', token)
 
 /** A named access token, without its secret. */
 export type TokenStatus = Pick<AccessToken, 'name' | 'may' | 'created'> & {

@@ -23,9 +23,12 @@ export function createCallSignal(reply: FastifyReply): AbortSignal {
   }
   const mayLoseAccess = caller.name !== null || caller.isRestricted === true
   const watch = mayLoseAccess ? setInterval(checkToken, checkTokenMs).unref() : undefined
-  raw.once('close', () => {
+  const onClose = (): void => {
     clearInterval(watch)
-    if (!raw.writableFinished) gone.abort(new GlynError('UNAVAILABLE', 'the caller went away'))
-  })
+    if (!raw.writableFinished) gone.abort(new GlynError('UNAVAILABLE', 'the caller disconnected'))
+  }
+  // The caller may have disconnected while the request waited for its turn or for its access check.
+  if (raw.closed) onClose()
+  else raw.on('close', onClose)
   return gone.signal
 }

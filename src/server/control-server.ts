@@ -41,6 +41,7 @@ import { createMetrics } from './metrics.ts'
 import { addOpenApiRoute } from './openapi-route.ts'
 import { endHook, whenReady } from './pending.ts'
 import { addProgressRoutes } from './progress-routes.ts'
+import { createRequestTurns } from './request-turns.ts'
 import type { ServerContext } from './server-context.ts'
 import { createTickets } from './tickets.ts'
 import { readTlsFiles, type TlsFiles, type TlsWatch, watchTlsFiles } from './tls-files.ts'
@@ -265,6 +266,8 @@ function createApp(
     ...(tls === undefined ? { http: server } : ({ https: { ...server, ...tls, ...certificates } } as object)),
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
   })
+  const inTurn = createRequestTurns()
+  app.addHook('onRequest', (_request, _reply, done) => inTurn(done))
   logCalls(app, { log: context.log, isOn: access.isLogged })
   app.setErrorHandler((error, request, reply) => {
     const known = toKnownError(error, request.headers['content-type'])

@@ -8,6 +8,7 @@ import { isGlynError } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { durationsMs } from '../core/timings.ts'
 import { createLoopDelays, neverMs } from './loop-delays.ts'
+import { routeOf } from './request-route.ts'
 
 export interface Metrics {
   /** Counts and times the calls of a server. */
@@ -53,9 +54,10 @@ export function createMetrics(findNode: () => NodeApi | null): Metrics {
 
   return {
     observe(app) {
-      app.addHook('onResponse', async (request, reply) => {
-        const route = request.routeOptions.url ?? 'none'
+      app.addHook('onResponse', (request, reply, done) => {
+        const route = routeOf(request).url ?? 'none'
         calls.observe({ route, status: String(reply.statusCode) }, reply.elapsedTime / 1000)
+        done()
       })
     },
     countCommand(result) {
