@@ -39,10 +39,10 @@ export interface Access {
 
 type Fields = Readonly<Record<string, unknown>>
 
-const anonymous = unnamed('somebody')
+const anonymous = unnamed('an anonymous caller')
 const throughSocket = unnamed('the control socket')
 const withTokenOfNode = unnamed('the token of the node')
-const onThisMachine = unnamed('somebody on this machine')
+const onThisMachine = unnamed('a local caller')
 
 const probes: readonly (string | undefined)[] = ['/healthz', '/readyz']
 /** These methods change nothing, and a page of another site cannot read their responses. */
@@ -147,14 +147,14 @@ function ofCredentials(request: FastifyRequest, { tokenHash, callers }: Access):
 function refuseMissingToken(): never {
   throw new GlynError(
     'UNAUTHORIZED',
-    'this node wants a token and got none; send it as authorization: Bearer …, with glyn-node by GLYN_HTTP_TOKEN or --http-token-file',
+    'this node requires an access token, and the request has none. Send it as authorization: Bearer <token>. For the CLI, set GLYN_HTTP_TOKEN or --http-token-file',
   )
 }
 
 function refuseUnknownToken(): never {
   throw new GlynError(
     'UNAUTHORIZED',
-    'this node wants a token and got another one, or one that was revoked; glyn-node token create makes one',
+    'the access token is unknown or was revoked. Check the token, or create one with glyn-node token create',
   )
 }
 
@@ -168,7 +168,7 @@ function ofCertificate(socket: TLSSocket, callers: Callers): Pending<Caller> | n
   if (!socket.authorized)
     throw new GlynError(
       'UNAUTHORIZED',
-      `the client certificate is not valid here: ${String(socket.authorizationError)}; allowed: one of the authority in --http-client-ca`,
+      `the client certificate is not valid: ${String(socket.authorizationError)}. Use a certificate from the CA in --http-client-ca`,
     )
   const name = [subject.CN ?? ''].flat()[0] ?? ''
   return whenReady(
@@ -177,7 +177,7 @@ function ofCertificate(socket: TLSSocket, callers: Callers): Pending<Caller> | n
       if (found === null)
         throw new GlynError(
           'UNAUTHORIZED',
-          `the client certificate is that of ${JSON.stringify(name)}, and no token has this name; glyn-node token create makes one, whose rights count`,
+          `the client certificate names ${JSON.stringify(name)}, but no access token has this name. Create one with glyn-node token create: the certificate gets its permissions`,
         )
       found.caller.checkToken()
       return found.caller
@@ -195,7 +195,7 @@ function checkHost(request: FastifyRequest, origins: readonly string[]): void {
   const name = host.replace(/:\d+$/, '')
   throw new GlynError(
     'UNAUTHORIZED',
-    `the host header is ${JSON.stringify(name)}; without a token allowed: localhost, 127.0.0.1, [::1], and the addresses given by --http-origin`,
+    `the host header is ${JSON.stringify(name)}, but a node without an access token accepts only localhost, 127.0.0.1, [::1] and the origins in --http-origin`,
   )
 }
 
@@ -209,7 +209,7 @@ function checkOrigin(request: FastifyRequest, origins: readonly string[]): void 
   const from = origin === undefined ? 'another site' : JSON.stringify(origin)
   throw new GlynError(
     'FORBIDDEN',
-    `a page of ${from} may not ${request.method} here; allowed: the pages of this node. If that is its address behind a proxy, start the node with --http-origin ${origin ?? 'https://…'}`,
+    `a page of ${from} may not send ${request.method} requests to this node. If that is the node's own address behind a proxy, start the node with --http-origin ${origin ?? 'https://…'}`,
   )
 }
 

@@ -122,7 +122,7 @@ function readCondition(
     throw new GlynError('INVALID_ARGUMENT', `${found}; allowed: ${allowed}`)
   }
   if (match !== undefined && noneMatch !== undefined)
-    return refuse('If-Match and If-None-Match are given', 'one of them')
+    return refuse('the request has both If-Match and If-None-Match', 'one of them')
   if (noneMatch !== undefined && noneMatch !== '*')
     return refuse(`If-None-Match is ${noneMatch}`, '*, for an aggregate without events')
   const tag = match === undefined ? '0' : /^(?:W\/)?"(\d{1,15})"$/.exec(match)?.[1]

@@ -60,7 +60,7 @@ function signedAppend(append: GivenAppend, caller: Caller): GivenAppend {
   const refuse = (what: string): never => {
     throw new GlynError(
       'FORBIDDEN',
-      `${what}, which only a caller with the right ${everything} may send; import with such a token`,
+      `${what}, which requires the permission ${everything}. Use an access token with that permission`,
       { details: { token: caller.name, missing: everything } },
     )
   }
@@ -106,7 +106,7 @@ function parseAppendRequest(value: unknown, where: string): AppendRequest {
     !(typeof timeoutMs === 'number' && timeoutMs >= 1 && timeoutMs <= timeoutMsMax)
   )
     refuseField(where, 'timeoutMs', timeoutMs, `a number of milliseconds from 1 to ${timeoutMsMax}`)
-  const timeMs = checkEventTime(`${where}: time`, time, 'a moment as 2026-11-26T04:00:00.000Z')
+  const timeMs = checkEventTime(`${where}: time`, time, 'a time such as 2026-11-26T04:00:00.000Z')
   if (!Array.isArray(events)) refuseField(where, 'events', events, 'a list of events')
   const input = {
     aggregate: { type, id },
@@ -135,7 +135,7 @@ function checkSchemas(
     if (typeof issues === 'string')
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${where}: event ${index + 1}: the data of ${type} do not fit the eventSchemas of ${aggregateType}: ${issues}`,
+        `${where}: event ${index + 1}: the data of ${type} does not match the eventSchemas of ${aggregateType}: ${issues}`,
       )
   }
 }
@@ -157,7 +157,7 @@ function checkObject(value: unknown, where: string, allowed: readonly string[]):
   if (unknownField === undefined) return value as Record<string, unknown>
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `${where}: ${JSON.stringify(unknownField)} is no field here; allowed: ${allowed.join(', ')}`,
+    `${where}: ${JSON.stringify(unknownField)} is not a known field; allowed: ${allowed.join(', ')}`,
     { details: { found: unknownField, allowed } },
   )
 }

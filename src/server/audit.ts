@@ -49,7 +49,7 @@ export function createAudit(log: Log, now: () => number = () => performance.now(
       intervalMs: Math.min(2 * intervalMs, refusedAgainMsMax),
       count: 0,
     })
-    const before = count === 0 ? '' : `, and ${count} calls before it`
+    const before = count === 0 ? '' : ` (and ${count} more times since the last report)`
     log.warn(
       { audit: 'refused', ...who, route: routeOf(request), code: error.code },
       `audit: ${who.caller} was refused${before}: ${error.message}`,
@@ -65,7 +65,7 @@ export function createAudit(log: Log, now: () => number = () => performance.now(
     reply.raw.once('close', () => {
       const status = statusOf(reply)
       if (status === 401 || status === 403) return
-      const end = status === null ? 'and hung up before the answer' : `with the answer ${status}`
+      const end = status === null ? 'and disconnected before the response' : `with status ${status}`
       log.warn(
         { audit: id, ...who, ...(request.params as object), ...about, status },
         `audit: ${who.caller} called ${id}, ${end}`,
@@ -89,7 +89,7 @@ export function createAudit(log: Log, now: () => number = () => performance.now(
 const describe = (
   request: FastifyRequest,
 ): { readonly caller: string; readonly address: string | undefined; readonly requestId: string } => ({
-  caller: findCaller(request)?.label ?? 'somebody unknown',
+  caller: findCaller(request)?.label ?? 'an unauthenticated caller',
   address: request.raw.socket.remoteAddress,
   requestId: request.id,
 })

@@ -43,6 +43,6 @@ function logCall(reply: FastifyReply, log: Log): void {
   const status = statusOf(reply)
   const caller = findCaller(request)?.name ?? null
   const fields = { ...fieldsOf(request), status, ms: Math.round(reply.elapsedTime * 10) / 10, caller }
-  const end = status ?? 'has no answer: the caller hung up'
+  const end = status ?? 'got no response: the caller disconnected'
   log.info(fields, `http: ${request.method} ${request.url.split('?')[0]} ${end}`)
 }

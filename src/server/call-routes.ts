@@ -137,7 +137,7 @@ export function readParameters(request: FastifyRequest, parameters: readonly Par
     if (before !== undefined && before !== value)
       throw new GlynError(
         'INVALID_ARGUMENT',
-        `${sameAs} is ${JSON.stringify(before)} and the header ${name} ${JSON.stringify(value)}; allowed: one of them`,
+        `${sameAs} is ${JSON.stringify(before)} but the header ${name} is ${JSON.stringify(value)}; allowed: one of them`,
       )
     found[sameAs] = value
   }
@@ -145,7 +145,7 @@ export function readParameters(request: FastifyRequest, parameters: readonly Par
 }
 
 const typeDescriptions: Readonly<Record<string, string>> = {
-  string: 'a text',
+  string: 'a string',
   boolean: 'true, false',
   record: 'an object',
   number: 'a whole number',

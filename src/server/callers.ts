@@ -135,7 +135,7 @@ function createCaller(name: string, find: () => AccessToken | undefined): Caller
     if (isExpired(token, currentTime()))
       throw new GlynError(
         'UNAUTHORIZED',
-        `the token ${JSON.stringify(name)} expired at ${token.expires}; glyn-node token create ${quote(name)} makes a new one`,
+        `the token ${JSON.stringify(name)} expired at ${token.expires}. Create a new one with glyn-node token create ${quote(name)}`,
       )
     return token
   }
@@ -166,11 +166,15 @@ function createCaller(name: string, find: () => AccessToken | undefined): Caller
 export function forbidden(name: string | null, missing: string | null): GlynError {
   const advice =
     missing === null
-      ? 'no right is for this alone, as a name in it is empty, or has a blank, a * or a /; allowed: a right with * in their place, which covers other names, too'
-      : `who may do everything can give it: glyn-node token allow ${quote(name ?? '')} ${quote(missing)}`
-  return new GlynError('FORBIDDEN', `the token ${JSON.stringify(name)} has no right to this; ${advice}`, {
-    details: { token: name, missing },
-  })
+      ? 'No permission can name exactly this target, because a name in it is empty or contains a space, * or /. Grant a permission with * for those characters, which also covers other names'
+      : `A caller with full access can grant it: glyn-node token allow ${quote(name ?? '')} ${quote(missing)}`
+  return new GlynError(
+    'FORBIDDEN',
+    `the token ${JSON.stringify(name)} has no permission for this call. ${advice}`,
+    {
+      details: { token: name, missing },
+    },
+  )
 }
 
 /** Adds the caller's name to the metadata of a command or append. */
@@ -196,5 +200,5 @@ export const findCaller = (request: CalledRequest): Caller | undefined => reques
 export function callerOf(request: FastifyRequest): Caller {
   const caller = findCaller(request)
   if (caller !== undefined) return caller
-  throw new GlynError('INTERNAL', 'the caller of this request was not looked at')
+  throw new GlynError('INTERNAL', 'the request reached its route without authentication')
 }

@@ -120,7 +120,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
   if (tcp?.tls?.clientCa !== undefined && tcp.token === undefined)
     log.warn(
       { host: tcp.host },
-      'HTTP: there is an authority of client certificates (http-client-ca) and no token, so every program on this machine may do everything without a certificate; set GLYN_HTTP_TOKEN or --http-token-file to refuse those',
+      'http: --http-client-ca is set without an access token, so every local client has full access without a certificate. Set GLYN_HTTP_TOKEN or --http-token-file to refuse such clients',
     )
   let node = options.node ?? null
   let progress = 'the node is starting'
@@ -165,12 +165,12 @@ export async function createControlServer(options: ControlServerOptions): Promis
   const closers: (() => Promise<void>)[] = []
   const refuseCalls = (): void => {
     if (stop.signal.aborted) return
-    stop.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping; another node takes the call'))
+    stop.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping. Send the call to another node'))
   }
   const close = async (): Promise<void> => {
     refuseCalls()
     const cut = setTimeout(() => {
-      log.warn({ closeMsMax }, 'cutting HTTP calls that did not end')
+      log.warn({ closeMsMax }, 'closing the connections of HTTP calls that did not finish in time')
       for (const app of apps) app.server.closeAllConnections()
     }, closeMsMax)
     try {
@@ -232,7 +232,10 @@ export async function createControlServer(options: ControlServerOptions): Promis
 
 /** Routes validate their own input. This stub keeps every node from loading unused JSON Schema compilers. */
 function noSchemas(): never {
-  throw new GlynError('INTERNAL', 'a route of the HTTP API has a schema; allowed: checks of its own')
+  throw new GlynError(
+    'INTERNAL',
+    'a route of the HTTP API has a Fastify schema, but routes must validate their own input',
+  )
 }
 
 function createApp(
@@ -256,8 +259,8 @@ function createApp(
     frameworkErrors(error, _request, reply) {
       const isTooLong = error.code === 'FST_ERR_MAX_PARAM_LENGTH'
       const text = isTooLong
-        ? `a name in the address is too long; allowed: ${limits.nameBytesMax} bytes for each`
-        : `the address cannot be read: ${error.message}`
+        ? `a name in the URL is too long; allowed: ${limits.nameBytesMax} bytes for each name`
+        : `the URL is not valid: ${error.message}`
       void (reply as FastifyReply)
         .code(400)
         .send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })

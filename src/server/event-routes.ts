@@ -64,9 +64,13 @@ function checkUntil(until: string): void {
   try {
     parseToken(until)
   } catch (cause) {
-    throw new GlynError('INVALID_ARGUMENT', `until is ${JSON.stringify(until)}; allowed: now, or a token`, {
-      cause,
-    })
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `until is ${JSON.stringify(until)}; allowed: now, or a position token`,
+      {
+        cause,
+      },
+    )
   }
 }
 

@@ -11,23 +11,23 @@ import { type ErrorCode, GlynError } from '../core/errors.ts'
 import { toJsonSchema } from '../core/json-schema.ts'
 import { packageVersion } from '../platform/version.ts'
 
-const about = `What \`glyn-node --json\` prints is what these routes answer. Commands of the aggregates that this node has loaded have a
-path for each type, with the schemas of their data. The \`data\` of events may be anything.
+const about = `These routes return the same JSON that \`glyn-node --json\` prints. Each aggregate type that this node has loaded has its own
+path for commands, with the schemas of their data. The \`data\` of an event can be any JSON value.
 
-Where OpenAPI 3.1 has no words for it: \`x-itemSchema\` describes each item of a stream, as \`itemSchema\` does in 3.2;
-\`x-messages\` the \`data\` of server-sent events by the name of the event; \`x-errorCodes\` lists codes that an operation is known to
-answer with. Others may come.`
+The document uses three extensions of OpenAPI 3.1. \`x-itemSchema\` describes each item of a stream, like \`itemSchema\` in OpenAPI 3.2.
+\`x-messages\` describes the \`data\` of server-sent events by event name. \`x-errorCodes\` lists the known error codes of an operation.
+An operation may return other codes too.`
 
 const groups: Readonly<Record<Operation['group'], string>> = {
   aggregates: 'Commands, states and histories.',
   events: 'The events of all aggregates.',
   queries: 'Read models.',
-  handlers: 'Event handlers, and events that they failed at.',
+  handlers: 'Event handlers and their dead letters.',
   processes: 'Process managers.',
-  consumers: 'Programs outside of the cluster that share the work of its events.',
-  cluster: 'Members, partitions, and who leaves.',
-  node: 'The node that is asked.',
-  tokens: 'Who may do what.',
+  consumers: 'Named consumers, whose external workers share events.',
+  cluster: 'Members, partitions and membership changes.',
+  node: 'The node that receives the request.',
+  tokens: 'Access tokens and permissions.',
 }
 
 /**
@@ -43,7 +43,7 @@ export function createDocument(
   }: Partial<Pick<LoadedDefinitions, 'commands' | 'aggregates' | 'questions'>> = {},
 ): object {
   const stale = Object.keys(operations).find(route => !routes.includes(route))
-  if (stale !== undefined) throw new GlynError('INTERNAL', `src/api describes ${stale}, which is no route`)
+  if (stale !== undefined) throw new GlynError('INTERNAL', `src/api describes ${stale}, which is not a route`)
   const paths: Record<string, Record<string, object>> = {}
   for (const route of routes) {
     const operation = operations[route]
@@ -94,12 +94,12 @@ export function createDocument(
           type: 'http',
           scheme: 'bearer',
           description:
-            'The token that the node was started with, or a named one: each route says which right it needs. Beyond loopback there always is one.',
+            'The token that the node was started with, or a named access token. Each route states the permission that it requires. A node that listens beyond loopback always requires a token.',
         },
       },
       responses: {
         Error: {
-          description: 'It failed. The code says why; the status fits the code.',
+          description: 'The request failed. The error code gives the reason and determines the HTTP status.',
           ...contentOf({ json: failure }),
         },
       },
@@ -136,9 +136,9 @@ function describeOperation(operation: Operation, route: string): object {
 }
 
 function describeRight(right: Operation['right']): string {
-  if (right === 'open') return 'Needs no token.'
-  if (right === 'any') return 'Any token opens it.'
-  return `Needs the right \`${right}\`.`
+  if (right === 'open') return 'Requires no access token.'
+  if (right === 'any') return 'Accepts any access token.'
+  return `Requires the permission \`${right}\`.`
 }
 
 /** Returns the operation's own error codes, and those implied by its shape. */
@@ -187,7 +187,11 @@ function describeQuestion(query: string, question: string, parameters: object | 
   const operation = operations[questionRoute]
   if (operation === undefined) throw new GlynError('INTERNAL', `src/api does not describe ${questionRoute}`)
   const described = describeOperation(
-    { ...operation, id: `${operation.id}_${query}_${question}`, summary: `Asks ${query}: ${question}` },
+    {
+      ...operation,
+      id: `${operation.id}_${query}_${question}`,
+      summary: `Asks the query ${query} the question ${question}`,
+    },
     questionRoute.replace(':name', query).replace('/:question', ''),
   )
   if (parameters === undefined) return described

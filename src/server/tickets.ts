@@ -72,12 +72,12 @@ export function createTickets({ token, callers }: SignerSources, now: () => numb
       if (found === null || supplied.length !== expected.length || !timingSafeEqual(supplied, expected))
         throw new GlynError(
           'UNAUTHORIZED',
-          'the ticket is none of this cluster; allowed: one that POST /v1/tickets of a node with the same token returned',
+          'the ticket is not valid on this node. Get one from POST /v1/tickets on a node with the same access token',
         )
       if (Number(expiresAtMs) < now())
         throw new GlynError(
           'UNAUTHORIZED',
-          `the ticket was valid until ${new Date(Number(expiresAtMs)).toISOString()}; POST /v1/tickets returns a new one`,
+          `the ticket expired at ${new Date(Number(expiresAtMs)).toISOString()}. Get a new one from POST /v1/tickets`,
         )
       found.caller.checkToken()
       return found.caller

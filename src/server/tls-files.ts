@@ -30,7 +30,7 @@ const renewDays = 14
 export async function readTlsFiles(files: TlsFiles): Promise<SecureContextOptions> {
   const read = async (name: string, path: string): Promise<string> => {
     try {
-      return decodeFile(await readFile(path), 'its text')
+      return decodeFile(await readFile(path), 'its content')
     } catch (cause) {
       throw new GlynError('INVALID_CONFIGURATION', `${name} ${path} cannot be read: ${messageOf(cause)}`, {
         cause,
@@ -48,7 +48,7 @@ export async function readTlsFiles(files: TlsFiles): Promise<SecureContextOption
     } catch (cause) {
       throw new GlynError(
         'INVALID_CONFIGURATION',
-        `http-client-ca ${files.clientCa} has no certificate; allowed: that of the authority of the clients, in PEM`,
+        `http-client-ca ${files.clientCa} contains no certificate; allowed: the certificate of the CA that signs client certificates, in PEM format`,
         { cause },
       )
     }
@@ -61,7 +61,7 @@ export async function readTlsFiles(files: TlsFiles): Promise<SecureContextOption
     const others = files.clientCa === undefined ? '' : `, with http-client-ca ${files.clientCa}`
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      `http-cert ${files.cert} and http-key ${files.key}${others} are no certificate with its key, in PEM: ${messageOf(cause)}`,
+      `http-cert ${files.cert} and http-key ${files.key}${others} are not a certificate and its private key in PEM format: ${messageOf(cause)}`,
       { cause },
     )
   }
@@ -92,7 +92,7 @@ export function watchTlsFiles(
     const time = ends.toISOString()
     log.warn(
       { ...files, ends: time },
-      `http: the certificate is valid until ${time}, and callers refuse it then: renew it`,
+      `http: the certificate expires at ${time}, and clients refuse it from then on. Renew it`,
     )
   }
   warnOfExpiry()
@@ -110,8 +110,7 @@ export function watchTlsFiles(
       const found = messageOf(error)
       // A file may be in the middle of being written, so warn only if the next poll fails too.
       if (complaint === found) return
-      if (complaint !== '')
-        log.warn({ ...files }, `http: the certificate stays the one that was read before: ${found}`)
+      if (complaint !== '') log.warn({ ...files }, `http: the previous certificate stays in use: ${found}`)
       complaint = complaint === '' ? waiting : found
     }
   })
@@ -120,4 +119,4 @@ export function watchTlsFiles(
 
 const endOf = ({ cert }: SecureContextOptions): Date => new Date(new X509Certificate(String(cert)).validTo)
 
-const waiting = 'it may just be written'
+const waiting = 'the files may be incomplete'

@@ -282,7 +282,7 @@ t.test('tokens are created, used, extended and revoked', async t => {
   t.match(JSON.parse((await cli('token list --json')).out), [{ name: 'billing', may: { length: 3 } }])
   t.match(await cli('token revoke biling'), { code: 5, err: /did you mean billing\?/ })
   t.match((await cli('token revoke billing')).out, /^revoked billing\n$/)
-  t.match(await cli(`state counter a ${there}`), { code: 2, err: /one that was revoked/ })
+  t.match(await cli(`state counter a ${there}`), { code: 2, err: /is unknown or was revoked/ })
   t.match(await cli('token create a --may dance'), {
     code: 2,
     err: /the permission is "dance"; allowed: execute <type>/,

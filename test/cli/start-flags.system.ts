@@ -98,7 +98,7 @@ t.test('--http-client-ca accepts the certificates of that CA in place of an acce
   t.equal(created.code, 0, created.err)
   const url = `${secure.http}/v1/cluster`
   t.match(await call(url, { as: 'billing' }), { status: 200 })
-  t.match(await call(url, { as: 'stranger' }), { status: 401, text: /certificate is not valid here/ })
+  t.match(await call(url, { as: 'stranger' }), { status: 401, text: /certificate is not valid: / })
   t.match(await call(url), { status: 401 })
 })
 

@@ -65,7 +65,7 @@ t.test('each line has its answer; the events are as given', async t => {
   t.match(refused, {
     error: {
       code: 'INVALID_ARGUMENT',
-      message: /^line 1: event 1: the data of Added do not fit the eventSchemas of counter: by: /,
+      message: /^line 1: event 1: the data of Added does not match the eventSchemas of counter: by: /,
     },
   })
   t.match(moved, { result: { type: 'appended' } }, 'what is moved is never refused')
@@ -96,7 +96,7 @@ t.test('each line has its answer; the events are as given', async t => {
     { key: 'c1', result: { type: 'appended' } },
     {
       key: null,
-      error: { code: 'INVALID_ARGUMENT', message: /^line 2: time is "tomorrow"; allowed: a moment/ },
+      error: { code: 'INVALID_ARGUMENT', message: /^line 2: time is "tomorrow"; allowed: a time such as/ },
     },
   ])
   for (const time of ['2024-02-30T10:00Z', '+275760-09-13T00:00:00.000Z', '1965-01-01'])
@@ -104,7 +104,7 @@ t.test('each line has its answer; the events are as given', async t => {
       { error: { code: 'INVALID_ARGUMENT', message: `line 1: time is "${time}", ` } },
     ])
   t.match(await post(line('c', 2, { colour: 1 })), [
-    { key: null, error: { message: /"colour" is no field here/ } },
+    { key: null, error: { message: /"colour" is not a known field/ } },
   ])
   t.match(await post(line('c', 2, { events: [{ type: 'A', data: 1, dataText: '1' }] })), [
     { key: null, error: { message: /line 1: event 1: data is 1; allowed: data or dataText/ } },

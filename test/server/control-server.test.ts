@@ -388,7 +388,7 @@ t.test(
     await t.rejects(client.status(), {
       code: 'SHUTTING_DOWN',
       retryable: true,
-      message: /another node takes/,
+      message: /Send the call to another node/,
     })
     const refused = await request(`${server.url}/v1/cluster`)
     t.match([refused.statusCode, refused.headers], [503, { connection: 'close', 'retry-after': '1' }])
@@ -458,8 +458,15 @@ t.test('off loopback a token is required, and only its owner gets in', async t =
 
 t.test('a page of another name that points to loopback is refused', async t => {
   const { server } = await serve(t, { tcp: { host: '127.0.0.1', port: 0 } })
-  const { statusCode } = await request(`${server.url}/v1/cluster`, { headers: { host: 'evil.example' } })
-  t.equal(statusCode, 401)
+  const statusWith = async (host: string): Promise<number> => {
+    const { statusCode, body } = await request(`${server.url}/v1/cluster`, { headers: { host } })
+    await body.dump()
+    return statusCode
+  }
+  for (const host of ['evil.example', 'localhost.evil.example', '127.0.0.1.evil.example:80', 'my-localhost'])
+    t.equal(await statusWith(host), 401, host)
+  for (const host of ['localhost', 'localhost:80', '127.8.9.10:80', '[::1]', '[::1]:80'])
+    t.equal(await statusWith(host), 200, host)
 })
 
 const ours = 'https://glyn.example.org'

@@ -126,7 +126,7 @@ t.test('each node with the same token takes a ticket, for a minute', async t => 
   now += 60_001
   await t.rejects(other.callerOf(ticket), {
     code: 'UNAUTHORIZED',
-    message: /valid until .*POST \/v1\/tickets/,
+    message: /expired at .*POST \/v1\/tickets/,
   })
 })
 
@@ -143,6 +143,6 @@ t.test('only who has a ticket learns that its token has expired', async t => {
   const [time, , name] = ticket.split('.')
   await t.rejects(later.callerOf(`${time}.x.${name}`), {
     code: 'UNAUTHORIZED',
-    message: /is none of this cluster/,
+    message: /is not valid on this node/,
   })
 })

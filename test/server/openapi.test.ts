@@ -63,7 +63,7 @@ t.test(
     t.match(routes, new Set(['GET /healthz', 'POST /v1/queries/:name/-/pause', 'DELETE /v1/leave']))
     t.doesNotThrow(() => createDocument(routes))
     t.throws(() => createDocument([...routes, 'GET /v1/new']), { message: /does not describe GET \/v1\/new/ })
-    t.throws(() => createDocument(routes.slice(1)), { message: /which is no route/ })
+    t.throws(() => createDocument(routes.slice(1)), { message: /which is not a route/ })
   },
 )
 

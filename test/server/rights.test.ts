@@ -103,7 +103,7 @@ t.test('a token opens what it has a right to, and events have its name', async t
   await t.rejects(client.execute('counter', '*', add), {
     code: 'FORBIDDEN',
     details: { token: 'billing', missing: null },
-    message: /has no right to this; no right is for this alone/,
+    message: /has no permission for this call. No permission can name exactly this target/,
   })
   await t.rejects(client.query('sum', 'echo', {}), refused('query sum echo'))
   await t.rejects(client.loadEvents('counter', 'a'), refused('events counter/a'))
@@ -196,7 +196,7 @@ t.test('each line of a batch is looked at', async t => {
   t.match(appended.text.trim().split('\n').sort(), [
     /"key":1,"error":{"code":"FORBIDDEN"/,
     /"key":2,"result"/,
-    /"key":3,"error":{"code":"FORBIDDEN".*glyn.by.*only a caller with the right \*/,
+    /"key":3,"error":{"code":"FORBIDDEN".*glyn.by.*requires the permission \*/,
   ])
   const by = async (id: string) => (await node.loadEvents('counter', id)).at(-1)?.metadata
   const name = 'holder-execute counter/a,append counter/a'
@@ -335,7 +335,7 @@ t.test('the log says who did what cannot be undone, and who was refused, now and
     { fields: { audit: 'createToken', caller: 'the token of the node', name: 'new', may: ['metrics'] } },
     {
       fields: { audit: 'removeMember', peerId: '12D3KooWOld' },
-      text: /^audit: the token of the node called removeMember, with the answer 200$/,
+      text: /^audit: the token of the node called removeMember, with status 200$/,
     },
   ])
   t.notMatch(JSON.stringify(lines), /ann@|glyn_/, 'no subject and no token')
@@ -345,7 +345,7 @@ t.test('the log says who did what cannot be undone, and who was refused, now and
   await ask('GET /v1/queries')
   t.match(lines, [
     { fields: { audit: 'refused', caller: 'holder-forget', code: 'FORBIDDEN', route: 'GET /v1/cluster' } },
-    { fields: { audit: 'refused', caller: 'somebody unknown', code: 'UNAUTHORIZED' } },
+    { fields: { audit: 'refused', caller: 'an unauthenticated caller', code: 'UNAUTHORIZED' } },
   ])
 })
 
@@ -373,8 +373,8 @@ t.test('the log names also who hangs up before the answer', async t => {
   t.match(
     lines.map(({ fields, text }) => [fields['status'], text]),
     [
-      [null, 'http: POST /v1/subjects/forget has no answer: the caller hung up'],
-      [null, 'audit: somebody on this machine called forgetSubject, and hung up before the answer'],
+      [null, 'http: POST /v1/subjects/forget got no response: the caller disconnected'],
+      [null, 'audit: a local caller called forgetSubject, and disconnected before the response'],
     ],
   )
 })
@@ -391,8 +391,8 @@ t.test('who is refused again and again has a line after a minute, two, four, up 
   t.ok(said.length > hours && said.length < hours + 10, `${said.length} lines for 86 400 calls`)
   t.match(said.slice(0, 3), [
     /was refused: no token$/,
-    /refused, and 59 calls before it:/,
-    /and 119 calls before it/,
+    /refused \(and 59 more times since the last report\):/,
+    /and 119 more times/,
   ])
   audit.refused(requestFrom('10.0.0.10'), error)
   t.match(said.at(-1), /was refused: no token$/, 'another one has lines of its own')

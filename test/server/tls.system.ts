@@ -34,7 +34,9 @@ t.test(
     await writeFile(files.key, await read('renewed.key'))
     await eventually(
       () =>
-        said.some(text => /stays the one that was read before: .* no certificate with its key/.test(text)),
+        said.some(text =>
+          /previous certificate stays in use: .* not a certificate and its private key/.test(text),
+        ),
       'it says so',
     )
     t.equal(await serialOf(), first)
@@ -109,5 +111,8 @@ t.test('a certificate that nobody has renewed is named, once a day', async t => 
   t.same(said, [])
   await use('expired')
   await eventually(() => said.length >= 2, 'it is in use')
-  t.match(said, [/valid until 2021-01-01T00:00:00.000Z, and callers refuse it then: renew it$/, /in use/])
+  t.match(said, [
+    /expires at 2021-01-01T00:00:00.000Z, and clients refuse it from then on. Renew it$/,
+    /in use/,
+  ])
 })

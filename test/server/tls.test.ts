@@ -21,7 +21,7 @@ t.test('without a token, the log says that certificates keep nobody out', async 
   await start('master')
   t.strictSame(said, [])
   await start()
-  t.match(said, [/no token, so every program on this machine may do everything without a certificate/])
+  t.match(said, [/without an access token, so every local client has full access without a certificate/])
 })
 
 t.test(
@@ -32,7 +32,7 @@ t.test(
     t.match(await ask('/v1/cluster', { token: 'master' }), { status: 200 }, 'a token is enough')
     t.match(await ask('/v1/cluster', { as: 'billing' }), {
       status: 401,
-      text: /that of \\"billing\\", and no token has this name/,
+      text: /names \\"billing\\", but no access token has this name/,
     })
     await node.tokens.create('billing', { may: ['status'] })
     t.match(await ask('/v1/cluster', { as: 'billing' }), { status: 200 })
@@ -40,7 +40,7 @@ t.test(
     t.match(await ask('/v1/tokens', { as: 'billing' }), { status: 403 })
     t.match(await ask('/v1/cluster', { as: 'stranger' }), {
       status: 401,
-      text: /is not valid here: DEPTH_ZERO_SELF_SIGNED_CERT/,
+      text: /is not valid: DEPTH_ZERO_SELF_SIGNED_CERT/,
     })
     await node.tokens.revoke('billing')
     t.match(await ask('/v1/cluster', { as: 'billing' }), { status: 401 })
@@ -94,11 +94,13 @@ t.test('a node does not start with files that are no pair, and names them', asyn
   for (const none of [empty, join(certificates, 'server.key')])
     await t.rejects(start('server.crt', 'server.key', none), {
       code: 'INVALID_CONFIGURATION',
-      message: `http-client-ca ${none} has no certificate; allowed: that of the authority of the clients, in PEM`,
+      message: `http-client-ca ${none} contains no certificate; allowed: the certificate of the CA that signs client certificates, in PEM format`,
     })
   for (const key of [empty, ofOtherKind])
-    await t.rejects(start('server.crt', key), { message: `http-key ${key} are no certificate with its key` })
-  await t.rejects(start(empty, 'server.key'), { message: 'are no certificate with its key' })
+    await t.rejects(start('server.crt', key), {
+      message: `http-key ${key} are not a certificate and its private key`,
+    })
+  await t.rejects(start(empty, 'server.key'), { message: 'are not a certificate and its private key' })
   await t.rejects(start('server.crt', 'billing.key'), {
     code: 'INVALID_CONFIGURATION',
     message: /server\.crt and http-key .*billing\.key are no/,

@@ -473,7 +473,7 @@ t.test('over HTTP, an access token needs only the right `events`', async t => {
       return await runCli(folder, ['check', '--config', write(doubled(shop)), '--against', old, ...flags])
     }
     t.match(await check('events'), { code: 1, out: /3 of 3 states differ/ })
-    t.match(await check('status'), { out: /^$/, err: /has no right to this/ })
+    t.match(await check('status'), { out: /^$/, err: /has no permission for this call/ })
   } finally {
     await node.close()
   }
