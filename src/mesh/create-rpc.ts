@@ -94,14 +94,14 @@ export function createRpc(init: RpcInit): Rpc {
       if (pending.size >= pendingMax) {
         throw new GlynError(
           'OVERLOADED',
-          `${method}: ${pending.size} requests are under way; allowed: ${pendingMax}`,
+          `${method}: ${pending.size} requests are in flight; allowed: ${pendingMax}`,
         )
       }
       lastId += 1
       const id = lastId
       if (!mesh.send(peerId, 'rpc', encodeRequest({ id, method, timeoutMs: Math.ceil(timeoutMs), body }))) {
         throw mesh.isConnected(peerId)
-          ? new GlynError('OVERLOADED', `${method}: too much waits to be sent to ${peerId}`)
+          ? new GlynError('OVERLOADED', `${method}: the send queue to ${peerId} is full`)
           : unreachable(method, peerId)
       }
       let forget: (() => void) | undefined
@@ -118,9 +118,9 @@ export function createRpc(init: RpcInit): Rpc {
   const answer = (to: string, id: number, frame: Uint8Array): void => {
     if (mesh.send(to, 'rpc', frame) || !mesh.isConnected(to)) return
     // The queue to the peer is full. A short error may still fit, and otherwise the caller times out.
-    const refusal = new GlynError('OVERLOADED', 'too much waits to be sent back')
+    const refusal = new GlynError('OVERLOADED', 'the send queue for responses is full')
     const isRefusalSent = mesh.send(to, 'rpc', encodeFailure(id, failureText(refusal)))
-    const text = 'rpc: an answer was dropped, its queue is full'
+    const text = 'rpc: dropped a response because the send queue is full'
     throttledLog(log, clock, `${to}: ${text}`).warn(
       { peerId: to, bytes: frame.length, told: isRefusalSent },
       text,
@@ -164,7 +164,7 @@ export function createRpc(init: RpcInit): Rpc {
     }
     settle(id)
     if (error !== undefined) asked.reject(parseFailure(error))
-    else if (!isNext) asked.reject(outcomeUnknown('a part of the answer was lost')(asked))
+    else if (!isNext) asked.reject(outcomeUnknown('a part of the response was lost')(asked))
     else asked.resolve(parts.length === 1 ? body : Buffer.concat(parts))
   }
   const answerError = (to: string, id: number, method: string, error: unknown): void => {
@@ -220,7 +220,7 @@ export function createRpc(init: RpcInit): Rpc {
     } catch (error) {
       throttledLog(log, clock, `${from}: no rpc frame`).warn(
         { err: error, peerId: from, bytes: bytes.length },
-        'rpc: a frame cannot be read and is dropped',
+        'rpc: dropped a malformed frame',
       )
       return
     }
@@ -236,7 +236,7 @@ export function createRpc(init: RpcInit): Rpc {
     request,
     serve: (method, handler) => {
       if (handlers.has(method)) {
-        throw new GlynError('INVALID_ARGUMENT', `rpc method ${JSON.stringify(method)} is served already`)
+        throw new GlynError('INVALID_ARGUMENT', `rpc method ${JSON.stringify(method)} already has a handler`)
       }
       handlers.set(method, handler)
     },
@@ -257,7 +257,7 @@ const abandoned = (method: string, peerId: string): GlynError =>
 const outcomeUnknown =
   (why: string) =>
   ({ method, peerId }: Pending): GlynError =>
-    new GlynError('OUTCOME_UNKNOWN', `${method}: ${why} while ${peerId} was at work on it`)
+    new GlynError('OUTCOME_UNKNOWN', `${method}: ${why} while ${peerId} was processing the request`)
 
 /** The approximate size limit of a serialized error. A longer error loses its details. */
 const failureLengthMax = 64 * 1024
@@ -275,12 +275,8 @@ function parseFailure(text: string): GlynError {
     const body = JSON.parse(text) as ErrorBody
     return fromErrorBody({ ...body, message: withoutMethodList(body.message) })
   } catch (cause) {
-    return new GlynError(
-      'INTERNAL',
-      `a peer answered with an error that cannot be read: ${text.slice(0, 200)}`,
-      {
-        cause,
-      },
-    )
+    return new GlynError('INTERNAL', `a peer responded with a malformed error: ${text.slice(0, 200)}`, {
+      cause,
+    })
   }
 }

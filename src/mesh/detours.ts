@@ -124,7 +124,7 @@ export function createDetours(init: {
     if (!isMember(head.to) || !isResponsive(head.to))
       throw new GlynError(
         'PEER_UNREACHABLE',
-        `${head.method}: ${mesh.peerId} does not reach ${head.to} either`,
+        `${head.method}: the relay ${mesh.peerId} cannot reach ${head.to} either`,
         {
           details: notPassed,
         },
@@ -138,7 +138,7 @@ export function createDetours(init: {
     if (from === undefined || !isMember(via))
       throw new GlynError(
         'UNAVAILABLE',
-        `${via} is no member that this node has heard of, and asks for others`,
+        `${via} relayed a request, but this node does not know it as a member`,
       )
     const handler = handlers.get(method)
     if (handler !== undefined) return await handler(from, body)
@@ -196,5 +196,5 @@ function decodeRelayed(bytes: Uint8Array): { readonly head: RelayHeader; readonl
   } catch {
     // The error is thrown below.
   }
-  throw new GlynError('INVALID_ARGUMENT', `${relayMethod}: a request that was to be passed on cannot be read`)
+  throw new GlynError('INVALID_ARGUMENT', `${relayMethod}: the request to relay is malformed`)
 }

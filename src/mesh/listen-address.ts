@@ -22,10 +22,10 @@ export function parseListenAddress(address: string): ListenAddress {
   if (components instanceof Error) return fail(components.message)
   const [host, transport, ...rest] = components
   const [peer, ...more] = rest
-  if (host === undefined || !hosts.has(host.name)) return fail('it does not begin with a host')
+  if (host === undefined || !hosts.has(host.name)) return fail('it does not start with a host')
   if (transport?.name !== 'tcp') return fail(`its transport is ${transport?.name ?? 'missing'}`)
   if (more.length > 0 || (peer !== undefined && peer.name !== 'p2p')) {
-    return fail(`it goes on after the port with /${rest.map(({ name }) => name).join('/')}`)
+    return fail(`the port is followed by /${rest.map(({ name }) => name).join('/')}`)
   }
   const name = host.value ?? ''
   return { host: name, port: Number(transport.value), isLoopback: isLoopbackHost(host.name, name) }

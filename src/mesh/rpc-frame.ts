@@ -73,7 +73,7 @@ function readFrame(reader: PbfReader): RpcFrame {
     rest: 0,
   }
   reader.readFields(readField, frame)
-  if (reader.pos !== reader.length) throw new RangeError('it ends within a field')
+  if (reader.pos !== reader.length) throw new RangeError('the frame ends in the middle of a field')
   return frame
 }
 

@@ -198,7 +198,7 @@ t.test('of several addresses one is enough, and a program may start while nobody
   t.teardown(() => second.close())
   await t.rejects(connect(new URL(second.url ?? '').host, { timeoutMs: 3000 }), {
     code: 'PEER_UNREACHABLE',
-    message: /no member; if it is the HTTP API of a node, its address begins with http:/,
+    message: /not a cluster member\. If this is the HTTP port of a node, start the address with http:/,
   })
   const gone = await createControlServer({ node, tcp, log: silentLog })
   const nobody = new URL(gone.url ?? '').host

@@ -163,7 +163,10 @@ t.test('a connection that breaks under way leaves the outcome unknown', async t 
   const waiting = client.request('b', 'never', bytes(''), { timeoutMs })
   t.equal(await outcome(waiting, 10), 'still waiting')
   network.crash('b')
-  t.equal(await outcome(waiting), 'OUTCOME_UNKNOWN: never: the connection broke while b was at work on it')
+  t.equal(
+    await outcome(waiting),
+    'OUTCOME_UNKNOWN: never: the connection broke while b was processing the request',
+  )
 })
 
 t.test('close ends what is under way and refuses what comes', async t => {
@@ -180,7 +183,7 @@ t.test('past pendingMax requests are refused, and taken again when some are answ
   server.serve('wait', () => new Promise(resolve => clock.after(100, () => resolve(bytes('done')))))
   const ask = () => client.request('b', 'wait', bytes(''), { timeoutMs })
   const [one, two] = [ask(), ask()]
-  t.equal(await outcome(ask(), 0), 'OVERLOADED: wait: 2 requests are under way; allowed: 2')
+  t.equal(await outcome(ask(), 0), 'OVERLOADED: wait: 2 requests are in flight; allowed: 2')
   t.equal(await outcome(one, 150), 'done')
   t.equal(await outcome(two, 0), 'done')
   t.equal(await outcome(ask(), 150), 'done')
@@ -200,7 +203,7 @@ t.test('a full queue to the peer refuses with OVERLOADED', async t => {
   const sent = Array.from({ length: 8 }, () => client.request('b', 'x', large, { timeoutMs }))
   const outcomes = await Promise.all(sent.map(one => outcome(one, 0)))
   t.equal(outcomes[0], 'still waiting')
-  t.equal(outcomes[7], 'OVERLOADED: x: too much waits to be sent to b')
+  t.equal(outcomes[7], 'OVERLOADED: x: the send queue to b is full')
   await Promise.allSettled([...sent.map(one => outcome(one, 3000))])
 })
 
@@ -221,7 +224,7 @@ t.test('unknown fields are skipped, and what is no frame is dropped with a word'
   a.send(b.peerId, 'rpc', Uint8Array.of(0x22, 0xff, 0xff, 0x03, 1))
   await clock.advance(1)
   t.equal(asked, 'hello')
-  t.same(errors, ['rpc: a frame cannot be read and is dropped'])
+  t.same(errors, ['rpc: dropped a malformed frame'])
 })
 
 t.test('an answer from another peer than the one asked is ignored', async t => {

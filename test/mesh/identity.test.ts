@@ -26,7 +26,7 @@ t.test('a file that is no identity is named and left alone', async t => {
   await writeFile(path, 'hello')
   await t.rejects(loadOrCreateIdentity(path), {
     code: 'INVALID_CONFIGURATION',
-    message: /identity\.key is not an identity/,
+    message: /identity\.key is not a valid identity file/,
   })
   t.equal(await readFile(path, 'utf8'), 'hello')
   await t.rejects(loadOrCreateIdentity(t.testdir()), {

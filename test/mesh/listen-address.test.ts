@@ -42,9 +42,9 @@ t.test('an address is read, or refused by name', async t => {
     ['/ip4/127.0.0.1', /its transport is missing/],
     ['/ip4/127.0.0.1/udp/1', /its transport is udp/],
     ['/ip4/127.0.0.1/udp/1/quic-v1', /its transport is udp/],
-    ['/ip4/127.0.0.1/tcp/1/ws', /goes on after the port with \/ws/],
+    ['/ip4/127.0.0.1/tcp/1/ws', /the port is followed by \/ws/],
     ['/ip4/999.0.0.1/tcp/1', /allowed: \/ip4/],
-    ['/unix/tmp', /does not begin with a host/],
+    ['/unix/tmp', /does not start with a host/],
   ]
   for (const [address, message] of cases) {
     t.throws(() => parseListenAddress(address), { code: 'INVALID_CONFIGURATION', message }, address)

@@ -28,7 +28,7 @@ t.test('what is wrong is said, without showing the secret', async t => {
     [lines('/key/', '/base16/', digits), /its first line is not/],
     [lines('/key/swarm/psk/1.0.0/', '/base64/', digits), /its second line is not/],
     [lines('/key/swarm/psk/1.0.0/', '/base16/', digits.slice(1)), /its key has 63 digits/],
-    [lines('/key/swarm/psk/1.0.0/', '/base16/', `x${digits.slice(1)}`), /no hex digits/],
+    [lines('/key/swarm/psk/1.0.0/', '/base16/', `x${digits.slice(1)}`), /are not hex digits/],
   ]
   for (const [bytes, message] of cases) {
     t.throws(() => parseSwarmKey(bytes, 'swarm.key'), { code: 'INVALID_CONFIGURATION', message })

@@ -36,7 +36,10 @@ export function createDhtRecords(rules: RecordRulesTable, log: Log): DhtRecords 
     await rule.validate(key, value)
     const known = best.get(key)
     if (known !== undefined && !sameBytes(known, value) && rule.select(key, [known, value]) === 0) {
-      throw new GlynError('INVALID_ARGUMENT', `record ${JSON.stringify(key)}: a better one is known`)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `record ${JSON.stringify(key)}: a newer record is already stored`,
+      )
     }
     best.delete(key)
     best.set(key, value)

@@ -28,7 +28,7 @@ export function createFrameParser(onFrame: (frame: Uint8Array) => void): FramePa
 
   const checkLength = (length: number): number => {
     if (length <= meshLimits.frameBytesMax) return length
-    throw new FrameFormatError(`a frame of ${length} bytes; allowed: ${meshLimits.frameBytesMax}`)
+    throw new FrameFormatError(`a frame has ${length} bytes; allowed: ${meshLimits.frameBytesMax}`)
   }
 
   return {

@@ -88,7 +88,7 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
     subscribe: (topic, handler) => {
       const name = meshNames.topic(scope, topic)
       if (handlers.has(name) || name === alive) {
-        throw new GlynError('INVALID_ARGUMENT', `topic ${JSON.stringify(topic)} has a handler; allowed: one`)
+        throw new GlynError('INVALID_ARGUMENT', `topic ${JSON.stringify(topic)} already has a handler`)
       }
       handlers.set(name, handler)
       pubsub.topicValidators.set(name, (_, message) => validate(handler, message))

@@ -27,7 +27,10 @@ export async function loadOrCreateIdentity(path: string): Promise<Identity> {
   if (await createDurably(path, privateKeyToProtobuf(privateKey))) return identityOf(privateKey, true)
   const winner = await readKey(path)
   if (winner === undefined)
-    throw new GlynError('INVALID_CONFIGURATION', `${path} appeared and vanished again`)
+    throw new GlynError(
+      'INVALID_CONFIGURATION',
+      `the identity file ${path} was deleted while the node was creating it`,
+    )
   return identityOf(winner, false)
 }
 
@@ -48,9 +51,13 @@ async function readKey(path: string): Promise<PrivateKey | undefined> {
     bytes = await readFile(path)
   } catch (cause) {
     if (isFileError(cause, 'ENOENT')) return undefined
-    throw new GlynError('INVALID_CONFIGURATION', `cannot read the identity ${path}: ${messageOf(cause)}`, {
-      cause,
-    })
+    throw new GlynError(
+      'INVALID_CONFIGURATION',
+      `cannot read the identity file ${path}: ${messageOf(cause)}`,
+      {
+        cause,
+      },
+    )
   }
   try {
     const privateKey = privateKeyFromProtobuf(bytes)
@@ -59,7 +66,7 @@ async function readKey(path: string): Promise<PrivateKey | undefined> {
   } catch (cause) {
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      `${path} is not an identity (${messageOf(cause)}); allowed: an Ed25519 key as libp2p writes it, in protobuf`,
+      `${path} is not a valid identity file (${messageOf(cause)}); allowed: an Ed25519 key as libp2p writes it, in protobuf`,
       { cause },
     )
   }

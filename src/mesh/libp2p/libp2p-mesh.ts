@@ -191,7 +191,8 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     counters: () => ({ framesDropped, hangUps }),
     addresses: () => (phase === 'running' ? reachableAddresses(libp2p) : []),
     start: async () => {
-      if (phase !== 'new') throw new GlynError('INVALID_ARGUMENT', `the mesh of ${peerId} was started before`)
+      if (phase !== 'new')
+        throw new GlynError('INVALID_ARGUMENT', `the mesh of ${peerId} has already been started`)
       await links.start()
       try {
         await libp2p.start()
@@ -221,7 +222,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     setGate: isAllowed => {
       gate.set(isAllowed)
       for (const peer of new Set(libp2p.getPeers().map(String))) {
-        if (!isAllowed(peer)) hangUp(peer, 'this peer is not allowed any more')
+        if (!isAllowed(peer)) hangUp(peer, 'this peer is no longer allowed')
       }
     },
     isConnected: links.isUp,
@@ -237,7 +238,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     },
     handle: (channel, handler) => {
       if (channels.has(channel)) {
-        throw new GlynError('INVALID_ARGUMENT', `channel ${channel} has a handler; allowed: one`)
+        throw new GlynError('INVALID_ARGUMENT', `channel ${channel} already has a handler`)
       }
       channels.set(channel, handler)
     },
@@ -277,7 +278,7 @@ async function resolveHosts(address: string): Promise<readonly string[]> {
     const tail = rest.map(({ name, value }) => `/${name}/${value}`).join('')
     return hosts.map(found => `/ip${found.family}/${found.address}${tail}`)
   } catch (cause) {
-    throw new GlynError('PEER_UNREACHABLE', `${host.value} has no address: ${textOf(cause)}`, { cause })
+    throw new GlynError('PEER_UNREACHABLE', `cannot resolve ${host.value}: ${textOf(cause)}`, { cause })
   }
 }
 
@@ -285,12 +286,12 @@ const textOf = (cause: unknown): string => messageOf(cause)
 
 /** Explains a failed dial. It adds the likely cause, because a peer with another secret cannot report the mismatch. */
 function reasonOf(cause: unknown, signal: AbortSignal): string {
-  const text = signal.aborted ? 'nothing came before the deadline' : textOf(cause)
+  const text = signal.aborted ? 'no response before the deadline' : textOf(cause)
   // This is how an HTTP response fails to parse as a mesh message.
   if (/missing newline/i.test(text))
-    return 'what answers there is no member; if it is the HTTP API of a node, its address begins with http://'
+    return 'the server there is not a cluster member. If this is the HTTP port of a node, start the address with http://'
   const isHungUp = /ECONNRESET|unexpected end|closed|reset/i.test(text)
-  return isHungUp || signal.aborted ? `${text}; a node with another secret, or none, does that, too` : text
+  return isHungUp || signal.aborted ? `${text}. Check that both sides use the same cluster secret` : text
 }
 
 /** Extracts the listen error from libp2p's message, which lists each address with a stack trace. */

@@ -221,7 +221,10 @@ function privateNetwork(
         Object.assign(stream, { maxMessageSize: writeBytesMax })
         const mayBeWrong = connection.direction === 'outbound' && protectors.length > 1
         const silence = mayBeWrong
-          ? setTimeout(() => stream.abort(new Error('no answer: it may have another secret')), silenceMsMax)
+          ? setTimeout(
+              () => stream.abort(new Error('no response: the peer may use a different cluster secret')),
+              silenceMsMax,
+            )
           : undefined
         connection.addEventListener('message', () => clearTimeout(silence), { once: true })
         stream.addEventListener('close', () => {

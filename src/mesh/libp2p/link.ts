@@ -70,7 +70,7 @@ export function createLink(init: LinkInit): Link {
         onLost: channel === 'raft' ? armRepair : () => {},
         onRefused: error => {
           if (channel !== 'raft') return
-          refusal = `it is of another scope than ${init.scope}, or no glyn-node (it does not speak ${meshNames.channel(init.scope, channel)})`
+          refusal = `the peer is not a glyn-node of scope ${init.scope} (it does not support ${meshNames.channel(init.scope, channel)})`
           log.debug({ peerId, err: error }, 'mesh: a peer of another scope or version is connected')
           init.onRefused()
         },
@@ -103,7 +103,7 @@ export function createLink(init: LinkInit): Link {
     if (isClosed || repair !== undefined) return
     repair = clock.after(repairMs, () => {
       repair = undefined
-      init.onBroken(`its streams did not come back within ${repairMs} ms`)
+      init.onBroken(`the peer's streams were not reopened within ${repairMs} ms`)
     })
   }
 
@@ -117,7 +117,7 @@ export function createLink(init: LinkInit): Link {
       for (const one of outbound.values()) one.close()
       outbound.clear()
       for (const old of init.connections()) {
-        if (old.id !== connection.id) old.abort(new Error('the peer was started anew'))
+        if (old.id !== connection.id) old.abort(new Error('the peer has restarted'))
       }
       out('raft').open()
     }
@@ -129,7 +129,7 @@ export function createLink(init: LinkInit): Link {
     const old = inbound.get(channel)
     const current: Inbound = { stream, held: [] }
     inbound.set(channel, current)
-    old?.stream.abort(new Error('the peer opened this channel anew'))
+    old?.stream.abort(new Error('the peer reopened this channel'))
     if (channel === 'raft') isGreeted = false
     let expectsHello = channel === 'raft'
 
@@ -148,7 +148,7 @@ export function createLink(init: LinkInit): Link {
         else for (const chunk of data) parser.push(chunk)
       } catch (error) {
         if (!(error instanceof FrameFormatError)) throw error
-        log.warn({ peerId, channel, err: error }, 'mesh: a stream is closed, what came on it is no frame')
+        log.warn({ peerId, channel, err: error }, 'mesh: closed a stream that carried a malformed frame')
         stream.abort(error)
       }
       if (!isUp && !expectsHello && stream.readStatus === 'readable') stream.pause()
@@ -227,9 +227,9 @@ function decodeHello(bytes: Uint8Array): Hello {
       else if (tag === 2) result.session = Buffer.from(reader.readBytes()).toString('hex')
     }, hello)
   } catch (cause) {
-    throw new FrameFormatError('the first frame is no hello', { cause })
+    throw new FrameFormatError('the first frame is not a hello', { cause })
   }
-  if (hello.version < 1 || hello.session === '') throw new FrameFormatError('the first frame is no hello')
+  if (hello.version < 1 || hello.session === '') throw new FrameFormatError('the first frame is not a hello')
   return hello
 }
 

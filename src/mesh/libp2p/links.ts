@@ -130,13 +130,13 @@ export function createLinks(init: LinksInit): Links {
           waiters.delete(check)
           if (waiters.size === 0 && waiting.get(peerId) === waiters) waiting.delete(peerId)
           if (obstacle === undefined) resolve()
-          else reject(new GlynError('PEER_UNREACHABLE', `cannot talk to ${peerId}: ${obstacle}`))
+          else reject(new GlynError('PEER_UNREACHABLE', `cannot communicate with ${peerId}: ${obstacle}`))
         }
         const check = (): void => {
           const link = links.get(peerId)
           if (link?.isUp()) finish(undefined)
-          else if (signal.aborted) finish('it did not greet in time')
-          else if (link === undefined) finish('it closed the connection')
+          else if (signal.aborted) finish('the peer did not complete the handshake in time')
+          else if (link === undefined) finish('the peer closed the connection')
           else if (link.refusal() !== undefined) finish(link.refusal())
         }
         waiters.add(check)

@@ -128,8 +128,8 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
     member: Member,
     { isWanted, signal: ending }: { readonly isWanted: () => boolean; readonly signal: AbortSignal },
   ): Promise<void> => {
-    if (!isAllowed(peerId)) throw new Error('the gate is closed to it')
-    let obstacle: unknown = new Error('it has no address')
+    if (!isAllowed(peerId)) throw new Error('this peer is not allowed')
+    let obstacle: unknown = new Error('the member has no known address')
     for (const [index, address] of member.addresses.entries()) {
       if (!isWanted() || ending.aborted || init.hasConnection(peerId)) break
       const timeoutMs = index === member.addresses.length - 1 ? greetTimeoutMs : addressTimeoutMs
@@ -147,7 +147,8 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
       try {
         await init.greet(peerId, signal)
       } catch (error) {
-        if (signal.aborted && isWanted()) init.hangUp(peerId, `it did not greet within ${greetTimeoutMs} ms`)
+        if (signal.aborted && isWanted())
+          init.hangUp(peerId, `the peer did not complete the handshake within ${greetTimeoutMs} ms`)
         throw error
       }
     })

@@ -34,6 +34,6 @@ export function parseSwarmKey(bytes: Uint8Array, name: string): Uint8Array {
   if (lines[1] !== secondLine) return fail(`its second line is not ${secondLine}`)
   const digits = lines[2] ?? ''
   if (digits.length !== 64) return fail(`its key has ${digits.length} digits`)
-  if (!/^[0-9a-fA-F]+$/.test(digits)) return fail('its key has characters that are no hex digits')
+  if (!/^[0-9a-fA-F]+$/.test(digits)) return fail('its key has characters that are not hex digits')
   return Buffer.from(`${firstLine}\n${secondLine}\n${digits.toLowerCase()}`)
 }

@@ -67,7 +67,10 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
     secretOf: peerId => `the key of ${peerId}`,
     join: node => {
       if (running.has(node.peerId)) {
-        throw new GlynError('INVALID_ARGUMENT', `a mesh of peer ${node.peerId} runs already on this network`)
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `a mesh of peer ${node.peerId} is already running on this network`,
+        )
       }
       running.set(node.peerId, node)
     },

@@ -41,12 +41,12 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
   /** Returns why the dial failed, or undefined if the peers are now connected. */
   const dial = (target: string): string | undefined => {
     const node = network.find(target)
-    if (phase !== 'running') return 'this mesh does not run'
-    if (target === peerId) return 'it is our own address'
+    if (phase !== 'running') return 'this mesh is not running'
+    if (target === peerId) return 'it is the address of this node'
     if (connections.has(target)) return undefined
-    if (node === undefined || node.mode === 'client' || network.isCut(peerId, target)) return 'nobody answers'
-    if (node.scope !== scope) return `it speaks for scope ${JSON.stringify(node.scope)}`
-    if (!isAllowed(target) || !node.admits(peerId)) return 'the gate is closed'
+    if (node === undefined || node.mode === 'client' || network.isCut(peerId, target)) return 'no response'
+    if (node.scope !== scope) return `the peer belongs to scope ${JSON.stringify(node.scope)}`
+    if (!isAllowed(target) || !node.admits(peerId)) return 'one of the peers does not allow the other'
     const connection = createMemoryConnection(network)
     self.take(target, connection)
     node.take(peerId, connection)
@@ -105,7 +105,8 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     peerId,
     addresses: () => (phase === 'running' && mode === 'node' ? [`/memory/${peerId}`] : []),
     start: async () => {
-      if (phase !== 'new') throw new GlynError('INVALID_ARGUMENT', `the mesh of ${peerId} was started before`)
+      if (phase !== 'new')
+        throw new GlynError('INVALID_ARGUMENT', `the mesh of ${peerId} has already been started`)
       network.join(self)
       phase = 'running'
       for (const target of members.keys()) dialLater(target, 0)
@@ -173,7 +174,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     },
     handle: (channel, handler) => {
       if (channels.has(channel)) {
-        throw new GlynError('INVALID_ARGUMENT', `channel ${channel} has a handler; allowed: one`)
+        throw new GlynError('INVALID_ARGUMENT', `channel ${channel} already has a handler`)
       }
       channels.set(channel, handler)
     },
@@ -184,7 +185,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     },
     subscribe: (topic, handler) => {
       if (topics.has(topic)) {
-        throw new GlynError('INVALID_ARGUMENT', `topic ${JSON.stringify(topic)} has a handler; allowed: one`)
+        throw new GlynError('INVALID_ARGUMENT', `topic ${JSON.stringify(topic)} already has a handler`)
       }
       topics.set(topic, handler)
     },
@@ -339,7 +340,10 @@ function createMemoryRecords({ network, peerId, rules, self }: MemoryRecordsInit
     await rule.validate(key, value)
     const known = values.get(key)
     if (known !== undefined && rule.select(key, [known, value]) === 0 && !sameBytes(known, value)) {
-      throw new GlynError('INVALID_ARGUMENT', `record ${JSON.stringify(key)}: a better one is known`)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `record ${JSON.stringify(key)}: a newer record is already stored`,
+      )
     }
     values.set(key, value)
   }

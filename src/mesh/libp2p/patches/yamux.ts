@@ -160,7 +160,7 @@ function endWhenSilent(connection: MessageStream, muxer: StreamMuxer, checkInter
     // Only incoming data matters here, and a closed connection is reported elsewhere.
     if (idleChecks === idleChecksToPing) internals.ping().catch(() => undefined)
     if (idleChecks < idleChecksToClose) return
-    const error = new Error(`nothing has arrived for ${(idleChecksToClose * checkIntervalMs) / 1000} s`)
+    const error = new Error(`no data received for ${(idleChecksToClose * checkIntervalMs) / 1000} s`)
     muxer.abort(error)
     connection.abort(error)
   }, checkIntervalMs).unref()
