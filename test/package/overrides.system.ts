@@ -93,7 +93,7 @@ const useNode = `
   const log = { debug() {}, info: say, warn() {}, error() {}, child: () => log }
   const node = await createNode({ topic: 'overrides', dataDirectory: 'data', control: true, log })
   const client = await connect('./data')
-  console.log('same node:', (await client.status()).peerId === node.peerId)
+  console.log('same node:', (await client.status()).node.peerId === (await node.status()).node.peerId)
   await client.close()
   await node.close()`
 
@@ -161,7 +161,8 @@ t.test('a node does not start on a version that the patches do not fit', async t
     mkdirSync(join(project, 'config'))
     const { status, stderr } = cli(project, 'start', '--topic', 'overrides')
     t.equal(status, 2, `${name}: exit code`)
-    t.match(stderr, `glyn-node's libp2p patches do not fit ${name} `)
-    t.match(stderr, `${reason}. Install the tested version`)
+    const { msg } = JSON.parse(stderr.trim().split('\n').at(-1) ?? '') as { msg: string }
+    t.match(msg, `glyn-node's libp2p patches do not fit ${name} `)
+    t.match(msg, `${reason}. Install the tested version`)
   }
 })
