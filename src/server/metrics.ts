@@ -122,7 +122,7 @@ async function metricsOfNode(seen: {
     labelNames: readonly Label[],
     read: (status: NodeStatus) => readonly (readonly [Record<Label, string>, number | null | undefined])[],
   ): void => {
-    const metric = new Gauge({ name, help, labelNames, registers })
+    const metric = new Gauge<string>({ name, help, labelNames, registers })
     // A gauge without labels would otherwise start at 0.
     if (labelNames.length === 0) metric.remove()
     for (const [labels, value] of status === null ? [] : read(status))
