@@ -48,6 +48,9 @@ async function startAndServe(options: StartOptions): Promise<GlynNode> {
   const { control = false, http } = options
   if (control === false && http === undefined) return await startNode(options)
 
+  // Once a plugin's load hook is installed, Node 22.18 gives CommonJS packages a `require` that cannot load ES modules.
+  // Fastify's dependencies may need that, so there it loads first. Otherwise it loads while the node opens its store.
+  if (process.versions.node.startsWith('22.')) await import('../server/control-server.ts')
   const { serveNode } = await import('../server/serve-node.ts')
   const { log = silentLog, dataDirectory, onFatal, onLeft } = options
   /** Closes the server after the node has closed itself. */

@@ -25,7 +25,7 @@ export function installPluginResolution(): void {
 
 /**
  * Installs only the resolve hook. It may be installed before the node's code is loaded, and makes that faster. The load
- * hook may not: combined with a `module.register` loader, it stops Node 22.18 from importing CommonJS packages.
+ * hook may not: on Node 22.18, it gives CommonJS packages a `require` that cannot load ES modules.
  */
 export function installResolveHook(): void {
   if (hasResolveHook) return
@@ -68,7 +68,8 @@ function installLoadHook(): void {
   registerHooks({
     load(url, context, nextLoad) {
       // Under node_modules, let Node report the files that it refuses to run.
-      if (!pluginParts.has(url) || (recorder === undefined && isInPackage(url))) return nextLoad(url, context)
+      if (!pluginParts.has(url) || (recorder === undefined && isInPackage(url)))
+        return loadWithSource(url, () => nextLoad(url, context))
       const file = fileURLToPath(url)
       const source = recorder?.keptSources.get(file) ?? readFileSync(file)
       if (!isUtf8(source)) warnOfMisread(file, source)
@@ -76,13 +77,27 @@ function installLoadHook(): void {
       recorder?.parts.set(file, { ...part, source })
       loadedParts.set(url, part)
       // The file belongs to a package that is not an ES module, or does not declare its format.
-      if (!plainFormats.has(context.format ?? '')) return nextLoad(url, context)
+      if (!plainFormats.has(context.format ?? '')) return loadWithSource(url, () => nextLoad(url, context))
       const isTyped = context.format === 'module-typescript' && !isInPackage(url)
       const plain = isTyped ? withoutTypes(source) : null
       if (plain !== null) return { format: 'module', source: plain, shortCircuit: true }
       return { format: context.format, source, shortCircuit: true } as LoadFnOutput
     },
   })
+}
+
+/**
+ * A `module.register` loader, such as tsx, returns no source for a CommonJS file. Node 22.18 refuses that result as soon
+ * as a load hook like ours exists, so the source is supplied here.
+ */
+function loadWithSource(url: string, load: () => LoadFnOutput): LoadFnOutput {
+  try {
+    return load()
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    if (code !== 'ERR_INVALID_RETURN_PROPERTY_VALUE' || !/"source".* got null/.test(message)) throw error
+    return { format: 'commonjs', source: readFileSync(fileURLToPath(url)), shortCircuit: true }
+  }
 }
 
 /**
