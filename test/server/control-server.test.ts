@@ -618,7 +618,7 @@ t.test('what answers and is no glyn-node is told apart, by streams too', async t
   t.teardown(() => portal.close())
   const client = createControlClient({ url: `http://127.0.0.1:${(portal.address() as AddressInfo).port}` })
   t.teardown(() => client.close())
-  const stranger = { code: 'UNAVAILABLE', message: /answered with something else than JSON: <html>/ }
+  const stranger = { code: 'UNAVAILABLE', message: /sent a response that is not JSON: <html>/ }
   await t.rejects(client.status(), stranger)
   await t.rejects(client.loadEvents('counter', 'a'), stranger)
   const command = { type: 'counter', id: 'a', command: 'Add', data: {}, timeoutMs: 10_000 }
