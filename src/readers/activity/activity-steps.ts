@@ -53,7 +53,7 @@ export interface ActivityStep extends Pick<Reacted, 'input' | 'sends' | 'ended'>
   readonly isErased?: true
 }
 
-/** A decrypted step with its place in the instance. */
+/** A decrypted step with its position in the instance. */
 export interface FoundStep extends ActivityStep {
   readonly sequence: number
   readonly metadata: Metadata

@@ -74,7 +74,7 @@ export class AggregateLane {
     return this.entry && nextOf(this.entry)
   }
 
-  /** Returns the attempts at this row, which start anew if the last ones were at another event. */
+  /** Returns the attempts at this row, which are reset if the last ones were at another event. */
   attemptsAt(row: StoredEvent): Attempts {
     const event = eventIdOf(row)
     if (this.attempts?.event !== event) this.attempts = { event, count: 0, postponed: 0 }

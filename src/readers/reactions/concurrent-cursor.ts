@@ -1,6 +1,6 @@
 // Runs an activity, or a handler with `concurrency`, in one partition. Each aggregate has a lane, and all lanes run at
 // once. A checkpoint cannot pass an unfinished event, so a lane that is slow or failing is deferred: it moves from the
-// read window to the list of parked events, and from then on reads its aggregate's events by itself.
+// read window to the list of parked events, and from then on reads its aggregate's events from the log.
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { type Clock, runningTime } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -389,7 +389,7 @@ class ConcurrentCursor implements Cursor {
     const { entry, next, heldBack, isResumed } = lane
     if (entry === undefined || next === undefined) return false
     // After a leader change, the reader may not have reached the event yet. A backfill skips the events that the
-    // checkpoint has passed, so a resumed lane must find all of those by itself.
+    // checkpoint has passed, so a resumed lane must find all of those in the log.
     const passedIndex = isResumed ? (fill?.through ?? 0) : 0
     const throughIndex = Math.max(this.#window.readIndex, entry.index ?? 0, passedIndex)
     const range = { partition, fromSequence: next.sequence, throughIndex, limit: refillRows }
