@@ -76,6 +76,6 @@ t.test('a rolling restart of three nodes, and one that leaves: no command fails'
 
   await t.rejects(
     b.restart(),
-    /the node ended with 7 before it was ready:[\s\S]*MEMBER_REMOVED[\s\S]*was removed from cluster/,
+    /the node ended with 7 before it was ready:[\s\S]*MEMBER_REMOVED[\s\S]*was permanently removed from cluster/,
   )
 })

@@ -77,7 +77,7 @@ t.test('the state of an aggregate is read as it was, from everywhere', async t =
   const peer = await connect(node.addresses()[0] ?? '')
   t.teardown(() => peer.close())
   t.match(await peer.loadAggregate(bankAccount, 'acc-1', { at: 2 }), { sequence: 2, state: { balance: 5 } })
-  await t.rejects(balanceAt(4), { message: /^at is 4, and bank_account\/acc-1 is at sequence 3; allowed/ })
+  await t.rejects(balanceAt(4), { message: /^at is 4, but bank_account\/acc-1 is at sequence 3; allowed/ })
   for (const wrong of [0, -1, 1.5, 'yesterday', ''])
     await t.rejects(balanceAt(wrong), { code: 'INVALID_ARGUMENT', message: /^at is .*; allowed: a sequence/ })
 })
@@ -223,7 +223,10 @@ t.test('a command is refused if its group has changed since it was read, from ev
     runCli(cwd, ['send-command', 'purse', 'ann', 'Take', 'amount:=1', '--unless', given])
   t.match(await cli(after.after), { code: 1, err: /Took of purse\/ann\/rent was written at/ })
   t.match(await cli(JSON.stringify({ ...after, eventTypes: ['Gave'] })), { code: 0 })
-  t.match(await cli('{"before":1}'), { code: 2, err: /unless\.after is undefined; allowed: a token/ })
+  t.match(await cli('{"before":1}'), {
+    code: 2,
+    err: /unless\.after is undefined; allowed: a position token/,
+  })
   const line = { type: 'purse', id: 'ann', command: 'Take', data: { amount: 1 }, unless: after }
   await writeFile(join(cwd, 'one.ndjson'), JSON.stringify(line))
   t.match(await runCli(cwd, ['send-command', '--batch', 'one.ndjson']), {
