@@ -193,7 +193,7 @@ t.test('a database that was tampered with: the partition and the index are named
   t.equal(code, 1)
   t.match(failures(checks), [
     /snapshots: 1 do not match their events: tally\/a, sequence 2: \{"total":2\}, but the replay gives \{"total":10\}/,
-    /hash chains: partition \d, index \d+: its content, or the entry before it, does not fit its hash/,
+    /hash chains: partition \d, index \d+: its content, or the entry before it, does not match its hash/,
   ])
 })
 
