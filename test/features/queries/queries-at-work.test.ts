@@ -70,7 +70,7 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     const both = await post('/v1/queries/sums/get?after=1:1', {}, { 'glyn-after': '1:2' })
     t.match(both, {
       status: 400,
-      body: { error: { code: 'INVALID_ARGUMENT', message: /header Glyn-After "1:2"/ } },
+      body: { error: { code: 'INVALID_ARGUMENT', message: /header Glyn-After is "1:2"/ } },
     })
     const line = await cli(['query', 'sums', 'get', 'id=a', '--after', token, '--json'])
     t.match(JSON.parse(line.out), { total: 6 })
@@ -235,7 +235,7 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     t.equal(failed.code, 1)
     t.match(failed.out, /^0 handled, 1 failed again; 2 left\n {2}\S+ till\/p: bad\\u001b/)
     t.equal((await cli(['queries', 'retry', 'sums'])).code, 2)
-    t.match((await cli(['queries', 'retry', 'sums', 'p', '--all'])).err, /p and --all both say what to retry/)
+    t.match((await cli(['queries', 'retry', 'sums', 'p', '--all'])).err, /p and --all cannot be combined/)
     t.equal((await cli(['queries', 'retry', 'sums', 'q'])).code, 5)
     const unasked = await cli(['queries', 'drop', 'sums', poison])
     t.equal(unasked.code, 2)
