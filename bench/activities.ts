@@ -1,13 +1,15 @@
 // Measures activities against an HTTP provider that takes 200 ms: calls per second on one node, and a rate limit on three.
+
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { clientOf, createActivityConfig, placeOrders, untilResults } from './activity-app.ts'
-import type { Figure } from './goals.ts'
-import { ledAsWanted, partitions, settled, startChildNode } from './nodes.ts'
-import { type BenchSettings, type CleanUp, runPart } from './settings.ts'
+import { createActivityConfig, placeOrders, untilResults } from './activity-app.ts'
+import { clientOf, ledAsWanted, partitions, settled, startChildNode } from './nodes.ts'
+import { atLeast, atMost, formatCount, plain, type Row, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
+import type { BenchSettings, CleanUp } from './settings.ts'
 
 const providerMs = 200
 const limitPerSecond = 100
@@ -38,11 +40,11 @@ async function measureCalls(
   { folder, activities }: BenchSettings,
   cleanUp: CleanUp,
   inPartitions: number,
-): Promise<Figure> {
+): Promise<Row> {
   const { arrivalsMs, activity } = await startProvider(cleanUp)
   const name = `calls-${inPartitions}`
   const config = createActivityConfig(join(folder, `${name}-config`), activity)
-  const node = await startChildNode(folder, name, cleanUp, [], inPartitions, config)
+  const node = await startChildNode(folder, name, cleanUp, { partitions: inPartitions, config })
   const client = clientOf(node, cleanUp)
   let placed = 0
   async function perSecond(count: number): Promise<number> {
@@ -60,18 +62,20 @@ async function measureCalls(
   if (arrivalsMs.length !== placed) throw new Error(`${placed} events led to ${arrivalsMs.length} calls`)
   await node.signal('SIGTERM')
   const where = inPartitions === 1 ? 'one partition' : `${inPartitions} partitions`
-  return { what: `calls per second with their commands, ${where}`, value, goal: { min: 700 } }
+  return row('activities', `${formatCount(activities.calls)} events in ${where}`, {
+    'calls per second': atLeast(700, plain(value)),
+  })
 }
 
-async function measureRateLimit({ folder, activities }: BenchSettings, cleanUp: CleanUp): Promise<Figure[]> {
+async function measureRateLimit({ folder, activities }: BenchSettings, cleanUp: CleanUp): Promise<Row> {
   const { arrivalsMs, activity } = await startProvider(cleanUp)
   const config = createActivityConfig(
     join(folder, 'limit-config'),
     `${activity} rateLimit: '${limitPerSecond}/s'`,
   )
-  const first = await startChildNode(folder, 'limit-1', cleanUp, [], partitions, config)
+  const first = await startChildNode(folder, 'limit-1', cleanUp, { config })
   for (const name of ['limit-2', 'limit-3'])
-    await startChildNode(folder, name, cleanUp, first.addresses, partitions, config)
+    await startChildNode(folder, name, cleanUp, { bootstrap: first.addresses, config })
   const client = clientOf(first, cleanUp)
   await settled(client, 3)
   await ledAsWanted(client)
@@ -87,15 +91,18 @@ async function measureRateLimit({ folder, activities }: BenchSettings, cleanUp: 
     .map(startMs => arrivalsMs.filter(ms => ms >= startMs && ms < startMs + windowMs).length)
   if (counts.length === 0) throw new Error('the provider received no call in time')
   const allowed = (limitPerSecond * windowMs) / 1000
-  const what = `calls in any ten seconds, three nodes limited to ${limitPerSecond}/s`
-  return [
-    { what: `most ${what}`, value: Math.max(...counts), goal: { max: (allowed * 110) / 100 } },
-    { what: `fewest ${what}`, value: Math.min(...counts) - 1, goal: { min: (allowed * 80) / 100 } },
-  ]
+  return row(
+    'rate-limit',
+    `${limitPerSecond} per second on three nodes, observed for ${activities.limitMs / 1000} s`,
+    {
+      'fewest calls in any 10 s': atLeast((allowed * 80) / 100, plain(Math.min(...counts) - 1)),
+      'most calls in any 10 s': atMost((allowed * 110) / 100, plain(Math.max(...counts))),
+    },
+  )
 }
 
-await runPart<Figure[]>(async (settings, cleanUp) => [
+await runPart(async (settings, cleanUp) => [
   await measureCalls(settings, cleanUp, 1),
   await measureCalls(settings, cleanUp, partitions),
-  ...(await measureRateLimit(settings, cleanUp)),
+  await measureRateLimit(settings, cleanUp),
 ])

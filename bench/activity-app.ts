@@ -1,9 +1,8 @@
 // The application that the benchmarks of activities run: orders, a query that counts their results, and one activity.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { type ControlClient, createControlClient } from '../src/client/control-client.ts'
-import { type ChildNode, eventually } from './nodes.ts'
-import type { CleanUp } from './settings.ts'
+import type { ControlClient } from '../src/client/control-client.ts'
+import { eventually } from './nodes.ts'
 
 const inFlight = 256
 const doneTimeoutMs = 300_000
@@ -50,12 +49,6 @@ export default defineActivity({ name: 'work', ${activity} })`,
     writeFileSync(join(directory, path), text)
   }
   return directory
-}
-
-export function clientOf(node: ChildNode, cleanUp: CleanUp): ControlClient {
-  const client = createControlClient({ socketPath: node.control })
-  cleanUp(() => client.close())
-  return client
 }
 
 /** The ids sort like their numbers. */

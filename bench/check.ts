@@ -1,4 +1,5 @@
 // Measures `glyn-node check` with `examples/orders`: its time against an `export`, and its memory as aggregates grow.
+
 import { execFile } from 'node:child_process'
 import { appendFileSync, cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,20 +7,19 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { createControlClient } from '../src/client/control-client.ts'
 import { executable } from '../test/support/executable.ts'
-import { eventually, partitions, startChildNode } from './nodes.ts'
-import { type CleanUp, runPart } from './settings.ts'
-
-export interface CheckResult {
-  readonly orders: number
-  readonly events: number
-  readonly times: readonly {
-    readonly source: string
-    readonly exportSeconds: number
-    readonly checkSeconds: number
-  }[]
-  /** The peak resident memory of the check, before and after the aggregates have grown tenfold. */
-  readonly memory: readonly { readonly eventsPerAggregate: number; readonly bytes: number }[]
-}
+import { eventually, startChildNode } from './nodes.ts'
+import {
+  atMost,
+  formatCount,
+  inMegabytes,
+  inSeconds,
+  median,
+  plain,
+  type Row,
+  row,
+} from './report/figures.ts'
+import { runPart } from './run-part.ts'
+import type { CleanUp } from './settings.ts'
 
 const example = fileURLToPath(new URL('../examples/orders/config', import.meta.url))
 const articles = 200
@@ -61,15 +61,12 @@ async function repeat(count: number, work: (number: number) => Promise<void>): P
   await Promise.all(Array.from({ length: inFlight }, worker))
 }
 
-const median = (values: readonly number[]): number =>
-  values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0
-
 async function startShop(folder: string, name: string, cleanUp: CleanUp) {
   const [old, next] = [join(folder, `${name}-old`), join(folder, `${name}-new`)]
   for (const config of [old, next]) cpSync(example, config, { recursive: true })
   for (const file of ['aggregates/order.ts', 'aggregates/stock.ts', 'queries/orders.ts'])
     appendFileSync(join(next, file), 'export const release = 2\n')
-  const node = await startChildNode(folder, name, cleanUp, [], partitions, old)
+  const node = await startChildNode(folder, name, cleanUp, { config: old })
   const client = createControlClient({ socketPath: node.control })
   cleanUp(() => client.close())
   const source = ['--data-dir', join(folder, name)]
@@ -101,7 +98,7 @@ async function measureTimes(shop: Shop, folder: string, orders: number) {
     return confirmed === orders ? null : `${confirmed}`
   })
   let events = 0
-  async function compare(source: string): Promise<CheckResult['times'][number]> {
+  async function compare(source: string): Promise<Row> {
     const exports: number[] = []
     const checks: number[] = []
     for (let round = 0; round < rounds; round += 1) {
@@ -112,28 +109,40 @@ async function measureTimes(shop: Shop, folder: string, orders: number) {
       checks.push(seconds)
       events = (JSON.parse(stdout) as { readonly events: number }).events
     }
-    return { source, exportSeconds: median(exports), checkSeconds: median(checks) }
+    const [exported, checked] = [median(exports, Number), median(checks, Number)]
+    return row('check', `${formatCount(events)} events from ${source}`, {
+      export: inSeconds(exported),
+      check: inSeconds(checked),
+      ratio: atMost(4, plain(checked / exported)),
+    })
   }
   const running = await compare('a running node')
   await shop.node.signal('SIGTERM')
   const stopped = await compare('a data directory')
-  return { orders, events, times: [running, stopped] }
+  return [running, stopped]
 }
 
-async function measureMemory(shop: Shop, shortest: number): Promise<CheckResult['memory']> {
-  const memory: CheckResult['memory'][number][] = []
-  for (const eventsPerAggregate of [shortest, shortest * 10]) {
-    const missing = eventsPerAggregate - (memory.at(-1)?.eventsPerAggregate ?? 0)
-    await repeat(missing * longAggregates, number =>
+async function measureMemory(shop: Shop, shortest: number): Promise<Row[]> {
+  async function peakAfter(eventsPerAggregate: number): Promise<number> {
+    await repeat(eventsPerAggregate * longAggregates, number =>
       shop.execute('stock', `article-${number % longAggregates}`, 'Restock', { quantity: 1 }),
     )
-    memory.push({ eventsPerAggregate, bytes: (await shop.check()).bytes })
+    return (await shop.check()).bytes
   }
-  return memory
+  const [short, long] = [await peakAfter(shortest), await peakAfter(9 * shortest)]
+  const labelOf = (count: number): string =>
+    `${longAggregates} aggregates with ${formatCount(count)} events each`
+  return [
+    row('check-memory', labelOf(shortest), { peak: inMegabytes(short) }),
+    row('check-memory', labelOf(10 * shortest), {
+      peak: inMegabytes(long),
+      ratio: atMost(1.5, plain(long / short)),
+    }),
+  ]
 }
 
-await runPart<CheckResult>(async ({ folder, check }, cleanUp) => {
+await runPart(async ({ folder, check }, cleanUp) => {
   const times = await measureTimes(await startShop(folder, 'orders', cleanUp), folder, check.orders)
   const memory = await measureMemory(await startShop(folder, 'stock', cleanUp), check.eventsPerAggregate)
-  return { ...times, memory }
+  return [...times, ...memory]
 })

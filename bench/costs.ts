@@ -1,4 +1,5 @@
-// Costs that must not grow with what is there already, each at two sizes.
+// Measures costs that must not grow with the amount of existing data, each at two sizes.
+
 import { execFile } from 'node:child_process'
 import { createWriteStream, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,15 +18,8 @@ import { createChain } from '../test/store/entries.ts'
 import { executable } from '../test/support/executable.ts'
 import { createMemoryIo } from '../test/support/memory-io.ts'
 import { startLibraryNode } from './nodes.ts'
-import { runPart } from './settings.ts'
-
-export interface CostsResult {
-  readonly costs: readonly {
-    readonly what: string
-    readonly unit: string
-    readonly sizes: readonly { readonly size: number; readonly cost: number }[]
-  }[]
-}
+import { type Figure, formatCount, median, plain, type Row, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
 
 const numbers = `
 import { defineAggregate } from 'glyn-node'
@@ -44,9 +38,6 @@ export default defineAggregate({
 })
 `
 
-const median = (values: readonly number[]): number =>
-  values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0
-
 async function timeOf(work: () => unknown): Promise<number> {
   const beganAt = performance.now()
   await work()
@@ -56,10 +47,10 @@ async function timeOf(work: () => unknown): Promise<number> {
 async function repeated(times: number, work: () => unknown): Promise<number> {
   const found: number[] = []
   for (let time = 0; time < times; time += 1) found.push(await timeOf(work))
-  return median(found)
+  return median(found, Number)
 }
 
-/** Milliseconds for a command, one after the other. */
+/** Returns the median milliseconds of sequential commands. */
 async function commandCost(node: NodeApi, ids: number): Promise<number> {
   const execute = (type: string, data: object) => node.execute('numbers', `of-${ids}`, { type, data })
   await execute('Fill', { count: ids })
@@ -70,7 +61,7 @@ async function commandCost(node: NodeApi, ids: number): Promise<number> {
   })
 }
 
-/** Seconds for the same records again, and how long another command had to wait for them. */
+/** Returns the seconds for importing the same records again, and the longest latency of a concurrent command. */
 async function importCost(node: NodeApi, name: string, aggregates: number, again: number) {
   const options = { signal: new AbortController().signal, timeoutMs: 60_000 }
   const importRows = (count: number) => {
@@ -111,7 +102,7 @@ async function batchPace(folder: string, lines: number): Promise<number> {
   return lines / Number(seconds)
 }
 
-/** Megabytes of a process that reads a table of so many rows. */
+/** Returns the peak megabytes of a process that reads a CSV file with this many rows. */
 async function tableMemory(folder: string, rows: number): Promise<number> {
   const file = join(folder, `${rows}.csv`)
   const lines = function* () {
@@ -129,7 +120,7 @@ console.log(process.resourceUsage().maxRSS / 1024)`
   return Number(stdout)
 }
 
-/** Microseconds for a query to read one event, while so many rows are not sorted in yet. */
+/** Returns the microseconds in which a query reads one event, while this many rows are in the tail table. */
 async function readCost(folder: string, waiting: number): Promise<number> {
   const path = join(folder, `waiting-${waiting}.db`)
   const writer = openSqliteWriter(path)
@@ -155,55 +146,66 @@ async function readCost(folder: string, waiting: number): Promise<number> {
   }
   connection.close()
   writer.close()
-  return median(found) * 1000
+  return median(found, Number) * 1000
 }
 
-await runPart<CostsResult>(async ({ folder, costs: { share } }, cleanUp) => {
+await runPart(async ({ folder, costsShare: share }, cleanUp) => {
   const aggregates = join(folder, 'config', 'aggregates')
   mkdirSync(aggregates, { recursive: true })
   writeFileSync(join(aggregates, 'numbers.ts'), numbers)
   const node = await startLibraryNode(folder, cleanUp, { control: true })
-  const costs: CostsResult['costs'][number][] = []
+  const rows: Row[] = []
   const add = async (
-    what: string,
-    unit: string,
-    sizes: readonly number[],
+    label: string,
+    unit: Figure['unit'],
+    [small, large]: readonly [number, number],
     measure: (size: number) => Promise<number>,
   ): Promise<void> => {
-    const found: { size: number; cost: number }[] = []
-    for (const size of sizes) found.push({ size, cost: await measure(size) })
-    costs.push({ what, unit, sizes: found })
+    rows.push(
+      row('costs', label, {
+        'small n': plain(small),
+        'at small n': { value: await measure(small), unit },
+        'large n': plain(large),
+        'at large n': { value: await measure(large), unit },
+      }),
+    )
   }
   const shared = (size: number): number => Math.round(size * share)
-  await add('a command to an aggregate that maps so many ids', 'ms', [600, shared(60_000)], size =>
+  await add('a command to an aggregate whose state maps n ids', 'ms', [600, shared(60_000)], size =>
     commandCost(node, size),
   )
   await add(
-    'commands per second to one aggregate, in a batch of',
-    '/s',
+    'commands per second to one aggregate, in a batch of n',
+    '',
     [shared(2000), shared(20_000)],
     size => batchPace(folder, size),
   )
-  await add('a query reads one event, with rows not sorted in', 'µs', [100, 9000], size =>
+  await add('a query reads one event, with n rows in the tail table', 'µs', [100, 9000], size =>
     readCost(folder, size),
   )
-  await add('memory for a table with so many rows', 'MB', [shared(60_000), shared(600_000)], size =>
+  await add('memory to read a CSV file with n rows', 'MB', [shared(60_000), shared(600_000)], size =>
     tableMemory(folder, size),
   )
-  await add('a table of so many rows on a terminal', 'ms', [shared(10_000), shared(100_000)], size =>
+  await add('formatting a table with n rows', 'ms', [shared(10_000), shared(100_000)], size =>
     timeOf(() => formatTable(createMemoryIo(folder), ['id', 'n'], Array(size).fill(['some id', '7']))),
   )
-  const waits: { size: number; cost: number }[] = []
+  const longestMs = new Map<number, number>()
+  const sizes = [shared(10_000), shared(100_000)] as const
   await add(
-    `${shared(10_000)} records imported again, with so many aggregates`,
+    `importing ${formatCount(shared(10_000))} records again, with n aggregates`,
     's',
-    [shared(10_000), shared(100_000)],
+    sizes,
     async size => {
-      const { seconds, longestMs } = await importCost(node, `m${size}`, size, shared(10_000))
-      waits.push({ size, cost: longestMs })
-      return seconds
+      const found = await importCost(node, `m${size}`, size, shared(10_000))
+      longestMs.set(size, found.longestMs)
+      return found.seconds
     },
   )
-  costs.push({ what: 'the longest command beside that', unit: 'ms', sizes: waits })
-  return { costs }
+  await add(
+    'the slowest command during that import',
+    'ms',
+    sizes,
+    async size => longestMs.get(size) ?? Number.NaN,
+  )
+  return rows
 })

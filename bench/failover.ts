@@ -1,7 +1,6 @@
-// Three nodes; the one that leads some partitions is killed (SIGKILL), frozen (SIGSTOP) or asked to stop (SIGTERM, which
-// hands its leaderships over) while an account of each of these partitions gets one deposit after the other through
-// another node. What counts is the longest time without an accepted deposit, of every partition and round. Beside it the
-// same when nobody goes: so much the machine alone stalls the writes of four processes.
+// Measures failover on three nodes. One node is killed, frozen or stopped, while an account in each partition that it
+// leads receives one deposit after the other. A sample is the longest pause between two acknowledgements of one account.
+import { libraryBank } from './load/glyn-bank.ts'
 import { percentile } from './measure.ts'
 import {
   accepted,
@@ -13,38 +12,33 @@ import {
   startChildNode,
   startLibraryNode,
 } from './nodes.ts'
-import { accountId, runPart } from './settings.ts'
+import { atMost, inMs, plain, type Row, row } from './report/figures.ts'
+import { labels } from './report/labels.ts'
+import { runPart } from './run-part.ts'
+import { accountId } from './settings.ts'
 
-/** How a node goes, by the signal that makes it go. */
-const departures = ['none', 'SIGKILL', 'SIGSTOP', 'SIGTERM'] as const
-export type Departure = (typeof departures)[number]
+const departures = [
+  { signal: 'SIGKILL', label: labels.killed, goalMs: 1000 },
+  { signal: 'SIGSTOP', label: labels.frozen, goalMs: 3000 },
+  { signal: 'SIGTERM', label: 'is stopped (SIGTERM), and transfers its leadership', goalMs: 250 },
+  { signal: null, label: 'keeps running, for comparison', goalMs: null },
+] as const
 
-export interface Stalls {
-  readonly rounds: number
-  /** One per partition that the node led and round. */
-  readonly samples: number
-  readonly p50Ms: number
-  readonly p99Ms: number
-  readonly maxMs: number
-}
-
-export type FailoverResult = Readonly<Record<Departure, Stalls>>
-
-/** Deposits flow for so long before the node goes. */
+/** Deposits run for this long before the signal. */
 const leadInMs = 300
-/** And for so long after each partition has accepted one again: what a late change of leader stalls counts too. */
+/** They continue for this long after a partition has recovered, so that a second change of leader counts too. */
 const leadOutMs = 500
 
-await runPart(async (settings, cleanUp): Promise<FailoverResult> => {
-  const { folder, accounts, kills: rounds } = settings
+await runPart(async (settings, cleanUp) => {
+  const { folder, accounts, failovers: rounds } = settings
   const first = await startChildNode(folder, 'a', cleanUp)
   const children = [first]
   for (const name of ['b', 'c']) {
-    children.push(await startChildNode(folder, name, cleanUp, first.addresses))
+    children.push(await startChildNode(folder, name, cleanUp, { bootstrap: first.addresses }))
   }
-  // Holds no replicas: what is timed is the cluster of three, seen by one that only asks.
+  // This node holds no replicas. It only forwards the commands to the cluster of three.
   const client = await startLibraryNode(folder, cleanUp, { role: 'query', bootstrap: first.addresses })
-  /** Every node is in contact with all others, and leads what it is preferred for. */
+  /** Waits until all nodes are connected, and every partition has its preferred leader. */
   async function allSettled(): Promise<void> {
     for (const child of children) await settled(child, 3)
     await settled(client, 3)
@@ -53,7 +47,7 @@ await runPart(async (settings, cleanUp): Promise<FailoverResult> => {
   await allSettled()
   await openAccounts(client, accounts)
 
-  /** One account of every partition that this node leads. */
+  /** Returns one account in each partition that this node leads. */
   async function accountsLedBy(victim: ChildNode): Promise<string[]> {
     const { partitions } = await first.status()
     const led = new Set(partitions.filter(({ leader }) => leader === victim.peerId).map(({ id }) => id))
@@ -77,6 +71,7 @@ await runPart(async (settings, cleanUp): Promise<FailoverResult> => {
     while (last < resumedAt + leadOutMs) {
       const sentAt = performance.now()
       await accepted(client, id, 'DepositMoney', { amount: 1 })
+      acknowledged.set(id, (acknowledged.get(id) ?? 0) + 1)
       const now = performance.now()
       if (now > goneAt) longest = Math.max(longest, now - last)
       if (sentAt > goneAt) resumedAt = Math.min(resumedAt, now)
@@ -85,27 +80,38 @@ await runPart(async (settings, cleanUp): Promise<FailoverResult> => {
     return longest
   }
 
-  async function measureDeparture(departure: Departure): Promise<Stalls> {
+  const acknowledged = new Map<string, number>()
+
+  async function measureDeparture({ signal, label, goalMs }: (typeof departures)[number]): Promise<Row> {
     const stalls: number[] = []
     for (let round = 0; round < rounds; round += 1) {
       await allSettled()
       const victim = children[round % children.length]
-      if (victim === undefined) throw new Error('there are no nodes that could go')
+      if (victim === undefined) throw new Error('there is no node to signal')
       const gone = Promise.withResolvers<number>()
       const watched = (await accountsLedBy(victim)).map(id => longestStall(id, gone.promise))
       await new Promise(resolve => setTimeout(resolve, leadInMs))
       gone.resolve(performance.now())
-      if (departure !== 'none') await victim.signal(departure)
+      if (signal !== null) await victim.signal(signal)
       for (const stall of await Promise.all(watched)) stalls.push(stall)
-      if (departure === 'SIGSTOP') await victim.signal('SIGCONT')
-      else if (departure !== 'none') await victim.restart()
+      if (signal === 'SIGSTOP') await victim.signal('SIGCONT')
+      else if (signal !== null) await victim.restart()
     }
     const sorted = stalls.toSorted((a, b) => a - b)
-    const [p50Ms, p99Ms, maxMs] = [percentile(sorted, 0.5), percentile(sorted, 0.99), percentile(sorted, 1)]
-    return { rounds, samples: sorted.length, p50Ms, p99Ms, maxMs }
+    const longest = inMs(percentile(sorted, 1))
+    return row('failover', label, {
+      median: inMs(percentile(sorted, 0.5)),
+      longest: goalMs === null ? longest : atMost(goalMs, longest),
+      samples: plain(sorted.length),
+    })
   }
 
-  const result: Partial<Record<Departure, Stalls>> = {}
-  for (const departure of departures) result[departure] = await measureDeparture(departure)
-  return result as FailoverResult
+  const rows: Row[] = []
+  for (const departure of departures) rows.push(await measureDeparture(departure))
+  for (const [id, count] of acknowledged) {
+    const stored = await libraryBank(client).storedBalance(id)
+    if (stored !== count)
+      throw new Error(`${id}: ${count} deposits were acknowledged, but ${stored} are stored`)
+  }
+  return rows
 })

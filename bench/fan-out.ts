@@ -1,4 +1,5 @@
 // Measures a fan-out: its time against `send-command --batch` with the same commands, and its memory against a tenth of its size.
+
 import { execFile } from 'node:child_process'
 import { cpSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,10 +7,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { ControlClient } from '../src/client/control-client.ts'
 import { executable } from '../test/support/executable.ts'
-import { clientOf, createActivityConfig, orderId, placeOrders, untilResults } from './activity-app.ts'
-import type { Figure } from './goals.ts'
-import { partitions, processOf, settled, startChildNode } from './nodes.ts'
-import { runPart } from './settings.ts'
+import { createActivityConfig, orderId, placeOrders, untilResults } from './activity-app.ts'
+import { clientOf, processOf, settled, startChildNode } from './nodes.ts'
+import { atMost, formatCount, inMegabytes, inSeconds, plain, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
 
 const sampleIntervalMs = 200
 
@@ -20,10 +21,10 @@ const activity = `
     return { commands: ids.map(id => send('order', id, { type: 'Record', data: {} })), cursor: ids.at(-1) }
   },`
 
-await runPart<Figure[]>(async ({ folder, activities: { fanOut } }, cleanUp) => {
+await runPart(async ({ folder, activities: { fanOut } }, cleanUp) => {
   const config = createActivityConfig(join(folder, 'config'), activity)
   async function start(name: string) {
-    const node = await startChildNode(folder, name, cleanUp, [], partitions, config)
+    const node = await startChildNode(folder, name, cleanUp, { config })
     const client = clientOf(node, cleanUp)
     await settled(client, 1)
     return { node, client }
@@ -52,7 +53,7 @@ await runPart<Figure[]>(async ({ folder, activities: { fanOut } }, cleanUp) => {
     }
     await Promise.all([sending, sampleMemory()])
     await node.signal('SIGTERM')
-    return { seconds: seconds ?? Number.NaN, megabytes: bytes / 1e6 }
+    return { seconds: seconds ?? Number.NaN, bytes }
   }
 
   const measureFanOut = (count: number) =>
@@ -71,14 +72,17 @@ await runPart<Figure[]>(async ({ folder, activities: { fanOut } }, cleanUp) => {
     promisify(execFile)(process.execPath, args, { maxBuffer: 2 ** 28 }),
   )
 
-  const [few, many] = [fanOut / 10, fanOut].map(count => count.toLocaleString('en'))
+  const rowOf = (label: string, { seconds, bytes }: typeof large) =>
+    row('fan-out', label, { time: inSeconds(seconds), 'peak memory of the node': inMegabytes(bytes) })
   return [
-    { what: `seconds for ${many} commands from one event`, value: large.seconds },
-    { what: 'seconds for the same with send-command --batch', value: batch.seconds },
-    { what: 'ratio of the times', value: large.seconds / batch.seconds, goal: { max: 2 } },
-    { what: `peak MB of the node with ${many} commands`, value: large.megabytes },
-    { what: `peak MB of the node with ${few} commands`, value: small.megabytes },
-    { what: 'ratio of the memory', value: large.megabytes / small.megabytes, goal: { max: 1.5 } },
-    { what: 'peak MB of the node with send-command --batch', value: batch.megabytes },
+    rowOf(`${formatCount(fanOut / 10)} from one event`, small),
+    rowOf(`${formatCount(fanOut)} from one event`, large),
+    rowOf(`${formatCount(fanOut)} with \`send-command --batch\``, batch),
+    row('ratios', 'time of a fan-out ÷ time of a batch', {
+      value: atMost(2, plain(large.seconds / batch.seconds)),
+    }),
+    row('ratios', 'memory of a fan-out ÷ memory of a tenth of it', {
+      value: atMost(1.5, plain(large.bytes / small.bytes)),
+    }),
   ]
 })

@@ -1,5 +1,5 @@
-// A history of many millions of deposits on the disks of two nodes: in rows, and in blocks. Written past the store, in one order and with the
-// indexes of rows made at the end: event by event, two pages of indexes change for each, and that takes hours.
+// Writes many millions of deposits into two data directories, as rows and as compressed blocks. It bypasses the store
+// and builds the indexes last, because updating two index pages for each event would take hours.
 import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import Sqlite, { type Database } from 'better-sqlite3'
@@ -30,7 +30,7 @@ const slice = 100_000
 const cacheBytes = 2.5 * 1024 ** 3
 const firstTimeMs = 1_700_000_000_000
 
-/** Folders with the directory of a node each, as `startChildNode` and `startLibraryNode` want them. */
+/** Each folder holds one data directory, where `startChildNode` and `startLibraryNode` expect it. */
 export interface FilledHistory {
   readonly rows: string
   readonly blocks: string
@@ -51,7 +51,7 @@ export async function fillHistory(
 ): Promise<FilledHistory> {
   const { events, print, rowsOnly = false } = options
   const filled = { rows: join(folder, 'rows'), blocks: join(folder, 'blocks') }
-  // Written last: without it, the rest was interrupted.
+  // The marker is written last, so a folder without it is incomplete.
   const marker = join(folder, 'events')
   if (existsSync(marker)) {
     const found = Number(readFileSync(marker, 'utf8'))
@@ -63,7 +63,7 @@ export async function fillHistory(
   await (await startLibraryNode(filled.rows, () => {})).close()
   const beginnings = await readBeginnings(databaseIn(filled.rows))
   cpSync(filled.rows, filled.blocks, { recursive: true })
-  // A copy is open to everybody, and a node complains of that.
+  // The copy is world-readable, which a node reports as a problem.
   chmodSync(join(filled.blocks, nodeName), 0o700)
   const targets = [
     fillRows(databaseIn(filled.rows)),
@@ -101,7 +101,7 @@ export async function fillHistory(
   return filled
 }
 
-/** What a new node has written by itself, by partition. All of it leaves the tail. */
+/** Returns the entries that a new node has written, by partition, and moves them out of the tail table. */
 async function readBeginnings(path: string): Promise<ReadonlyMap<number, readonly Entry[]>> {
   const writer = openSqliteWriter(path)
   while (writer.foldStep(1));
@@ -143,14 +143,14 @@ function* deposits(
 
 /** Called for one partition after the other. */
 interface Target {
-  /** `beginning`: what it has already. */
+  /** `beginning` holds the entries that the partition already has. */
   begin(partition: number, beginning: readonly Entry[]): void
   add(entries: readonly Entry[]): void
   end(): void
   finish(): void
 }
 
-/** Everything in one transaction without a journal: who is interrupted begins anew. */
+/** Writes in one transaction without a journal, so an interrupted run must start again. */
 function open(path: string): Database {
   const database = new Sqlite(path)
   database.pragma('journal_mode = off')
@@ -181,7 +181,7 @@ function prepareRows(database: Database): (partition: number, entries: readonly 
   }
 }
 
-/** What the database says of a partition besides its entries. */
+/** Updates the partition's metadata row. */
 function prepareEnd(database: Database): (partition: number, entries: readonly Entry[]) => void {
   const writeEnd = database.prepare(
     'update partitions set commit_idx = ?, last_idx = ?, events = events + ? where partition = ?',

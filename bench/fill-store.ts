@@ -1,5 +1,6 @@
-// A long history, written through the store as a leader writes it, without the commands that it would have come from.
+// Writes a long history directly to the store, in the form in which a leader writes it. That is much faster than commands.
 
+import { join } from 'node:path'
 import { createCommandId } from '../src/api/command-id.ts'
 import type { AggregateKey } from '../src/core/command.ts'
 import { partitionOf } from '../src/core/partition-of.ts'
@@ -7,10 +8,12 @@ import type { RecordedEvent } from '../src/core/record.ts'
 import type { Entry } from '../src/raft/entry.ts'
 import { hashEntry } from '../src/store/hash-entry.ts'
 import { encodeRecord } from '../src/store/record-codec.ts'
+import { openSqliteStore } from '../src/store/sqlite/sqlite-store.ts'
 import type { LocalStore, PartitionWrite, RecoveredPartition } from '../src/store/store.ts'
+import { partitions, startLibraryNode } from './nodes.ts'
 import { accountId } from './settings.ts'
 
-/** Events per durable batch, and their bytes. */
+/** The limits of one write. */
 const batchEvents = 10_000
 const batchBytes = 8_000_000
 
@@ -21,7 +24,7 @@ interface End {
   lastHash: Uint8Array
 }
 
-/** An event of a command of its own. */
+/** An event that is stored as the only event of its command. */
 export interface FilledEvent {
   readonly partition: number
   readonly aggregate: AggregateKey
@@ -29,12 +32,13 @@ export interface FilledEvent {
   readonly event: RecordedEvent
 }
 
-/** Appends `events` deposits to accounts that take turns. The logs of a node that is closed. */
-export async function fillStore(
-  store: LocalStore,
-  options: { readonly events: number; readonly accounts: number; readonly partitions: number },
+/** Creates the data directory `library-node` in the folder, with `events` deposits to the accounts in turn. */
+export async function fillNode(
+  folder: string,
+  { events, accounts }: { readonly events: number; readonly accounts: number },
 ): Promise<void> {
-  const { events, accounts, partitions } = options
+  await (await startLibraryNode(folder, () => {})).close()
+  const store = await openSqliteStore({ path: join(folder, 'library-node', 'glyn.db') })
   const homes = Array.from({ length: accounts }, (_, account) => {
     const aggregate = { type: 'bank_account', id: accountId(account) }
     return { aggregate, partition: partitionOf(aggregate, partitions) }
@@ -49,6 +53,7 @@ export async function fillStore(
     }
   }
   await appendEvents(store, deposits())
+  await store.close()
 }
 
 export async function appendEvents(store: LocalStore, events: Iterable<FilledEvent>): Promise<void> {

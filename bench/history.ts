@@ -1,5 +1,6 @@
-// What a long history costs, in rows and in blocks: room, a start, a rebuild, an old aggregate, an export. Small events, invoices, and what
-// the orders of the example write. Processor time, but for starts and rebuilds.
+// Measures a long history with and without compression: disk space, start, rebuild, one long aggregate, and export.
+// The histories are deposits, invoices, and the orders of the example. Times are CPU time, except for starts and rebuilds.
+
 import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
@@ -19,45 +20,36 @@ import { databaseIn, fillHistory, nodeName } from './fill-history.ts'
 import { appendEvents, type FilledEvent } from './fill-store.ts'
 import { measure } from './measure.ts'
 import { eventually, partitions, startChildNode, startLibraryNode } from './nodes.ts'
-import { runPart } from './settings.ts'
+import { inMicros, inMs, inSeconds, plain, type Row, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
 
-export interface HistoryCosts {
-  /** With indexes. */
+interface HistoryCosts {
+  readonly events: number
+  /** Including the indexes. */
   readonly bytesPerEvent: number
-  /** Of a node, until it is ready. */
+  /** The time until the node is ready. */
   readonly startMs: number
-  /** Of a query that writes a row for each event, from when its thread runs. */
+  /** The time for a query that writes a row for each event, once its thread runs. */
   readonly rebuildMs: number
-  /** What the store takes of that. */
+  /** The store's share of that time, per event. */
   readonly readMicros: number
-  /** The longest of a hundred aggregates, from its first event. */
+  /** The time to read all events of the longest among a hundred aggregates. */
   readonly aggregateMs: number
   readonly exportMicros: number
-}
-
-export interface HistoryResult {
-  readonly histories: readonly {
-    readonly name: string
-    readonly events: number
-    readonly rows: HistoryCosts
-    readonly blocks: HistoryCosts
-    /** To move an event from one into the other. Null: both were written. */
-    readonly packMicros: number | null
-  }[]
 }
 
 const orderExample = fileURLToPath(new URL('../examples/orders/config', import.meta.url))
 /** An order of the example is this many events, with those of its process and its handler. */
 const eventsPerOrder = 10
-/** Few: blocks of so short a history would not be full. */
+/** With more partitions, this short history would not fill its blocks. */
 const orderPartitions = 4
 const inFlight = 64
-/** Small ones show as much. */
+/** Longer histories of these kinds give the same figures per event. */
 const invoicesMax = 250_000
 const ordersMax = 2500
-/** Events of an export: all of them cost the same. */
+/** An export stops here, because every event costs the same. */
 const exportedMax = 1_000_000
-const lookMs = 20
+const pollIntervalMs = 20
 const aggregateTypes = ['bank_account', 'invoice', 'order', 'stock']
 const countsQuery = `
 export default {
@@ -73,34 +65,29 @@ export default {
 const print = (line: string): void => void process.stderr.write(`  ${line}\n`)
 const partitionsOf = (name: string): number => (name === nodeName ? partitions : orderPartitions)
 
-await runPart<HistoryResult>(async (settings, cleanUp) => {
+await runPart(async (settings, cleanUp) => {
   const { folder, historyFolder, historyEvents: events } = settings
   const { rows, blocks } = await fillHistory(historyFolder ?? join(folder, 'bank'), { events, print })
-  const histories: HistoryResult['histories'][number][] = [
-    {
-      name: 'bank',
-      events,
-      packMicros: null,
-      rows: await look(rows, nodeName),
-      blocks: await look(blocks, nodeName),
-    },
+  const found = [
+    rowOf('deposits', await measureCosts(rows, nodeName)),
+    rowOf('deposits, compressed', await measureCosts(blocks, nodeName)),
   ]
   const shop = join(folder, 'invoices')
   await (await startLibraryNode(shop, () => {})).close()
   const store = await openSqliteStore({ path: databaseIn(shop) })
   await appendEvents(store, invoices(Math.min(invoicesMax, Math.ceil(events / 20))))
   await store.close()
-  histories.push({ name: 'invoices', ...(await compare(shop, nodeName)) })
+  found.push(...(await compare('invoices', shop, nodeName)))
   await makeOrders(Math.min(ordersMax, Math.ceil(events / 40 / eventsPerOrder)))
-  histories.push({ name: 'orders', ...(await compare(folder, 'node')) })
-  return { histories }
+  found.push(...(await compare('orders', folder, 'node')))
+  return found
 
-  /** With the code of the example, by a node that is stopped afterwards. */
+  /** Runs the example on a node, and then stops the node. */
   async function makeOrders(orders: number): Promise<void> {
     print(`${orders} orders …`)
     const config = join(folder, 'orders')
     cpSync(orderExample, config, { recursive: true })
-    const node = await startChildNode(folder, 'node', cleanUp, [], orderPartitions, config)
+    const node = await startChildNode(folder, 'node', cleanUp, { partitions: orderPartitions, config })
     const client = createControlClient({ socketPath: node.control })
     const execute = (type: string, id: string, command: string, data: unknown) =>
       client.execute(type, id, { type: command, data }, { timeoutMs: 30_000 })
@@ -119,7 +106,7 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
         },
       })
     }
-    await eventually('orders that are through', async () => {
+    await eventually('completed orders', async () => {
       const counts = (await client.query('orders', 'count', {})) as readonly { readonly orders: number }[]
       const known = counts.reduce((sum, count) => sum + count.orders, 0)
       return known === placed ? null : `${known} of ${placed}`
@@ -128,8 +115,8 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
     await node.signal('SIGTERM')
   }
 
-  async function compare(home: string, name: string) {
-    const rows = await look(home, name)
+  async function compare(label: string, home: string, name: string): Promise<Row[]> {
+    const rows = await measureCosts(home, name)
     const writer = openSqliteWriter(join(home, name, 'glyn.db'), { packing: { newestEvents: 0 } })
     const settings = [[levelSetting, String(blocksLevel)]] as const
     writer.commit({ writes: [], snapshots: [], settings })
@@ -137,8 +124,9 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
     while (writer.packStep()) writer.wal.checkpoint()
     const packMs = cpuMs() - before
     writer.close()
-    const blocks = await look(home, name)
-    return { events: rows.events, rows, blocks, packMicros: (packMs * 1000) / rows.events }
+    const blocks = await measureCosts(home, name)
+    const compression = { 'compression per event': inMicros((packMs * 1000) / rows.events) }
+    return [rowOf(label, rows), rowOf(`${label}, compressed`, blocks, compression)]
   }
 
   async function startAndRebuild(home: string, name: string) {
@@ -152,12 +140,12 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
     const readModels = join(home, name, 'queries')
     rmSync(readModels, { recursive: true, force: true })
     let startedAt = performance.now()
-    const node = await startChildNode(home, name, cleanUp, [], partitionsOf(name), config)
+    const node = await startChildNode(home, name, cleanUp, { partitions: partitionsOf(name), config })
     const startMs = performance.now() - startedAt
     print(`${join(home, name)}: a read model …`)
     const client = createControlClient({ socketPath: node.control })
     writeFileSync(join(config, 'queries', 'counts.mjs'), countsQuery)
-    for (let hasBegun = false; ; await setTimeout(lookMs)) {
+    for (let hasBegun = false; ; await setTimeout(pollIntervalMs)) {
       const [query] = await client.queries.list()
       if (query?.lastError) throw new Error(`${query.name}: ${query.lastError.message}`)
       if (query === undefined || query.state === 'loading') continue
@@ -171,8 +159,8 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
     return { startMs, rebuildMs }
   }
 
-  /** The directory of a node that is stopped. */
-  async function look(home: string, name: string): Promise<HistoryCosts & { readonly events: number }> {
+  /** Measures the data directory of a stopped node. */
+  async function measureCosts(home: string, name: string): Promise<HistoryCosts> {
     const path = join(home, name, 'glyn.db')
     print(`${path}: a start …`)
     const { startMs, rebuildMs } = await startAndRebuild(home, name)
@@ -191,7 +179,7 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
       }
     }
     reader.close()
-    if (read !== events) throw new Error(`${path}: ${read} events were read, and ${events} are there`)
+    if (read !== events) throw new Error(`${path}: ${read} events were read, but ${events} are stored`)
     const readMicros = ((cpuMs() - before) * 1000) / events
     const types = new Set(store.eventKinds().map(({ aggregateType }) => aggregateType))
     const type = [...types].find(one => !isSystemType(one)) ?? ''
@@ -211,7 +199,20 @@ await runPart<HistoryResult>(async (settings, cleanUp) => {
   }
 })
 
-/** Microseconds for each event. */
+function rowOf(label: string, costs: HistoryCosts, more: Row['figures'] = {}): Row {
+  return row('history', label, {
+    events: plain(costs.events),
+    'bytes per event': plain(costs.bytesPerEvent),
+    start: inMs(costs.startMs),
+    rebuild: inSeconds(costs.rebuildMs / 1000),
+    'read per event': inMicros(costs.readMicros),
+    'one aggregate': inMs(costs.aggregateMs),
+    'export per event': inMicros(costs.exportMicros),
+    ...more,
+  })
+}
+
+/** Returns the CPU microseconds per event. */
 async function exportSome(directory: string): Promise<number> {
   const source = openStoppedSource(directory)
   const some: EventSource = {
@@ -232,7 +233,7 @@ async function exportSome(directory: string): Promise<number> {
   return ((cpuMs() - before) * 1000) / events
 }
 
-function placeOf(type: string, id: string) {
+function locate(type: string, id: string) {
   const aggregate = { type, id }
   return { aggregate, partition: partitionOf(aggregate, partitions) }
 }
@@ -267,7 +268,7 @@ function* invoices(count: number): Generator<FilledEvent> {
       note: 'Thank you for your order. Please name the number of the invoice when you pay.',
     })
     yield {
-      ...placeOf('invoice', `2026-${number}`),
+      ...locate('invoice', `2026-${number}`),
       sequence: 1,
       event: { type: 'InvoiceCreated', version: 1, data },
     }

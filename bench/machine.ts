@@ -1,6 +1,6 @@
-// The facts that a figure is worth nothing without.
+// Describes the machine on which the bench runs.
 import { closeSync, fdatasyncSync, openSync, rmSync, writeSync } from 'node:fs'
-import { cpus, loadavg, platform, release, totalmem } from 'node:os'
+import { cpus, loadavg, release, totalmem, type } from 'node:os'
 import { join } from 'node:path'
 
 export interface MachineFacts {
@@ -11,9 +11,9 @@ export interface MachineFacts {
   readonly memoryBytes: number
   readonly system: string
   readonly node: string
-  /** Of the disk that is measured on, 4 KiB each. */
+  /** Sequential writes of 4 KiB, each followed by an fsync, on the measured disk. */
   readonly fsyncsPerSecond: number
-  /** Over one minute before the bench: well above 0 means that others used the machine too. */
+  /** The load average of the minute before the run. Well above 0 means that the machine had other work. */
   readonly load: number
 }
 
@@ -24,7 +24,7 @@ export function machineFacts(options: { readonly date: string; readonly folder: 
     cores: processors.length,
     processor: processors[0]?.model ?? 'unknown',
     memoryBytes: totalmem(),
-    system: `${platform()} ${release()}`,
+    system: `${type()} ${release().split('-')[0]}`,
     node: process.versions.node,
     load: loadavg()[0] ?? 0,
     fsyncsPerSecond: fsyncRate(options.folder),
@@ -38,7 +38,7 @@ function fsyncRate(folder: string): number {
   const pages = 256
   const milliseconds = 1000
   try {
-    // A WAL that is reused: to sync a file that grows takes several times longer.
+    // The file is reused like a WAL, because syncing a growing file takes several times longer.
     for (let at = 0; at < pages; at += 1) writeSync(file, page, 0, page.length, at * page.length)
     fdatasyncSync(file)
     const startedAt = performance.now()

@@ -1,4 +1,4 @@
-// A closed loop: a fixed number of callers, each of which sends its next command when the last one was answered.
+// Load patterns and their statistics: a closed loop with a fixed number of callers, and a fixed rate.
 
 export interface Measurement {
   readonly inFlight: number
@@ -11,11 +11,11 @@ export interface Measurement {
 
 export interface MeasureOptions {
   readonly inFlight: number
-  /** Not counted: compilers, caches and connections warm up. */
+  /** Requests in this initial period are not counted. */
   readonly warmUpMs: number
   readonly durationMs: number
-  /** Resolves when the command with this number (0, 1, 2 …) is durable; rejects to end the whole measurement. */
-  readonly send: (number: number) => Promise<void>
+  /** Resolves when the command with this number (0, 1, 2 …) is acknowledged. A rejection ends the measurement. */
+  readonly send: (number: number) => Promise<unknown>
 }
 
 /** Rejects with the first failure of `send`, after all callers have stopped. */
@@ -42,7 +42,7 @@ export async function measure({
         return
       }
       const answeredAt = performance.now()
-      // What was sent in the warm-up is its own; what was sent in time counts, however late its answer.
+      // A request counts if it was sent during the measurement, however late its response arrives.
       if (sentAt < startsAt) continue
       latencies.push(answeredAt - sentAt)
       lastAnswer = answeredAt
@@ -55,7 +55,7 @@ export async function measure({
 
 const burstMs = 20
 
-/** So many commands per second, or as many as the machine can. */
+/** Sends commands at this rate, or as fast as the machine allows if that is slower. */
 export async function atRate(options: {
   readonly perSecond: number
   readonly durationMs: number
@@ -67,14 +67,14 @@ export async function atRate(options: {
     const elapsedMs = performance.now() - beganMs
     if (elapsedMs >= options.durationMs) break
     const due = Math.floor((elapsedMs * options.perSecond) / 1000) - sent
-    await Promise.all(Array.from({ length: due }, (_, place) => options.send(sent + place)))
+    await Promise.all(Array.from({ length: due }, (_, index) => options.send(sent + index)))
     sent += due
     await new Promise(resolve => setTimeout(resolve, burstMs))
   }
   return { sent, seconds: (performance.now() - beganMs) / 1000 }
 }
 
-/** Takes the latencies over: they are sorted. */
+/** Sorts `latencies` in place. */
 export function summarize(inFlight: number, latencies: number[], elapsedMs: number): Measurement {
   latencies.sort((a, b) => a - b)
   const seconds = elapsedMs / 1000
@@ -88,7 +88,7 @@ export function summarize(inFlight: number, latencies: number[], elapsedMs: numb
   }
 }
 
-/** The smallest value that at least `share` of the sorted ones do not exceed; NaN of none. */
+/** Returns the nearest-rank percentile, or NaN for an empty list. */
 export function percentile(sorted: readonly number[], share: number): number {
   return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? Number.NaN
 }

@@ -1,4 +1,4 @@
-// Nodes for the bench: one in this process through the library, others as processes of the executable.
+// Starts nodes for the bench, either embedded in this process or as OS processes of the executable.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { cpSync, mkdirSync } from 'node:fs'
 import { get, type IncomingMessage } from 'node:http'
@@ -7,14 +7,14 @@ import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import type { NodeApi, NodeStatus } from '../src/api/node-api.ts'
-import { createControlClient } from '../src/client/control-client.ts'
+import { type ControlClient, createControlClient } from '../src/client/control-client.ts'
 import { silentLog } from '../src/core/log.ts'
 import { partitionOf } from '../src/core/partition-of.ts'
 import { createNode } from '../src/node/create-node.ts'
 import type { NodeOptions } from '../src/options/node-options.ts'
 import { executable } from '../test/support/executable.ts'
-import { type Measurement, measure } from './measure.ts'
-import { accountId, type BenchSettings, type CleanUp, compiledId } from './settings.ts'
+import { endProcess } from './server.ts'
+import { accountId, type CleanUp } from './settings.ts'
 
 const aggregates = fileURLToPath(new URL('../config/aggregates', import.meta.url))
 const names = { topic: 'bench_events', scope: 'bench' }
@@ -23,7 +23,7 @@ const readyTimeoutMs = 60_000
 const settleTimeoutMs = 120_000
 const accountType = 'bank_account'
 
-/** A config folder with the bank account and no queries: what is compared with has none either. */
+/** Creates a config directory with the bank account and no queries. */
 export function createConfig(folder: string): string {
   const config = join(folder, 'config')
   mkdirSync(config, { recursive: true })
@@ -59,45 +59,43 @@ export interface ChildNode {
   readonly addresses: readonly string[]
   /** The path of its control socket. */
   readonly control: string
-  processId(): number
-  /** Asked through its control socket. */
+  /** The URL of its HTTP API, if it was started with `--http`. */
+  readonly http: string | null
   status(): Promise<NodeStatus>
-  /** Resolves when it has ended; at once where the signal only stops it or lets it go on. */
+  /** Resolves when the node has exited, or at once for SIGSTOP and SIGCONT. */
   signal(signal: 'SIGKILL' | 'SIGTERM' | 'SIGSTOP' | 'SIGCONT'): Promise<void>
   restart(): Promise<void>
 }
 
-/** A process of the executable. It is killed when the part ends. */
+/** Starts a node as an OS process, which is killed when the part ends. */
 export async function startChildNode(
   folder: string,
   name: string,
   cleanUp: CleanUp,
-  bootstrap: readonly string[] = [],
-  inPartitions = partitions,
-  config = createConfig(folder),
+  options: {
+    readonly bootstrap?: readonly string[]
+    readonly partitions?: number
+    readonly config?: string
+    /** Further flags of `glyn-node start`. */
+    readonly flags?: readonly string[]
+  } = {},
 ): Promise<ChildNode> {
+  const { bootstrap = [], config = createConfig(folder), flags = [] } = options
   const launch = () =>
     launchNode([
-      ...[
-        '--topic',
-        names.topic,
-        '--scope',
-        names.scope,
-        '--partitions',
-        `${inPartitions}`,
-        '--replicas',
-        '3',
-      ],
+      ...['--topic', names.topic, '--scope', names.scope],
+      ...['--partitions', `${options.partitions ?? partitions}`, '--replicas', '3'],
       ...['--config', config, '--data-dir', join(folder, name), '--name', name, '--log-level', 'error'],
       ...bootstrap.flatMap(address => ['--bootstrap', address]),
+      ...flags,
     ])
   let { child, ready } = await launch()
-  cleanUp(() => end(child, 'SIGKILL'))
+  cleanUp(() => endProcess(child, 'SIGKILL'))
   return {
     peerId: ready.peerId,
     addresses: ready.addresses,
     control: ready.control,
-    processId: () => child.pid ?? 0,
+    http: ready.http,
     async status() {
       const client = createControlClient({ socketPath: ready.control })
       try {
@@ -108,7 +106,7 @@ export async function startChildNode(
     },
     async signal(signal) {
       if (signal === 'SIGSTOP' || signal === 'SIGCONT') child.kill(signal)
-      else await end(child, signal)
+      else await endProcess(child, signal)
     },
     async restart() {
       ;({ child, ready } = await launch())
@@ -121,6 +119,7 @@ interface ReadyLine {
   /** The path of its control socket. */
   readonly control: string
   readonly addresses: readonly string[]
+  readonly http: string | null
 }
 
 function launchNode(
@@ -137,7 +136,7 @@ function launchNode(
     child.once('error', reject)
     child.once('exit', (code, signal) => {
       clearTimeout(timer)
-      reject(new Error(`a node ended with ${code ?? signal} before it was ready`))
+      reject(new Error(`a node exited with ${code ?? signal} before it was ready`))
     })
     createInterface({ input: child.stdout }).once('line', line => {
       clearTimeout(timer)
@@ -146,18 +145,28 @@ function launchNode(
   })
 }
 
-function end(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve()
-  return new Promise(resolve => {
-    child.once('exit', () => resolve())
-    child.kill(signal)
-  })
+export function clientOf(node: ChildNode, cleanUp: CleanUp): ControlClient {
+  const client = createControlClient({ socketPath: node.control })
+  cleanUp(() => client.close())
+  return client
 }
 
-/** What the process of a node takes, by its metrics. */
-export async function processOf(
-  control: string,
-): Promise<{ readonly cpuSeconds: number; readonly memoryBytes: number }> {
+interface Usage {
+  readonly cpuSeconds: number
+  readonly memoryBytes: number
+}
+
+/** Sums the CPU time and the resident memory of the nodes. */
+export async function usageOf(nodes: readonly ChildNode[]): Promise<Usage> {
+  const all = await Promise.all(nodes.map(({ control }) => processOf(control)))
+  return {
+    cpuSeconds: all.reduce((sum, one) => sum + one.cpuSeconds, 0),
+    memoryBytes: all.reduce((sum, one) => sum + one.memoryBytes, 0),
+  }
+}
+
+/** Reads the CPU time and the resident memory of a node from its metrics. */
+export async function processOf(control: string): Promise<Usage> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     get({ socketPath: control, path: '/metrics', agent: false }, resolve).on('error', reject)
   })
@@ -173,7 +182,7 @@ export async function processOf(
   }
 }
 
-/** Waits until every partition has its voters and a leader, all of them members that are there, and nothing is amiss. */
+/** Waits until every partition has its voters and a leader, all of them are reachable, and `status` reports no problem. */
 export async function settled(node: Pick<NodeApi, 'status'>, voters: number): Promise<void> {
   await eventually(`${voters} voters and a leader in every partition`, async () => {
     const { node: self, partitions: all, members, problems } = await node.status()
@@ -188,7 +197,7 @@ export async function settled(node: Pick<NodeApi, 'status'>, voters: number): Pr
     )
     return waiting.length === 0 && problems.length === 0
       ? null
-      : `${waiting.length} partitions not there yet (${waiting[0] === undefined ? '' : JSON.stringify(waiting[0])}); ${problems.join('; ')}`
+      : `${waiting.length} partitions are not ready (${waiting[0] === undefined ? '' : JSON.stringify(waiting[0])}); ${problems.join('; ')}`
   })
 }
 
@@ -200,7 +209,7 @@ export async function ledAsWanted(node: Pick<NodeApi, 'placement'>): Promise<voi
   })
 }
 
-/** Waits until `missing` resolves with null; it says in words what is missing. */
+/** Polls until `missing` resolves with null. Otherwise `missing` describes the current state, for the error message. */
 export async function eventually(
   what: string,
   missing: () => Promise<string | null>,
@@ -210,7 +219,8 @@ export async function eventually(
   for (;;) {
     const found = await missing()
     if (found === null) return
-    if (performance.now() > deadline) throw new Error(`not within ${timeoutMs} ms: ${what}: ${found}`)
+    if (performance.now() > deadline)
+      throw new Error(`timed out after ${timeoutMs} ms waiting for ${what}: ${found}`)
     await new Promise(resolve => setTimeout(resolve, 100))
   }
 }
@@ -224,27 +234,10 @@ export async function openAccounts(node: Sender, accounts: number, idOf = accoun
   )
 }
 
-/** Throws when the command was rejected, and what `execute` throws. */
+/** Executes a command of a bank account, and throws if it is rejected. */
 export async function accepted(node: Sender, id: string, type: string, data: unknown): Promise<void> {
   const outcome = await node.execute(accountType, id, { type, data }, { timeoutMs: 30_000 })
   if (outcome.type === 'rejected') throw new Error(`${type} for ${id} was rejected: ${outcome.message}`)
 }
 
 export const partitionOfAccount = (id: string): number => partitionOf({ type: accountType, id }, partitions)
-
-/** Deposits to one account after the other, at every number in flight. */
-export async function measureDeposits(node: Sender, settings: BenchSettings): Promise<Measurement[]> {
-  const { accounts, compileMs, warmUpMs, durationMs } = settings
-  const sendTo =
-    (idOf: (number: number) => string) =>
-    (number: number): Promise<void> =>
-      accepted(node, idOf(number % accounts), 'DepositMoney', { amount: 1 })
-  await openAccounts(node, accounts, compiledId)
-  await measure({ inFlight: 256, warmUpMs: compileMs, durationMs: 1, send: sendTo(compiledId) })
-  await openAccounts(node, accounts)
-  const found: Measurement[] = []
-  for (const inFlight of settings.inFlight) {
-    found.push(await measure({ inFlight, warmUpMs, durationMs, send: sendTo(accountId) }))
-  }
-  return found
-}

@@ -1,22 +1,14 @@
-// What an order of `examples/orders` costs: six commands, and what its process, its handler and its query do. Few orders wake the threads of a
-// node for each step; with many, steps share that.
+// Measures the CPU time of an order of `examples/orders`, including its process manager, its handler and its query.
+// At a low rate, every step wakes the node's threads. At a high rate, many steps share that cost.
+
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { createControlClient } from '../src/client/control-client.ts'
 import { atRate, measure } from './measure.ts'
-import { eventually, partitions, processOf, startChildNode } from './nodes.ts'
-import { runPart } from './settings.ts'
-
-export interface OrdersResult {
-  readonly rates: readonly {
-    readonly perSecond: number
-    /** Processor time of the node, from the first order of these to the last that is confirmed. */
-    readonly cpuMsPerOrder: number
-  }[]
-  /** As many as it can, with 64 at once. */
-  readonly most: { readonly perSecond: number; readonly cpuMsPerOrder: number }
-}
+import { eventually, processOf, startChildNode } from './nodes.ts'
+import { inMs, plain, type Row, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
 
 interface Count {
   readonly status: string
@@ -27,11 +19,11 @@ const articles = 200
 const inFlight = 64
 const example = fileURLToPath(new URL('../examples/orders/config', import.meta.url))
 
-await runPart<OrdersResult>(async (settings, cleanUp) => {
-  const { folder, orders } = settings
+await runPart(async (settings, cleanUp) => {
+  const { folder, compileMs, durationMs } = settings
   const config = join(folder, 'orders')
   cpSync(example, config, { recursive: true })
-  const node = await startChildNode(folder, 'node', cleanUp, [], partitions, config)
+  const node = await startChildNode(folder, 'node', cleanUp, { config })
   const client = createControlClient({ socketPath: node.control })
   cleanUp(() => client.close())
   const execute = async (type: string, id: string, command: string, data: unknown): Promise<void> => {
@@ -54,7 +46,7 @@ await runPart<OrdersResult>(async (settings, cleanUp) => {
       const confirmed = counts.find(({ status }) => status === 'confirmed')?.orders
       return confirmed === placed ? null : `${confirmed}`
     })
-  /** The last orders and the questions about them are in it. */
+  /** Returns the CPU milliseconds per order, up to the confirmation of the last one. */
   const cost = async (work: () => Promise<unknown>): Promise<number> => {
     const [before, placedBefore] = [await processOf(node.control), placed]
     await work()
@@ -62,17 +54,23 @@ await runPart<OrdersResult>(async (settings, cleanUp) => {
     const after = await processOf(node.control)
     return ((after.cpuSeconds - before.cpuSeconds) * 1000) / (placed - placedBefore)
   }
-  await atRate({ perSecond: 100, durationMs: orders.warmUpMs, send: order })
+  await measure({ inFlight, warmUpMs: compileMs, durationMs: 0, send: order })
   await allConfirmed()
-  const rates: OrdersResult['rates'][number][] = []
-  for (const perSecond of [4, 20, 100]) {
-    const durationMs = orders.durationMs
-    rates.push({ perSecond, cpuMsPerOrder: await cost(() => atRate({ perSecond, durationMs, send: order })) })
+  const rows: Row[] = []
+  const add = async (label: string, work: () => Promise<unknown>): Promise<void> => {
+    const [startedMs, placedBefore] = [performance.now(), placed]
+    const cpuMs = await cost(work)
+    const perSecond = ((placed - placedBefore) * 1000) / (performance.now() - startedMs)
+    rows.push(
+      row('orders', label, { 'orders per second': plain(perSecond), 'CPU time per order': inMs(cpuMs) }),
+    )
   }
-  let perSecond = 0
-  const cpuMsPerOrder = await cost(async () => {
-    const found = await measure({ inFlight, warmUpMs: 0, durationMs: orders.durationMs, send: order })
-    perSecond = found.perSecond
-  })
-  return { rates, most: { perSecond, cpuMsPerOrder } }
+  for (const perSecond of [20, 100])
+    await add(`${perSecond} per second offered`, () =>
+      atRate({ perSecond, durationMs: 4 * durationMs, send: order }),
+    )
+  await add(`${inFlight} in flight`, () =>
+    measure({ inFlight, warmUpMs: 0, durationMs: 2 * durationMs, send: order }),
+  )
+  return rows
 })

@@ -1,5 +1,5 @@
-// Partitions that are decided, ordered and stored by one thread, as in a node that is alone: the real aggregates, Raft groups and store.
-// On this thread, or on one of their own, to which the commands of each turn go in one message.
+// Hosts partitions on one thread, with the real aggregates, Raft groups and store of a single node. That thread is
+// either the current one, or a worker that receives the commands of each event loop turn in one message.
 import { once } from 'node:events'
 import { isMainThread, type MessagePort, parentPort, Worker, workerData } from 'node:worker_threads'
 import { type AggregateHost, createAggregateHost } from '../src/aggregates/aggregate-host.ts'
@@ -17,10 +17,10 @@ import { bankAccount } from '../test/support/bank.ts'
 import { openSharedStore } from './shared-writer.ts'
 
 export interface HostInit {
-  /** Of the database: a new one. */
+  /** The path of a new database. */
   readonly path: string
   readonly partitions: readonly number[]
-  /** To the thread that writes this database for several hosts. Left out: the host has a writer of its own. */
+  /** The port of a writer thread that several hosts share. If omitted, the host has its own writer. */
   readonly writer?: MessagePort | undefined
 }
 
@@ -94,7 +94,7 @@ type Answer =
   | { readonly number: number; readonly outcome: Outcome }
   | { readonly number: number; readonly error: string }
 
-/** Sends what gathers in a turn as one message: a message by itself costs as much as a command. */
+/** Batches the items of one event loop turn, because a message costs as much as a command. */
 function inBatches<Item>(send: (items: readonly Item[]) => void): (item: Item) => void {
   let items: Item[] = []
   return item => {

@@ -1,14 +1,16 @@
-// The PostgreSQL store and the queue in front of it, in this process: appends of one deposit each, with the expected sequence and a
-// command id. What else a node adds is not in it; what Emmett does more for each command, reading the stream, is not in it either.
+// Measures the PostgreSQL store and its append queue without a node. Each append is one deposit, with an expected
+// sequence and a command id.
 
 import { bytesOf, createSharedAppends, type UnitAnswer } from '../src/aggregates/shared-appends.ts'
 import { createCommandId } from '../src/api/command-id.ts'
 import { partitionOf } from '../src/core/partition-of.ts'
 import { systemClock } from '../src/platform/system-clock.ts'
 import { postgresStore } from '../src/store/postgres/postgres-store.ts'
+import { rateRow } from './load/driver.ts'
 import { type Measurement, measure } from './measure.ts'
 import { startPostgres } from './postgres.ts'
-import { accountId, compiledId, runPart } from './settings.ts'
+import { runPart } from './run-part.ts'
+import { accountId, extraAccountId } from './settings.ts'
 
 const partitions = 32
 
@@ -24,7 +26,7 @@ await runPart(async ({ folder, accounts, inFlight, compileMs, warmUpMs, duration
       const account = number % accounts
       const aggregate = { type: 'bank_account', id: idOf(account) }
       const expectedSequence = sequences[account] ?? 0
-      // No two appends of one account are under way: there are more accounts than callers.
+      // An account has at most one append in flight, because there are more accounts than callers.
       sequences[account] = expectedSequence + 1
       const append = {
         partition: partitionOf(aggregate, partitions),
@@ -53,11 +55,11 @@ await runPart(async ({ folder, accounts, inFlight, compileMs, warmUpMs, duration
       if (result.type !== 'appended') throw new Error(`an append was refused: ${JSON.stringify(result)}`)
     }
   }
-  await measure({ inFlight: 32, warmUpMs: compileMs, durationMs: 1, send: sendTo(compiledId) })
+  await measure({ inFlight: 32, warmUpMs: compileMs, durationMs: 1, send: sendTo(extraAccountId) })
   const found: Measurement[] = []
   for (const callers of inFlight) {
     const send = sendTo(number => `${callers}-${accountId(number)}`)
     found.push(await measure({ inFlight: callers, warmUpMs, durationMs, send }))
   }
-  return found
+  return [rateRow('variants', 'appends of the PostgreSQL store, without a node', found)]
 })

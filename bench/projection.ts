@@ -1,26 +1,17 @@
 // A projection copies a history from a node to PostgreSQL, with one batched insert per transaction.
-import { join } from 'node:path'
+
 import { Pool } from 'pg'
 import { connect } from '../src/client/connect.ts'
 import { postgresCheckpoints } from '../src/client/projection/postgres-checkpoints.ts'
-import { openSqliteStore } from '../src/store/sqlite/sqlite-store.ts'
-import { fillStore } from './fill-store.ts'
-import { partitions, startChildNode, startLibraryNode } from './nodes.ts'
+import { fillNode } from './fill-store.ts'
+import { startChildNode } from './nodes.ts'
 import { startPostgres } from './postgres.ts'
-import { runPart } from './settings.ts'
+import { atLeast, formatCount, plain, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
 
-export interface ProjectionResult {
-  readonly events: number
-  readonly transactions: number
-  readonly perSecond: number
-}
-
-await runPart<ProjectionResult>(async ({ folder, accounts, rebuildEvents }, cleanUp) => {
-  const events = rebuildEvents / 2
-  await (await startLibraryNode(folder, () => {})).close()
-  const store = await openSqliteStore({ path: join(folder, 'library-node', 'glyn.db') })
-  await fillStore(store, { events, accounts, partitions })
-  await store.close()
+await runPart(async ({ folder, accounts, events: fullHistory }, cleanUp) => {
+  const events = fullHistory / 2
+  await fillNode(folder, { events, accounts })
   const node = await startChildNode(folder, 'library-node', cleanUp)
   const pool = new Pool({ connectionString: await startPostgres(folder, cleanUp) })
   cleanUp(() => pool.end())
@@ -53,5 +44,10 @@ await runPart<ProjectionResult>(async ({ folder, accounts, rebuildEvents }, clea
   const { rows } = await pool.query<{ readonly count: string }>('select count(*) from deposits')
   if (Number(rows[0]?.count) !== events)
     throw new Error(`the table has ${rows[0]?.count} rows, not ${events}`)
-  return { events, transactions, perSecond: events / seconds }
+  return [
+    row('projection', `${formatCount(events)} events into PostgreSQL`, {
+      transactions: plain(transactions),
+      'events per second': atLeast(5000, plain(events / seconds)),
+    }),
+  ]
 })

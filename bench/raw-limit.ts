@@ -1,6 +1,7 @@
-// What the disk and SQLite allow: the rows of deposits, written as the store's best writer does, with nothing else around
-// it: rows appended to the tail in one transaction with one fsync per group, and between the groups as many moved into
-// the log by the store's own fold. No decoding, no checks, no thread, no hashing. A node cannot be faster than this.
+// Measures the upper limit that the disk and SQLite set. It appends the rows of deposits to the tail table with one
+// transaction and one fsync per group, and moves them into the log with the store's own fold. Unlike a node, it does
+// no decoding, validation or hashing, and uses no thread.
+
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
@@ -12,8 +13,12 @@ import { migrate, migrations } from '../src/store/sqlite/sqlite-schema.ts'
 import { createTailFold } from '../src/store/sqlite/tail-fold.ts'
 import { waitNoLonger } from '../src/store/sqlite/write-transaction.ts'
 import { newPartition, type WrittenPartition } from '../src/store/sqlite/written-partition.ts'
+import { rateRow } from './load/driver.ts'
 import { type Measurement, summarize } from './measure.ts'
-import { accountId, type BenchSettings, runPart } from './settings.ts'
+import { median } from './report/figures.ts'
+import { labels } from './report/labels.ts'
+import { runPart } from './run-part.ts'
+import { accountId, type BenchSettings } from './settings.ts'
 
 const partitions = 32
 
@@ -53,17 +58,17 @@ function createGroupCommit(database: Database.Database, accounts: number): (size
     for (let row = 0; row < size; row += 1) {
       const account = next++ % accounts
       const partition = homes[account] ?? 0
-      const place = written.get(partition)
-      if (place === undefined) throw new Error(`partition ${partition} is not among the ${partitions}`)
-      const before = place.lastIndex
-      place.lastIndex += 1
+      const state = written.get(partition)
+      if (state === undefined) throw new Error(`partition ${partition} is not among the ${partitions}`)
+      const before = state.lastIndex
+      state.lastIndex += 1
       const sequence = (sequences[account] ?? 0) + 1
       sequences[account] = sequence
       const data = `{"amount":1,"balance":${sequence}}`
       insert.run(
         next,
         partition,
-        place.lastIndex,
+        state.lastIndex,
         ids[account],
         sequence,
         data,
@@ -72,7 +77,7 @@ function createGroupCommit(database: Database.Database, accounts: number): (size
         hash,
         before,
       )
-      place.tail.push({ index: place.lastIndex, firstId: next, rows: 1, events: 1, bytes: data.length })
+      state.tail.push({ index: state.lastIndex, firstId: next, rows: 1, events: 1, bytes: data.length })
       fold.appended({ rows: 1, bytes: data.length })
     }
   })
@@ -89,13 +94,13 @@ function createGroupCommit(database: Database.Database, accounts: number): (size
   for (const [partition] of written) writeRow.run(partition, 0, 0, 0)
   return size => {
     append.immediate(size)
-    // The next group is there already.
+    // Under this load, the next group is always waiting.
     fold.keepUp(() => true)
   }
 }
 
 function measureRaw(
-  { folder, warmUpMs, durationMs, accounts }: BenchSettings,
+  { folder, warmUpMs, durationMs, samples, accounts }: BenchSettings,
   inFlight: number,
 ): Measurement {
   const database = openDatabase(join(folder, `raw-${inFlight}.db`))
@@ -103,20 +108,29 @@ function measureRaw(
     const commit = createGroupCommit(database, accounts)
     const startsAt = performance.now() + warmUpMs
     while (performance.now() < startsAt) commit(inFlight)
-    const latencies: number[] = []
-    const began = performance.now()
-    let now = began
-    while (now - began < durationMs) {
-      commit(inFlight)
-      const committed = performance.now()
-      // All that were in flight are answered by this commit.
-      for (let row = 0; row < inFlight; row += 1) latencies.push(committed - now)
-      now = committed
+    const sample = (): Measurement => {
+      const latencies: number[] = []
+      const began = performance.now()
+      let now = began
+      while (now - began < durationMs) {
+        commit(inFlight)
+        const committed = performance.now()
+        // This commit acknowledges every command in flight.
+        for (let row = 0; row < inFlight; row += 1) latencies.push(committed - now)
+        now = committed
+      }
+      return summarize(inFlight, latencies, now - began)
     }
-    return summarize(inFlight, latencies, now - began)
+    return median(Array.from({ length: samples }, sample), ({ perSecond }) => perSecond)
   } finally {
     database.close()
   }
 }
 
-await runPart(async settings => settings.inFlight.map(inFlight => measureRaw(settings, inFlight)))
+await runPart(async settings => [
+  rateRow(
+    'variants',
+    labels.rawLimit,
+    settings.inFlight.map(inFlight => measureRaw(settings, inFlight)),
+  ),
+])

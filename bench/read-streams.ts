@@ -1,25 +1,25 @@
-// A thread that reads streams of events from a node, so that whoever sends the commands has a thread for that.
+// A thread that reads event streams from a node, so that the readers do not delay the thread that times the commands.
 import { get, type IncomingMessage } from 'node:http'
 import { parentPort, Worker, workerData } from 'node:worker_threads'
 
 export interface StreamReading {
   readonly socketPath: string
-  /** Of `GET /v1/events`. */
+  /** The query string of `GET /v1/events`. */
   readonly range: string
   readonly streams: number
 }
 
 export interface StreamReader {
-  /** Resolves with the events that each stream got (the fewest that one got), and in how many seconds. */
+  /** Resolves with the fewest events that any counted stream received, and the elapsed seconds. */
   stop(): Promise<{ readonly events: number; readonly seconds: number }>
 }
 
-/** Of so many streams the events are counted; the others only take what comes. */
+/** Events are counted in this many streams. The other streams discard their data. */
 const counted = 10
 /** The end of a message. */
 const boundary = Buffer.from('}\n\n')
 
-/** Resolves when all streams are open. One that ends is begun again. */
+/** Resolves when all streams are open. A stream that ends is reopened. */
 export async function readStreams(reading: StreamReading): Promise<StreamReader> {
   const worker = new Worker(new URL(import.meta.url), { workerData: reading })
   const next = (): Promise<{ events: number; seconds: number }> =>

@@ -1,87 +1,73 @@
-// What every part of the bench is told: how long, how many, where. Given as JSON in the first argument of its process.
-import { mkdtempSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+// The durations and sizes of a run. Each part receives them as JSON in its first argument.
 
-export interface BenchSettings {
-  /** Measurements are made on the disk of this folder. */
-  readonly folder: string
-  /**
-   * Before its first figure a part works this long, on accounts of their own, until its code is compiled: servers run for
-   * days. Three nodes on two cores take three times as long to get there as one.
-   */
-  readonly compileMs: number
-  /** Before each figure. */
-  readonly warmUpMs: number
-  readonly durationMs: number
-  readonly inFlight: readonly number[]
-  readonly accounts: number
-  /** How often the failover part makes a leader go, for each way to go. */
-  readonly kills: number
-  /** In the history that read models are built from. */
-  readonly rebuildEvents: number
-  /** Of the bank, in the long history; invoices and orders are fewer. */
-  readonly historyEvents: number
-  /** Where that history stays for the next run. Null: it is removed. */
-  readonly historyFolder: string | null
-  /** How many wait in a partition, for one node after the other. */
-  readonly timers: readonly number[]
-  /** Two nodes join one with so many events, so often. */
-  readonly joining: {
-    readonly events: number
-    readonly rounds: number
-    /** From when everything is in its place until the nodes are measured at rest, and for how long. */
-    readonly restMs: number
-    readonly durationMs: number
-  }
-  /** Of the example, before its figures and for each of them. */
-  readonly orders: { readonly warmUpMs: number; readonly durationMs: number }
-  /** Of the sizes at which costs are measured. */
-  readonly costs: { readonly share: number }
+/** With these sizes, `--manual` takes about 17 minutes on two cores. */
+export const fullSizes = {
+  /** How long a system works before its first figure, so that its code is compiled as in a long-running server. */
+  compileMs: 6000,
+  /** The warm-up before a single figure, in parts that change their workload between figures. */
+  warmUpMs: 1000,
+  /** The length of one sample. */
+  durationMs: 2000,
+  /** A throughput figure is the median of this many samples. */
+  samples: 3,
+  inFlight: [1, 32, 256],
+  /** At least the largest number in flight, so that no account has to take two commands at once. */
+  accounts: 500,
+  /** How often the failover part removes a leader in each way. */
+  failovers: 6,
+  /** The history for rebuilds, projections and replays. */
+  events: 500_000,
+  /** The history for restores and joining nodes. */
+  restoreEvents: 200_000,
+  queries: [0, 10, 50],
+  timers: [1000, 1_000_000],
+  /** `restMs` passes before idle nodes are measured, because new nodes still publish their leaderships. */
+  partitions: { counts: [1, 32, 256, 1024], restMs: 35_000 },
+  simulatedNodes: [10, 50, 100],
+  /** The share of their full sizes at which costs are measured. */
+  costsShare: 1,
   /** The history that `check` is timed on, and the shorter of the two aggregate lengths at which its memory is measured. */
-  readonly check: { readonly orders: number; readonly eventsPerAggregate: number }
+  check: { orders: 10_000, eventsPerAggregate: 1000 },
   /** The number of timed calls, how long the rate limit is observed, and the number of commands in the larger fan-out. */
-  readonly activities: { readonly calls: number; readonly limitMs: number; readonly fanOut: number }
-  readonly growth: {
-    readonly clusters: readonly { readonly nodes: number; readonly partitions: number }[]
-    readonly simulatedNodes: readonly number[]
-    /** From when everything is in its place until nothing happens any more. */
-    readonly restMs: number
-    readonly idleMs: number
-  }
+  activities: { calls: 8000, limitMs: 20_000, fanOut: 50_000 },
 }
+
+type Sizes = typeof fullSizes
+
+/** These sizes only show that every part works. */
+export const quickSizes: Sizes = {
+  ...fullSizes,
+  compileMs: 300,
+  warmUpMs: 300,
+  durationMs: 500,
+  samples: 1,
+  inFlight: [1, 32],
+  accounts: 64,
+  failovers: 1,
+  events: 10_000,
+  restoreEvents: 2000,
+  queries: [0, 3],
+  timers: [100, 10_000],
+  partitions: { counts: [1, 64], restMs: 1000 },
+  simulatedNodes: [3, 6],
+  costsShare: 0.1,
+  check: { orders: 500, eventsPerAggregate: 50 },
+  activities: { calls: 400, limitMs: 11_000, fanOut: 2000 },
+}
+
+export interface BenchSettings extends Readonly<Sizes> {
+  /** All data is written to the disk of this folder. */
+  readonly folder: string
+  /** The number of deposits in the `history` part. */
+  readonly historyEvents: number
+  /** Where long histories are kept for the next run. If null, they are deleted. */
+  readonly historyFolder: string | null
+}
+
+/** Registers an action for the end of the part. Actions run in reverse order. */
+export type CleanUp = (action: () => Promise<void> | void) => void
 
 export const accountId = (number: number): string => `acc-${number}`
 
-/** Of what is sent while code is compiled: no figure pays for the length of these histories. */
-export const compiledId = (number: number): string => `warm-${number}`
-
-/**
- * The frame of a part: reads the settings, gives it a folder of its own, prints its result as one line of JSON, and
- * cleans up, also when it is told to stop.
- */
-export async function runPart<Result>(
-  work: (settings: BenchSettings, cleanUp: CleanUp) => Promise<Result>,
-): Promise<void> {
-  const given = JSON.parse(process.argv[2] ?? 'null') as BenchSettings | null
-  if (given === null)
-    throw new Error('a part of the bench is started by bench/run.ts, with its settings as JSON')
-  const folder = mkdtempSync(join(given.folder, 'part-'))
-  const actions: (() => Promise<void> | void)[] = [() => rmSync(folder, { recursive: true, force: true })]
-  let cleaning: Promise<void> | undefined
-  const cleanUp = async (): Promise<void> => {
-    for (const action of actions.reverse()) await action()
-  }
-  const clean = (): Promise<void> => (cleaning ??= cleanUp())
-  for (const signal of ['SIGTERM', 'SIGINT'] as const) {
-    process.once(signal, () => void clean().finally(() => process.exit(1)))
-  }
-  try {
-    const result = await work({ ...given, folder }, action => void actions.push(action))
-    process.stdout.write(`${JSON.stringify(result)}\n`)
-  } finally {
-    await clean()
-  }
-}
-
-/** Actions run in the reverse order of their registration. */
-export type CleanUp = (action: () => Promise<void> | void) => void
+/** An account outside of the prefilled history. */
+export const extraAccountId = (number: number): string => `extra-${number}`

@@ -1,4 +1,4 @@
-// One thread that writes a database for several others: what has gathered from all of them becomes durable with one fsync.
+// A thread that writes one database for several other threads, with one fsync for all their pending writes.
 import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -24,7 +24,7 @@ interface Batch {
   readonly snapshots: readonly Snapshot[]
 }
 
-/** Returns a port for each of the others. */
+/** Returns a port for each thread that uses the writer. */
 export async function startSharedWriter(
   path: string,
   others: number,
@@ -46,7 +46,7 @@ export async function startSharedWriter(
   }
 }
 
-/** The store of one of the others. It begins with no partition. */
+/** The store of a thread that uses the writer. It starts without partitions. */
 export function openSharedStore(path: string, port: MessagePort): LocalStore {
   const database = openReadConnection(path)
   const reader = createSqliteReader(database, path)
@@ -117,5 +117,5 @@ function serve(
   parent.postMessage('ready')
 }
 
-// Its other importers run in threads, too.
+// Other worker threads import this file too, and must not start a writer.
 if (!isMainThread && parentPort !== null && 'ports' in (workerData as object)) serve(parentPort, workerData)

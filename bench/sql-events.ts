@@ -1,4 +1,5 @@
 // Measures `sql --events`: its time against an `export`, and its memory for a history ten times as long. Linux only.
+
 import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,19 +7,8 @@ import { promisify } from 'node:util'
 import { executable } from '../test/support/executable.ts'
 import { fillHistory, nodeName } from './fill-history.ts'
 import { startChildNode } from './nodes.ts'
-import { runPart } from './settings.ts'
-
-export interface SqlEventsResult {
-  readonly events: number
-  readonly sources: readonly {
-    readonly source: string
-    readonly exportSeconds: number
-    readonly sqlSeconds: number
-    /** The peak resident memory of the command and its child processes, summed. */
-    readonly bytes: number
-    readonly bytesForTenth: number
-  }[]
-}
+import { atMost, formatCount, inMegabytes, inSeconds, plain, type Row, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
 
 /** Turns the progress bar on, and prints the peak memory at exit. `maxRSS` would include the peak of the parent. */
 const preload = `data:text/javascript,${encodeURIComponent(`
@@ -69,7 +59,7 @@ async function countEvents(dataDir: string, expected: number) {
   return { seconds, bytes: ownBytes + childBytes }
 }
 
-await runPart<SqlEventsResult>(async ({ folder, historyFolder, rebuildEvents: events }, cleanUp) => {
+await runPart(async ({ folder, historyFolder, events }, cleanUp) => {
   const fill = async (count: number): Promise<string> => {
     const location = join(historyFolder ?? folder, `sql-events-${count}`)
     return (await fillHistory(location, { events: count, rowsOnly: true, print: () => {} })).rows
@@ -77,18 +67,24 @@ await runPart<SqlEventsResult>(async ({ folder, historyFolder, rebuildEvents: ev
   const short = await fill(events / 10)
   const long = await fill(events)
 
-  async function measure(source: string): Promise<SqlEventsResult['sources'][number]> {
+  async function measure(source: string): Promise<Row> {
     const tenth = await countEvents(join(short, nodeName), events / 10)
     const file = join(folder, 'events.ndjson')
     const exported = await runCommand('export', file, '--data-dir', join(long, nodeName))
     rmSync(file)
     const { seconds, bytes } = await countEvents(join(long, nodeName), events)
-    return { source, exportSeconds: exported.seconds, sqlSeconds: seconds, bytes, bytesForTenth: tenth.bytes }
+    return row('sql-events', `${formatCount(events)} events from ${source}`, {
+      export: inSeconds(exported.seconds),
+      sql: inSeconds(seconds),
+      'ratio of the times': atMost(2, plain(seconds / exported.seconds)),
+      memory: inMegabytes(bytes),
+      'memory ÷ that for a tenth of the events': atMost(1.5, plain(bytes / tenth.bytes)),
+    })
   }
 
   const stopped = await measure('a data directory')
   const nodes = await Promise.all([short, long].map(one => startChildNode(one, nodeName, cleanUp)))
   const running = await measure('a running node')
   for (const node of nodes) await node.signal('SIGTERM')
-  return { events, sources: [running, stopped] }
+  return [running, stopped]
 })

@@ -1,5 +1,6 @@
-// What more than one main thread would give: the partitions of a node on threads of their own. The main thread keeps the clients and the way
-// to the leaders, and passes commands on.
+// An experiment that runs the partitions of a node on their own threads. The main thread keeps the clients and the
+// routing, and passes commands on.
+
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { sendCommand } from '../src/aggregates/remote-aggregates.ts'
@@ -10,23 +11,20 @@ import { createRouter } from '../src/registry/router.ts'
 import { type Measurement, measure } from './measure.ts'
 import { partitionOfAccount, partitions } from './nodes.ts'
 import { type PartitionHost, startHere, startThread } from './partition-host.ts'
-import { accountId, type BenchSettings, runPart } from './settings.ts'
+import { inMicros, inMs, plain, type Row, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
+import { accountId, type BenchSettings } from './settings.ts'
 import { startSharedWriter } from './shared-writer.ts'
 
 interface Variant {
-  /** That have partitions. 0: the main thread has them all, as in a node. */
+  /** The threads that run partitions. With 0, the main thread runs them all, as in a real node. */
   readonly threads: number
   /** One database with one writer for all of these threads, or one for each. */
   readonly databases: 'one' | 'each'
 }
 
-export interface ThreadsResult {
-  readonly cores: number
-  readonly runs: readonly (Variant & { readonly measurements: readonly MeasuredCpu[] })[]
-}
-
 interface MeasuredCpu extends Measurement {
-  /** Processor time of the process for each command, and the part of its main thread. */
+  /** The CPU time per command of the whole process, and of its main thread. */
   readonly cpuMicros: number
   readonly mainMicros: number
 }
@@ -37,7 +35,7 @@ interface Hosts {
 }
 
 async function startHosts({ threads, databases }: Variant, folder: string): Promise<Hosts> {
-  const all = Array.from({ length: partitions }, (_, place) => place + 1)
+  const all = Array.from({ length: partitions }, (_, index) => index + 1)
   const pathOf = (name: string): string => join(folder, `${threads}-${databases}`, name, 'glyn.db')
   if (threads === 0) {
     const host = await startHere({ path: pathOf('main'), partitions: all })
@@ -64,7 +62,7 @@ async function startHosts({ threads, databases }: Variant, folder: string): Prom
 
 type Send = (id: string, type: string, data: unknown) => Promise<void>
 
-/** The way of a command through a node. */
+/** Routes commands as a node does. */
 function commandsTo(hosts: readonly PartitionHost[]): Send {
   const self = 'self'
   const table = createLeaderTable({ fromConsensus: () => ({ leader: self, term: 1 }) })
@@ -107,7 +105,7 @@ async function measureCpu(deposit: Deposit, settings: BenchSettings, inFlight: n
   }
 }
 
-await runPart<ThreadsResult>(async settings => {
+await runPart(async settings => {
   const { folder, accounts, compileMs } = settings
   const cores = availableParallelism()
   const variants: Variant[] = [{ threads: 0, databases: 'one' }]
@@ -115,7 +113,7 @@ await runPart<ThreadsResult>(async settings => {
     variants.push({ threads, databases: 'each' })
     if (threads > 1) variants.push({ threads, databases: 'one' })
   }
-  const runs: ThreadsResult['runs'][number][] = []
+  const rows: Row[] = []
   for (const variant of variants) {
     const { hosts, close } = await startHosts(variant, folder)
     const send = commandsTo(hosts)
@@ -123,10 +121,19 @@ await runPart<ThreadsResult>(async settings => {
     await Promise.all(opened)
     const deposit: Deposit = number => send(accountId(number % accounts), 'DepositMoney', { amount: 1 })
     await measure({ inFlight: 256, warmUpMs: compileMs, durationMs: 1, send: deposit })
-    const measurements: MeasuredCpu[] = []
-    for (const inFlight of settings.inFlight) measurements.push(await measureCpu(deposit, settings, inFlight))
-    runs.push({ ...variant, measurements })
+    const label = `${variant.threads}, ${variant.databases === 'one' ? 'one database' : 'a database each'}`
+    for (const inFlight of settings.inFlight) {
+      const { perSecond, p50Ms, cpuMicros, mainMicros } = await measureCpu(deposit, settings, inFlight)
+      rows.push(
+        row('threads', `${label}, ${inFlight} in flight`, {
+          'commands per second': plain(perSecond),
+          p50: inMs(p50Ms),
+          'CPU time per command': inMicros(cpuMicros),
+          'on the main thread': inMicros(mainMicros),
+        }),
+      )
+    }
     await close()
   }
-  return { cores, runs }
+  return rows
 })

@@ -1,14 +1,23 @@
-// Three nodes on one machine, every command durable on two of them. The commands enter at the node in this process;
-// two thirds of them are led by the other two, which are processes of their own.
-import { ledAsWanted, measureDeposits, settled, startChildNode, startLibraryNode } from './nodes.ts'
-import { runPart } from './settings.ts'
+// Measures three nodes over HTTP, each with the read model. A command is acknowledged when two nodes have synced it.
+import { comparisonRows, createDriver, rateRow } from './load/driver.ts'
+import { startHttpCluster } from './load/glyn-bank.ts'
+import { labels } from './report/labels.ts'
+import { runPart } from './run-part.ts'
 
 await runPart(async (settings, cleanUp) => {
-  const node = await startLibraryNode(settings.folder, cleanUp)
-  for (const name of ['b', 'c']) {
-    await startChildNode(settings.folder, name, cleanUp, node.addresses())
-  }
-  await settled(node, 3)
-  await ledAsWanted(node)
-  return measureDeposits(node, settings)
+  const cluster = await startHttpCluster(settings.folder, cleanUp, { nodes: 3, queries: ['balance.ts'] })
+  const driver = createDriver(cluster.bank, settings)
+  // Each of the three processes has to compile its code, with a third of the machine.
+  await driver.warmUp(2 * settings.compileMs)
+  const toLeaders = await driver.measure()
+  const hot = await driver.measure({ loads: [32], accounts: 1 })
+  cluster.ignoreLeaders()
+  await driver.warmUp(settings.compileMs / 2)
+  const toAnyNode = await driver.measure()
+  await driver.verify()
+  return [
+    ...comparisonRows(labels.threeNodes, toLeaders),
+    rateRow('hot-aggregate', 'one aggregate on three nodes', hot),
+    rateRow('variants', 'HTTP, three nodes, commands sent to any node', toAnyNode),
+  ]
 })

@@ -1,4 +1,5 @@
-// What timers of processes cost, however many wait in one partition: to take it over, and to set another one.
+// Measures what many waiting timers in one partition cost: start time, memory, and the rate at which more can be set.
+
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createControlClient } from '../src/client/control-client.ts'
@@ -15,19 +16,8 @@ import { openSqliteStore } from '../src/store/sqlite/sqlite-store.ts'
 import { appendEvents, type FilledEvent } from './fill-store.ts'
 import { measure } from './measure.ts'
 import { eventually, partitions, processOf, startChildNode, startLibraryNode } from './nodes.ts'
-import { runPart } from './settings.ts'
-
-export interface TimersResult {
-  readonly nodes: readonly {
-    /** In one partition. */
-    readonly timers: number
-    /** From the start of the process until it knows all of them. */
-    readonly readySeconds: number
-    readonly memoryBytes: number
-    /** Commands that each set one more, until the last one is set. */
-    readonly setPerSecond: number
-  }[]
-}
+import { formatCount, inMegabytes, inSeconds, plain, type Row, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
 
 const name = 'remind'
 const partition = 1
@@ -47,8 +37,8 @@ export default defineProcess({
 })
 `
 
-await runPart<TimersResult>(async (settings, cleanUp) => {
-  const nodes: TimersResult['nodes'][number][] = []
+await runPart(async (settings, cleanUp) => {
+  const rows: Row[] = []
   for (const timers of settings.timers) {
     const folder = join(settings.folder, `${timers}`)
     await (await startLibraryNode(folder, () => {})).close()
@@ -82,21 +72,22 @@ await runPart<TimersResult>(async (settings, cleanUp) => {
     const { durationMs } = settings
     const deposit = (number: number): Promise<void> => send(number, 'DepositMoney', { amount: 1 })
     const { count } = await measure({ inFlight: 32, warmUpMs: 0, durationMs, send: deposit })
-    // Each instance has one: a later one takes the place of the first.
+    // Each instance has one timer, because a new timer replaces the one with the same name.
     await areSet(timers + Math.min(count, instances))
-    nodes.push({
-      timers,
-      readySeconds,
-      memoryBytes,
-      setPerSecond: (count * 1000) / (performance.now() - sentAt),
-    })
+    rows.push(
+      row('timers', formatCount(timers), {
+        start: inSeconds(readySeconds),
+        memory: inMegabytes(memoryBytes),
+        'timers set per second': plain((count * 1000) / (performance.now() - sentAt)),
+      }),
+    )
     await client.close()
     await node.signal('SIGKILL')
   }
-  return { nodes }
+  return rows
 })
 
-/** What the leader of the partition wrote down when so many timers had been set. */
+/** Yields the checkpoint events that the partition's leader writes when it sets this many timers. */
 function* checkpoints(timers: number, lastIndex: number): Generator<FilledEvent> {
   const dueMs = Date.now() + monthMs
   const entries = Math.ceil(timers / timersPerEntry) + 1
@@ -104,31 +95,31 @@ function* checkpoints(timers: number, lastIndex: number): Generator<FilledEvent>
     const first = (sequence - 1) * timersPerEntry
     const set = Array.from(
       { length: Math.min(timersPerEntry, timers - first) },
-      (_, place): PendingTimer => ({
+      (_, index): PendingTimer => ({
         process: name,
-        instance: `customer-${first + place}`,
+        instance: `customer-${first + index}`,
         name: 'due',
         setBy: 1,
-        dueMs: dueMs + first + place,
+        dueMs: dueMs + first + index,
         delayMs: monthMs,
       }),
     )
     const { in: input, timers: own, out } = processKeys(name)
-    const place = lastIndex + entries
-    const positions = { [input]: place, [own]: place, [out]: place, ...notesOfFilter(input) }
+    const position = lastIndex + entries
+    const positions = { [input]: position, [own]: position, [out]: position, ...notesOfFilter(input) }
     const change: CheckpointChange = sequence < entries ? { set } : { positions }
     const event = { type: 'Checkpointed', version: 1, data: JSON.stringify(change) }
     yield { partition, aggregate: checkpointPartKey(partition, 1), sequence, event }
   }
 }
 
-/** Without them, the start would be the first one after an upgrade, which writes them. */
+/** Without these entries, the node would treat its start as the first after an upgrade, and write them. */
 function notesOfFilter(reaction: string): Readonly<Record<string, number>> {
   const reads = { filter, backfill: [] }
   return findMissed({ reaction, reads, positions: {}, position: 0, renamed: new Map() }).notes
 }
 
-/** Their instances of the process are in the partition. */
+/** Returns accounts whose process instances belong to the measured partition. */
 function accountsOfInstances(): readonly string[] {
   const found: string[] = []
   for (let number = 1; found.length < instances; number += 1) {

@@ -1,40 +1,24 @@
-// How long an event takes into a query of another node: three nodes, a thousand commands per second at one of them, and the question for
-// some of these to a second one, with the token of the command. Then the same to a query that sees all events in one order, and to the first
-// one again, while that order is on.
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+// Measures how long an event takes to reach a query on another node, with and without the global order. One of three
+// nodes receives 1,000 commands per second, and a second one is queried with the position tokens of some of them.
+
 import { createControlClient } from '../src/client/control-client.ts'
-import { counting } from './beside-queries.ts'
-import { atRate, type Measurement, summarize } from './measure.ts'
-import {
-  createConfig,
-  eventually,
-  ledAsWanted,
-  openAccounts,
-  settled,
-  startChildNode,
-  startLibraryNode,
-} from './nodes.ts'
-import { accountId, runPart } from './settings.ts'
+import { atRate, summarize } from './measure.ts'
+import { eventually, ledAsWanted, openAccounts, settled, startChildNode, startLibraryNode } from './nodes.ts'
+import { countingQuery, writeQuery } from './query-files.ts'
+import { atMost, inMs, plain, type Row, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
+import { accountId } from './settings.ts'
 
 const commandsPerSecond = 1000
-/** A question costs more than a command: one in so many is followed. */
+/** A read costs more than a command, so only every twentieth command is followed. */
 const followedEach = 20
 
-export interface VisibilityResult extends Measurement {
-  readonly ordered: Measurement
-  /** Of the query without an order, while the other one runs. */
-  readonly besideOrdered: Measurement
-}
-
-await runPart<VisibilityResult>(async (settings, cleanUp) => {
+await runPart(async (settings, cleanUp) => {
   const { folder, accounts, compileMs, durationMs } = settings
-  const queries = join(createConfig(folder), 'queries')
-  mkdirSync(queries, { recursive: true })
-  writeFileSync(join(queries, 'counting.ts'), counting)
+  writeQuery(folder, 'counting.ts', countingQuery('counting'))
   const node = await startLibraryNode(folder, cleanUp)
-  const other = await startChildNode(folder, 'b', cleanUp, node.addresses())
-  await startChildNode(folder, 'c', cleanUp, node.addresses())
+  const other = await startChildNode(folder, 'b', cleanUp, { bootstrap: node.addresses() })
+  await startChildNode(folder, 'c', cleanUp, { bootstrap: node.addresses() })
   await settled(node, 3)
   await ledAsWanted(node)
   await openAccounts(node, accounts)
@@ -56,7 +40,7 @@ await runPart<VisibilityResult>(async (settings, cleanUp) => {
     // The next commands do not wait for the answer.
     if (number % followedEach === 0) asked.push(ask(id, outcome.token))
   }
-  const work = async (workMs: number): Promise<Measurement> => {
+  const work = async (workMs: number) => {
     latencies = []
     asked = []
     const { sent, seconds } = await atRate({
@@ -67,17 +51,22 @@ await runPart<VisibilityResult>(async (settings, cleanUp) => {
     await Promise.all(asked)
     return { ...summarize(0, latencies, seconds * 1000), perSecond: sent / seconds }
   }
-  await work(compileMs)
-  const inAnyOrder = await work(3 * durationMs)
+  const measureRow = async (label: string, goalMs: number): Promise<Row> => {
+    const { perSecond, p50Ms, p99Ms } = await work(3 * durationMs)
+    return row('visibility', label, {
+      'commands per second': plain(perSecond),
+      p50: atMost(goalMs, inMs(p50Ms)),
+      p99: inMs(p99Ms),
+    })
+  }
+  await work(2 * compileMs)
+  const unordered = await measureRow('with the default order', 10)
   query = 'ordered'
-  const text = counting.replace("name: 'counting'", "name: 'ordered', order: 'cluster'")
-  writeFileSync(join(queries, 'ordered.ts'), text)
-  await eventually('the other node has built the ordered query', async () => {
+  writeQuery(folder, 'ordered.ts', countingQuery(query, "order: 'cluster',"))
+  await eventually('the ordered query on the other node', async () => {
     const found = (await other.status()).queries.find(({ name }) => name === query)
     return found?.state === 'running' && found.progress === null ? null : JSON.stringify(found)
   })
-  await work(compileMs)
-  const ordered = await work(3 * durationMs)
-  query = 'counting'
-  return { ...inAnyOrder, ordered, besideOrdered: await work(3 * durationMs) }
+  await work(compileMs / 2)
+  return [unordered, await measureRow("with `order: 'cluster'`", 150)]
 })

@@ -1,29 +1,20 @@
-// Live queries beside commands: 1,000 watchers of different accounts over HTTP, and 100 commands per second on one node.
+// Measures live queries: 1,000 clients watch different accounts, while one node receives 100 commands per second.
+
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createControlClient } from '../src/client/control-client.ts'
 import { type Measurement, summarize } from './measure.ts'
 import { accepted, createConfig, openAccounts, processOf, startChildNode } from './nodes.ts'
-import { accountId, runPart } from './settings.ts'
+import { atMost, formatCount, inMs, inPercent, row } from './report/figures.ts'
+import { runPart } from './run-part.ts'
+import { accountId } from './settings.ts'
 import { startWatchers } from './watchers.ts'
-
-export interface WatchResult {
-  readonly watchers: number
-  /** The latency of commands without watchers, and with them. */
-  readonly alone: Measurement
-  readonly watched: Measurement
-  /** The time from sending a command until its watcher has the changed answer. */
-  readonly arrival: Measurement
-  /** The cores that the node used without watchers, and with them. */
-  readonly coresAlone: number
-  readonly coresWatched: number
-}
 
 const watchers = 1000
 const commandsPerSecond = 100
 
-await runPart<WatchResult>(async ({ folder, compileMs, warmUpMs, durationMs }, cleanUp) => {
+await runPart(async ({ folder, compileMs, warmUpMs, durationMs }, cleanUp) => {
   const balance = 'queries/balance.ts'
   cpSync(new URL(`../config/${balance}`, import.meta.url), join(createConfig(folder), balance))
   const node = await startChildNode(folder, 'a', cleanUp)
@@ -58,7 +49,7 @@ await runPart<WatchResult>(async ({ folder, compileMs, warmUpMs, durationMs }, c
     }
   }
 
-  const measuredMs = 5 * durationMs
+  const measuredMs = 4 * durationMs
   await deposit(compileMs)
   const alone = await deposit(measuredMs)
   const watching = await startWatchers({ socketPath: node.control, count: watchers })
@@ -71,12 +62,17 @@ await runPart<WatchResult>(async ({ folder, compileMs, warmUpMs, durationMs }, c
     if (arrivedMs === undefined) throw new Error(`the change ${change} did not reach its watcher`)
     return arrivedMs - sentMs
   })
-  return {
-    watchers,
-    alone: alone.latency,
-    watched: watched.latency,
-    arrival: summarize(0, delays, measuredMs),
-    coresAlone: alone.cores,
-    coresWatched: watched.cores,
-  }
+  const arrival = summarize(0, delays, measuredMs)
+  const costs = ({ latency, cores }: typeof alone) => ({
+    'median latency of a command': inMs(latency.p50Ms),
+    'share of a core': inPercent(cores),
+  })
+  return [
+    row('watch', '0', costs(alone)),
+    row('watch', formatCount(watchers), {
+      ...costs(watched),
+      'from command to update, p50': inMs(arrival.p50Ms),
+      'from command to update, p99': atMost(250, inMs(arrival.p99Ms)),
+    }),
+  ]
 })

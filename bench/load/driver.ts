@@ -1,0 +1,155 @@
+// The workload that every system gets: deposits to bank accounts in a closed loop, and a check that all were stored.
+import { type Measurement, measure } from '../measure.ts'
+import {
+  inFlightColumn,
+  inMicros,
+  inMs,
+  median,
+  plain,
+  type Row,
+  row,
+  type TableName,
+} from '../report/figures.ts'
+import type { BenchSettings } from '../settings.ts'
+
+/** A system under test. */
+export interface Bank {
+  open(id: string): Promise<unknown>
+  /** Deposits 1, and resolves when the system has acknowledged that. */
+  deposit(id: string): Promise<unknown>
+  /** Reads the account's balance back from what the system has stored. */
+  storedBalance(id: string): Promise<number>
+  /** Waits until the read model has processed all deposits, and resolves with the total balance of each copy of it. */
+  readModelTotals?(): Promise<readonly number[]>
+}
+
+export interface Sample extends Measurement {
+  /** The CPU time of this process per request. */
+  readonly generatorMicros: number
+}
+
+export interface Driver {
+  /** Opens new accounts. */
+  openAccounts(count?: number): Promise<readonly string[]>
+  /** Runs the workload until the code of the system is compiled. */
+  warmUp(durationMs?: number): Promise<void>
+  /** The rate includes the time that the read model needs to catch up. */
+  sample(ids: readonly string[], inFlight: number, durationMs?: number): Promise<Sample>
+  /** Returns the median sample of each load. The loads take turns, and each turn has new accounts. */
+  measure(options?: { readonly loads?: readonly number[]; readonly accounts?: number }): Promise<Sample[]>
+  /** Throws unless every account and every read model has exactly the acknowledged deposits. */
+  verify(): Promise<void>
+}
+
+type Workload = Pick<BenchSettings, 'accounts' | 'compileMs' | 'durationMs' | 'samples' | 'inFlight'>
+
+const setUpInFlight = 32
+
+async function forEach(ids: Iterable<string>, work: (id: string) => Promise<unknown>): Promise<void> {
+  const remaining = [...ids].values()
+  const worker = async (): Promise<void> => {
+    for (const id of remaining) await work(id)
+  }
+  await Promise.all(Array.from({ length: setUpInFlight }, worker))
+}
+
+export function createDriver(bank: Bank, workload: Workload): Driver {
+  const acknowledged = new Map<string, number>()
+
+  async function openAccounts(count = workload.accounts): Promise<readonly string[]> {
+    const ids = Array.from({ length: count }, (_, number) => `acc-${acknowledged.size + number}`)
+    for (const id of ids) acknowledged.set(id, 0)
+    await forEach(ids, id => bank.open(id))
+    await bank.readModelTotals?.()
+    return ids
+  }
+
+  async function sample(ids: readonly string[], inFlight: number, durationMs = workload.durationMs) {
+    // An account has one deposit in flight at a time, so that optimistic concurrency never fails. Only a load above
+    // the number of accounts shares them.
+    const free = Array.from({ length: Math.ceil(inFlight / ids.length) }, () => ids).flat()
+    const send = async (): Promise<void> => {
+      const id = free.shift()
+      if (id === undefined) throw new Error('no account is free')
+      await bank.deposit(id)
+      acknowledged.set(id, (acknowledged.get(id) ?? 0) + 1)
+      free.push(id)
+    }
+    const cpuBefore = process.cpuUsage()
+    const found = await measure({ inFlight, warmUpMs: 0, durationMs, send })
+    const { user, system } = process.cpuUsage(cpuBefore)
+    const endedMs = performance.now()
+    await bank.readModelTotals?.()
+    const seconds = found.seconds + (performance.now() - endedMs) / 1000
+    return {
+      ...found,
+      seconds,
+      perSecond: found.count / seconds,
+      generatorMicros: (user + system) / found.count,
+    }
+  }
+
+  return {
+    openAccounts,
+    sample,
+    async warmUp(durationMs = workload.compileMs) {
+      const ids = await openAccounts()
+      await sample(ids, Math.max(...workload.inFlight), durationMs * 0.8)
+      // Single commands take other paths through the code.
+      await sample(ids, 1, durationMs * 0.2)
+    },
+    async measure({ loads = workload.inFlight, accounts = workload.accounts } = {}) {
+      const samples: Sample[] = []
+      for (let turn = 0; turn < workload.samples; turn += 1) {
+        // Some systems read an account's whole history for each command, so histories must stay short.
+        const ids = await openAccounts(accounts)
+        for (const inFlight of loads) samples.push(await sample(ids, inFlight))
+      }
+      return [...Map.groupBy(samples, ({ inFlight }) => inFlight).values()].map(same =>
+        median(same, ({ perSecond }) => perSecond),
+      )
+    },
+    async verify() {
+      await forEach(acknowledged.keys(), async id => {
+        const [stored, expected] = [await bank.storedBalance(id), acknowledged.get(id)]
+        if (stored !== expected)
+          throw new Error(`${id}: ${expected} deposits were acknowledged, but ${stored} are stored`)
+      })
+      const expected = [...acknowledged.values()].reduce((sum, count) => sum + count, 0)
+      for (const total of (await bank.readModelTotals?.()) ?? []) {
+        if (total !== expected)
+          throw new Error(`${expected} deposits were acknowledged, but a read model has ${total}`)
+      }
+    },
+  }
+}
+
+/** Warms the system up, measures it at every load, and verifies what it has stored. */
+export async function measureBank(bank: Bank, workload: Workload): Promise<Sample[]> {
+  const driver = createDriver(bank, workload)
+  await driver.warmUp()
+  const samples = await driver.measure()
+  await driver.verify()
+  return samples
+}
+
+export const rateRow = (table: TableName, label: string, samples: readonly Measurement[]): Row =>
+  row(
+    table,
+    label,
+    Object.fromEntries(samples.map(one => [inFlightColumn(one.inFlight), plain(one.perSecond)])),
+  )
+
+/** The rows of a system in the comparison. */
+export function comparisonRows(label: string, samples: readonly Sample[]): Row[] {
+  return [
+    rateRow('throughput', label, samples),
+    ...samples.flatMap(({ inFlight, p50Ms, p99Ms, generatorMicros }) => {
+      const column = inFlightColumn(inFlight)
+      return [
+        row('latency', label, { [`p50, ${column}`]: inMs(p50Ms), [`p99, ${column}`]: inMs(p99Ms) }),
+        row('generator', label, { [column]: inMicros(generatorMicros) }),
+      ]
+    }),
+  ]
+}

@@ -1,0 +1,68 @@
+// The parts of the bench, in the order in which they run. Each is a program, `bench/<name>.ts` or `bench/peers/<name>.ts`.
+import { postgresIsMissing } from '../test/support/postgres-server.ts'
+import { natsIsMissing } from './nats-version.ts'
+
+export interface Part {
+  readonly name: string
+  readonly summary: string
+  /** `readme` parts are also in the manual. A part without a page is for contributors. */
+  readonly page?: 'readme' | 'manual'
+  /** The part needs the packages of `bench/peers`. */
+  readonly isPeer?: true
+  /** Returns why the part cannot run on this machine, or null. */
+  readonly obstacle?: () => string | null
+  /** The part takes so long that it runs only with `--only`. */
+  readonly isOptIn?: true
+}
+
+const peer = { page: 'readme', isPeer: true } as const
+
+export const parts: readonly Part[] = [
+  { name: 'one-node', page: 'readme', summary: 'one node over HTTP, and one hot aggregate' },
+  { name: 'three-nodes', page: 'readme', summary: 'three nodes over HTTP' },
+  { name: 'emmett', ...peer, obstacle: postgresIsMissing, summary: 'Emmett behind an HTTP server' },
+  { name: 'restate', ...peer, summary: 'Restate with virtual objects' },
+  { name: 'nats', ...peer, obstacle: natsIsMissing, summary: 'NATS JetStream on one node and on three' },
+  { name: 'failover', page: 'readme', summary: 'the pause after a leader is killed, frozen or stopped' },
+  { name: 'on-postgres', page: 'manual', obstacle: postgresIsMissing, summary: 'one node on PostgreSQL' },
+  { name: 'mesh-client', page: 'manual', summary: 'three nodes through the libp2p client' },
+  { name: 'in-process', page: 'manual', summary: 'one embedded node' },
+  { name: 'raw-limit', page: 'manual', summary: 'SQLite group commits without a node' },
+  { name: 'http', page: 'manual', summary: 'commands and query reads against a bare HTTP server' },
+  { name: 'partitions', page: 'manual', summary: 'throughput and idle cost by number of partitions' },
+  { name: 'restore', page: 'manual', summary: 'from a backup file to three nodes' },
+  { name: 'rebuild', page: 'manual', summary: 'rebuilding a read model' },
+  { name: 'queries', page: 'manual', summary: 'the cost of many queries' },
+  { name: 'watch', page: 'manual', summary: 'a thousand live queries' },
+  { name: 'visibility', page: 'manual', summary: 'the lag of a query on another node' },
+  { name: 'projection', page: 'manual', obstacle: postgresIsMissing, summary: 'a read model in PostgreSQL' },
+  { name: 'orders', page: 'manual', summary: 'the cost of an order of examples/orders' },
+  { name: 'activities', page: 'manual', summary: 'calls of an outside service, and a rate limit' },
+  { name: 'fan-out', page: 'manual', summary: 'many commands from one event' },
+  { name: 'postgres-store', obstacle: postgresIsMissing, summary: 'appends of the PostgreSQL store alone' },
+  { name: 'isolation', summary: 'commands while a query is in an endless loop' },
+  { name: 'streams', summary: 'replays and followers of the event stream' },
+  { name: 'timers', summary: 'start time and memory with many timers' },
+  { name: 'joining', summary: 'latency while two nodes join' },
+  { name: 'restore-points', summary: 'latency while restore points are made' },
+  { name: 'large-clusters', summary: 'how fast simulated clusters form' },
+  { name: 'threads', summary: 'an experiment with partitions on their own threads' },
+  { name: 'costs', summary: 'costs that must not grow, at two sizes' },
+  { name: 'check', summary: 'time and memory of glyn-node check' },
+  { name: 'sql-events', summary: 'time and memory of sql --events' },
+  { name: 'history', isOptIn: true, summary: 'a long history, with and without compression (20 minutes)' },
+]
+
+export function selectParts(flags: {
+  readonly only: readonly string[]
+  readonly readme: boolean
+  readonly manual: boolean
+  readonly peers: boolean
+}): Part[] {
+  return parts.filter(({ name, page, isPeer, isOptIn }) => {
+    if (flags.only.includes(name)) return true
+    if (flags.manual) return page !== undefined
+    if (flags.readme) return page === 'readme'
+    return flags.only.length === 0 && !isOptIn && (flags.peers || !isPeer)
+  })
+}

@@ -1,0 +1,102 @@
+// The one shape in which every part reports its results: rows of figures, each of which belongs to a table.
+
+/** The heading of each table's first column. A page includes a table by its key. */
+export const tableHeadings = {
+  throughput: 'commands per second',
+  latency: 'latency of a command',
+  variants: 'commands per second',
+  'hot-aggregate': 'commands per second',
+  http: 'requests per second',
+  'http-cpu': 'CPU time of the server per request',
+  generator: 'CPU time of the load generator per request',
+  failover: 'the leader of a partition',
+  partitions: 'partitions',
+  restore: 'step',
+  rebuild: 'read model',
+  queries: 'queries',
+  watch: 'watchers',
+  visibility: 'query',
+  projection: 'projection',
+  orders: 'load',
+  activities: 'backlog',
+  'rate-limit': 'rate limit',
+  'fan-out': 'commands',
+  isolation: 'isolation',
+  streams: 'sequential commands',
+  followers: 'followers of the event stream',
+  timers: 'waiting timers in a partition',
+  joining: 'two nodes join a third',
+  'restore-points': 'restore points',
+  'large-clusters': 'simulated nodes',
+  threads: 'threads for partitions',
+  costs: 'cost',
+  check: 'check against export',
+  'check-memory': 'memory of check',
+  'sql-events': 'sql --events against export',
+  history: 'history',
+  ratios: 'ratio',
+} as const
+
+export type TableName = keyof typeof tableHeadings
+
+export interface Figure {
+  readonly value: number
+  /** Empty for counts and ratios. */
+  readonly unit: '' | 's' | 'ms' | 'µs' | 'MB' | '%'
+  readonly goal?: { readonly min: number } | { readonly max: number }
+}
+
+export interface Row {
+  readonly table: TableName
+  readonly label: string
+  /** By the heading of the column. */
+  readonly figures: Readonly<Record<string, Figure>>
+}
+
+export const row = (table: TableName, label: string, figures: Row['figures']): Row => ({
+  table,
+  label,
+  figures,
+})
+
+export const plain = (value: number): Figure => ({ value, unit: '' })
+export const inSeconds = (value: number): Figure => ({ value, unit: 's' })
+export const inMs = (value: number): Figure => ({ value, unit: 'ms' })
+export const inMicros = (value: number): Figure => ({ value, unit: 'µs' })
+export const inMegabytes = (bytes: number): Figure => ({ value: bytes / 1e6, unit: 'MB' })
+export const inPercent = (share: number): Figure => ({ value: share * 100, unit: '%' })
+
+export const atLeast = (min: number, figure: Figure): Figure => ({ ...figure, goal: { min } })
+export const atMost = (max: number, figure: Figure): Figure => ({ ...figure, goal: { max } })
+
+/** Formats a size for a label. */
+export const formatCount = (count: number): string => count.toLocaleString('en')
+
+export const inFlightColumn = (inFlight: number): string => `${inFlight} in flight`
+
+/** Returns the middle item, or the lower of the two middle ones. Throws for an empty list. */
+export function median<Item>(items: readonly Item[], rankOf: (item: Item) => number): Item {
+  const middle = items.toSorted((a, b) => rankOf(a) - rankOf(b))[Math.floor((items.length - 1) / 2)]
+  if (middle === undefined) throw new Error('there are no samples to take a median of')
+  return middle
+}
+
+/** Merges rows with the same table and label. A figure that was measured several times becomes its median. */
+export function mergeRows(rows: readonly Row[]): Row[] {
+  const groups = Map.groupBy(rows, ({ table, label }) => `${table} ${label}`)
+  return [...groups.values()].flatMap(group => {
+    const columns = Map.groupBy(
+      group.flatMap(({ figures }) => Object.entries(figures)),
+      ([column]) => column,
+    )
+    const medians = [...columns.values()].map(entries => median(entries, ([, { value }]) => value))
+    return group.slice(0, 1).map(first => ({ ...first, figures: Object.fromEntries(medians) }))
+  })
+}
+
+export const findFigure = (
+  rows: readonly Row[],
+  table: TableName,
+  label: string,
+  column: string,
+): Figure | undefined => rows.find(one => one.table === table && one.label === label)?.figures[column]

@@ -1,0 +1,103 @@
+// Formats a report as Markdown, for the terminal and for the pages of the manual.
+import { type Figure, findFigure, type Row, type TableName, tableHeadings } from './figures.ts'
+import { labels } from './labels.ts'
+import { type Report, rowsOf } from './report.ts'
+
+const peers: readonly string[] = [labels.emmett, labels.restate, labels.nats, labels.natsCluster]
+const list = new Intl.ListFormat('en-GB')
+
+/** Three significant digits are more than two runs agree on. */
+function formatFigure({ value, unit, goal }: Figure, showsGoal: boolean): string {
+  const text = `${value.toLocaleString('en', { maximumSignificantDigits: 3 })} ${unit}`.trim()
+  if (!showsGoal || goal === undefined) return text
+  const [bound, isReached] =
+    'min' in goal ? [`≥ ${goal.min}`, value >= goal.min] : [`≤ ${goal.max}`, value <= goal.max]
+  return `${text} (goal ${bound}: ${isReached ? 'reached' : 'missed'})`
+}
+
+function formatTable(heading: string, rows: readonly Row[], showsGoals = false): string {
+  const columns = [...new Set(rows.flatMap(({ figures }) => Object.keys(figures)))]
+  const cellsOf = ({ figures }: Row): string[] =>
+    columns.map(column => (figures[column] === undefined ? '–' : formatFigure(figures[column], showsGoals)))
+  return [
+    [heading, ...columns],
+    ['---', ...columns.map(() => '---:')],
+    ...rows.map(one => [one.label, ...cellsOf(one)]),
+  ]
+    .map(cells => `| ${cells.join(' | ')} |`)
+    .join('\n')
+}
+
+function describeMachine({ machine, isQuick, results }: Report): string {
+  const { date, cores, processor, memoryBytes, system, node, fsyncsPerSecond } = machine
+  const software = [system, `Node.js ${node}`, ...new Set(results.flatMap(result => result.software))]
+  return (
+    `Measured on ${date.slice(0, 10)} with ${cores} cores (${processor}), ${Math.round(memoryBytes / 2 ** 30)} GiB of memory, ` +
+    `and a disk that completes ${formatFigure({ value: fsyncsPerSecond, unit: '' }, false)} fsyncs per second.\n` +
+    `Software: ${list.format(software)}.${isQuick ? '\nThis was a --quick run, which is too short to quote.' : ''}`
+  )
+}
+
+/** States where `own` is not faster than each of the others. Returns nothing if either side was not measured. */
+function compare(rows: readonly Row[], subject: string, own: string, others: readonly string[]): string[] {
+  const ours = rows.find(({ table, label }) => table === 'throughput' && label === own)
+  const theirs = rows.filter(({ table, label }) => table === 'throughput' && others.includes(label))
+  if (ours === undefined || theirs.length === 0) return []
+  const nameOf = ({ label }: Row): string => label.replace(/, (.+)/, ' ($1)')
+  const losses = theirs.flatMap(peer => {
+    const loads = Object.entries(ours.figures)
+      .filter(([column, { value }]) => value <= (peer.figures[column]?.value ?? 0))
+      .map(([column]) => `${Number.parseInt(column, 10)}`)
+    return loads.length === 0 ? [] : [`${nameOf(peer)} at ${list.format(loads)} in flight`]
+  })
+  if (losses.length === 0)
+    return [`- ${subject} is ahead of ${list.format(theirs.map(nameOf))} at every load.`]
+  const rest = losses.length < theirs.length ? ' It is ahead in every other comparison.' : ''
+  return [`- ${subject} is **not** ahead of ${losses.join(', or of ')}.${rest}`]
+}
+
+/** The README's table: throughput and failover, followed by how glyn-node compares. */
+function formatHeadline(rows: readonly Row[]): string | null {
+  const failover = Object.entries({
+    'failover after a kill': labels.killed,
+    'failover after a freeze': labels.frozen,
+  }).flatMap(([column, label]) => {
+    const figure = findFigure(rows, 'failover', label, 'median')
+    return figure === undefined ? [] : [[column, figure] as const]
+  })
+  const systems = rows
+    .filter(({ table }) => table === 'throughput')
+    .map(one =>
+      one.label === labels.threeNodes
+        ? { ...one, figures: { ...one.figures, ...Object.fromEntries(failover) } }
+        : one,
+    )
+  if (systems.length === 0) return null
+  const verdicts = [
+    ...compare(rows, 'A single node', labels.oneNode, peers),
+    ...compare(rows, 'A cluster of three', labels.threeNodes, [labels.natsCluster]),
+  ]
+  return [formatTable(tableHeadings.throughput, systems), verdicts.join('\n')].join('\n\n').trim()
+}
+
+/** Returns the blocks that a page can include, by name. A table without rows is absent. */
+export function blocksOf(report: Report, showsGoals = false): Map<string, string> {
+  const rows = rowsOf(report)
+  const blocks = new Map([['machine', describeMachine(report)]])
+  for (const [name, heading] of Object.entries(tableHeadings) as [TableName, string][]) {
+    const own = rows.filter(({ table }) => table === name)
+    if (own.length > 0) blocks.set(name, formatTable(heading, own, showsGoals))
+  }
+  const headline = formatHeadline(rows)
+  if (headline !== null) blocks.set('readme', headline)
+  return blocks
+}
+
+/** Formats everything for the terminal. The README's table comes last, ready to paste. */
+export function formatReport(report: Report): string {
+  const blocks = [...blocksOf(report, true)].filter(([name]) => name !== 'throughput')
+  return [
+    ...blocks.map(([name, text]) => `## ${name}\n\n${text}`),
+    ...(report.problems.length === 0 ? [] : ['## problems', ...report.problems]),
+  ].join('\n\n')
+}
