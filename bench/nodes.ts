@@ -217,11 +217,13 @@ export async function eventually(
 ): Promise<void> {
   const deadline = performance.now() + timeoutMs
   for (;;) {
+    const polledMs = performance.now()
     const found = await missing()
     if (found === null) return
     if (performance.now() > deadline)
       throw new Error(`timed out after ${timeoutMs} ms waiting for ${what}: ${found}`)
-    await new Promise(resolve => setTimeout(resolve, 100))
+    // The status of many partitions is expensive, and polling must not slow down the work that it waits for.
+    await new Promise(resolve => setTimeout(resolve, Math.max(100, performance.now() - polledMs)))
   }
 }
 
