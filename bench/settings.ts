@@ -22,7 +22,7 @@ export const fullSizes = {
   queries: [0, 10, 50],
   timers: [1000, 1_000_000],
   /** `restMs` passes before idle nodes are measured, because new nodes still publish their leaderships. */
-  partitions: { counts: [1, 32, 256, 1024], restMs: 35_000 },
+  partitions: { counts: [1, 32, 256, 1024], restMs: 45_000 },
   simulatedNodes: [10, 50, 100],
   /** The share of their full sizes at which costs are measured. */
   costsShare: 1,
