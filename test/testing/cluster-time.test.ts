@@ -76,6 +76,14 @@ for (const nodes of [1, 3] as const) {
   })
 }
 
+t.test('leadership stays where it is when a new cluster is returned', async t => {
+  const cluster = await createTestCluster({ ...application, nodes: 3 })
+  const termsOf = async () => (await cluster.nodes[0].status()).partitions.map(({ term }) => term)
+  const terms = await termsOf()
+  await cluster.sleep('10s')
+  t.strictSame(await termsOf(), terms)
+})
+
 t.test('events are removed at their time in the middle of a long advance', async t => {
   const cluster = await createTestCluster(application)
   const [a] = cluster.nodes

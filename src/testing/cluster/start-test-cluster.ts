@@ -7,6 +7,8 @@ import { warnOfUnknownFields } from '../../api/warn-unknown-fields.ts'
 import { checkProjection } from '../../client/projection/check-projection.ts'
 import { parseDelay } from '../../core/delay.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
+import { peerIdOf } from '../../core/replica-id.ts'
+import type { NodeInternals } from '../../node/node-ports.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import { isActivity } from '../../readers/activity/define-activity.ts'
 import { pause, withHardDeadline } from '../../time/waiting.ts'
@@ -260,10 +262,15 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     )
   }
 
-  /** Starts the nodes, and waits until each has a replica of every partition, so that a test can lose any of them. */
+  /**
+   * Starts the nodes, and waits until each has a replica of every partition, so that a test can lose any of them. It
+   * also waits for the preferred leaders. Otherwise leadership would move in the middle of a test, and handlers would
+   * get events again.
+   */
   async function form(): Promise<void> {
     for (const name of names) await start(name)
-    const isComplete = (): boolean => world.nodes().every(node => node.readiness().isReady)
+    const isComplete = (): boolean =>
+      names.map(runningNode).every(({ node, internals }) => node.readiness().isReady && isBalanced(internals))
     for (const deadline = clock.now() + patienceMs; !isComplete(); await pause(clock, 100))
       if (clock.now() > deadline)
         throw new GlynError('TIMEOUT', `the test cluster did not form, with seed ${seed}`)
@@ -341,4 +348,12 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     [Symbol.asyncDispose]: () => cluster.close(),
   }
   return cluster
+}
+
+/** Whether, as far as this node knows, every partition is led by its preferred leader. */
+function isBalanced({ parts }: NodeInternals): boolean {
+  return parts.dataPartitions().every(partition => {
+    const preferred = parts.state().wanted.get(partition)?.voters[0]
+    return preferred !== undefined && parts.table.leaderOf(partition).leader === peerIdOf(preferred)
+  })
 }
