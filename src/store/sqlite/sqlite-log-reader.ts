@@ -120,6 +120,9 @@ export function preparePartitionReader(
        ) order by id limit ?`,
     )
     .raw() as Statement<[number, number, number, number, string, number], EventRow>
+  const readFoldedIndex = database
+    .prepare<[number], number>('select last_idx from partitions where partition = ?')
+    .pluck()
   const readLastIndex = prepareLastIndex(database, { blocks, tail })
   const readTail = database
     .prepare<[number], EventRow>(`select ${eventColumns} from tail where id = ? and kind = 'command'`)
@@ -142,6 +145,8 @@ export function preparePartitionReader(
     const afterIndex = boundedIndex(range.afterIndex)
     const throughIndex = boundedIndex(range.throughIndex)
     if (filter === undefined) return readLog.all(partition, afterIndex, partition, throughIndex, limit)
+    // A reader that keeps up finds all its rows in the tail, and this check costs far less than applying the filter.
+    if (afterIndex >= (readFoldedIndex.get(partition) ?? rowIndexMax)) return []
     const { kinds, before } = wantedKinds(partition, filter)
     if (before >= throughIndex) return []
     const after = Math.max(afterIndex, before)

@@ -98,8 +98,8 @@ t.test('a query that nobody asks gets fewer batches while events keep arriving',
 })
 
 t.test('a relaxed pace collects only a few hundred entries', async t => {
-  t.strictSame(await setUp(() => true).stream(100, 8), [10, 20, 32, 32])
-  t.strictSame(await setUp(() => true).stream(30, 50), [10, 10, 10])
+  t.strictSame(await setUp(() => true).stream(100, 16), [10, 20, 32, 32])
+  t.strictSame(await setUp(() => true).stream(30, 60), [10, 10, 10])
 })
 
 t.test('a question waits for the collected events, and restores the pace for a second', async t => {

@@ -7,7 +7,7 @@ import type { Clock } from '../../../core/clock.ts'
 /** The interval is not lengthened for this long after a question. */
 const askedWithinMs = 1000
 /** The interval aims at this many entries per batch, so that the next question has little to wait for. */
-const entriesWanted = 256
+const entriesWanted = 512
 
 export class RelaxedPace {
   readonly #clock: Clock
