@@ -6,6 +6,7 @@ import type { Io } from './io.ts'
 export const prose = [
   'by',
   'can',
+  'cannot',
   'could',
   'deletes',
   'does',
@@ -14,6 +15,7 @@ export const prose = [
   'itself',
   'keeps',
   'needs',
+  'of',
   'reads',
   'runs',
   'sends',
