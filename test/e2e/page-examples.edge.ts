@@ -1,14 +1,16 @@
 // Follows pages of the manual from top to bottom, as a reader would: it saves each file, starts a real node, runs each command of a
 // `console` block, and compares the output with the page.
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { executable } from '../support/executable.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
+import { freePort } from '../support/postgres-server.ts'
 import { root, type Snippet, snippetsOf } from '../support/snippets.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
@@ -165,6 +167,38 @@ t.test('docs/erasure.md, in a checkout', async t => {
   const project = await createProject(t)
   project.copy('examples/erasure')
   t.equal(await follow(t, project, snippetsOf('docs/erasure.md')), 5)
+})
+
+// test/e2e/installed.edge.ts follows all steps of the tutorial, but does not compare their output.
+t.test('docs/tutorial.md, its output', async t => {
+  const project = await createProject(t)
+  const snippets = snippetsOf('docs/tutorial.md')
+  for (const snippet of snippets)
+    if (/^config\/(?!handlers|processes)/.test(snippet.file ?? '')) project.save(snippet)
+  await project.restart('start')
+  const sessions = snippets.filter(({ language }) => language === 'console')
+  t.equal(await follow(t, project, sessions), 6)
+})
+
+t.test('docs/http.md, its first example', async t => {
+  const project = await createProject(t)
+  project.copy('config')
+  const port = String(await freePort())
+  const [start, session] = snippetsOf('docs/http.md').map(snippet => ({
+    ...snippet,
+    text: snippet.text.replaceAll('8080', port),
+  }))
+  if (start === undefined || session === undefined) throw new Error('The page must begin with an example.')
+  await follow(t, project, [start])
+  const steps = session.text.split(/^\$ /m).slice(1)
+  t.equal(steps.length, 2)
+  for (const step of steps) {
+    const [line = '', ...printed] = step.split('\n')
+    const { stdout } = await promisify(execFile)(...withoutTapHooks('sh', ['-c', line]), {
+      timeout: catchUpTimeoutMs,
+    })
+    t.ok(matches(stdout, printed.join('\n')), line, { found: stdout, wanted: printed })
+  }
 })
 
 // The `sh` blocks of docs/commands.md continue the README's example, so test/repository/readme.system.ts runs them.

@@ -84,8 +84,10 @@ export async function runTutorial(
       continue
     }
     if (text.startsWith('// part of ')) continue
-    t.equal(language, 'sh')
-    for (const line of text.trim().split('\n')) {
+    t.match(language, /^(sh|console)$/)
+    // test/e2e/page-examples.edge.ts compares the output that `console` blocks show.
+    const lines = language === 'console' ? (text.match(/(?<=^\$ ).+/gm) ?? []) : text.trim().split('\n')
+    for (const line of lines) {
       if (line.startsWith('cd ')) cwd = join(cwd, line.slice(3))
       else if (line.endsWith('glyn-node dev')) {
         await node?.stop()

@@ -22,11 +22,14 @@ t.test('the programs of docs/library.md', async t => {
     .filter(({ language }) => language === 'ts')
     .map(snippet => ({ ...snippet, file: snippet.file === null ? null : basename(snippet.file) }))
   for (const { language, file, text } of [...snippetsOf('docs/library.md'), ...aggregates]) {
-    if (text.startsWith('// part of ')) continue
+    if (language === 'text' || text.startsWith('// part of ')) continue
     if (file === null) throw new Error(`a snippet of ${language} without a name: ${text}`)
     writeFileSync(join(folder, file), text)
   }
   cpSync(join(root, 'examples', 'library'), join(folder, 'examples', 'library'), { recursive: true })
+  const outputs = snippetsOf('docs/library.md')
+    .filter(({ language }) => language === 'text')
+    .map(({ text }) => text)
   const run = async (file: string, ...args: string[]): Promise<{ stdout: string; stderr: string }> =>
     await promisify(execFile)(...withoutTapHooks(process.execPath, ['--import', hooks, file, ...args]), {
       cwd: folder,
@@ -34,7 +37,7 @@ t.test('the programs of docs/library.md', async t => {
     })
 
   await t.test('a node in a program of somebody: it says nothing itself, and the process ends', async t => {
-    t.strictSame(await run('embedded.ts'), { stdout: 'open 100\n100\n', stderr: '' })
+    t.strictSame(await run('embedded.ts'), { stdout: outputs[0], stderr: '' })
   })
 
   await t.test('what a signal does is for the program to say', async t => {
@@ -122,6 +125,7 @@ t.test('the programs of docs/library.md', async t => {
       const amount = place + 1
       const events = Array.from({ length: amount }, (_, n) => `bank_account/acc-1/${n + 2} 1\n`)
       t.equal(stderr, '')
+      if (amount === 1) t.equal(stdout, outputs[1], 'the page shows the first run')
       t.equal(stdout, `{ id: 'acc-1', amount: ${amount}, status: 'open' }\n${events.join('')}`, target)
     }
   })

@@ -101,7 +101,7 @@ t.test('the snippets of docs/pubsub.md', async t => {
     const files = new Map<string, string>()
     const given = {
       node,
-      tellSomebody: async (event: { readonly type: string }) => void told.push(event.type),
+      notify: async (event: { readonly type: string }) => void told.push(event.type),
       readFile: async (name: string) => files.get(name) ?? Promise.reject(new Error('there is none')),
       writeFile: async (name: string, text: string) => void files.set(name, text),
     }
