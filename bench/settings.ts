@@ -29,7 +29,7 @@ export const fullSizes = {
   /** The history that `check` is timed on, and the shorter of the two aggregate lengths at which its memory is measured. */
   check: { orders: 10_000, eventsPerAggregate: 1000 },
   /** The number of timed calls, how long the rate limit is observed, and the number of commands in the larger fan-out. */
-  activities: { calls: 8000, limitMs: 20_000, fanOut: 50_000 },
+  activities: { calls: 8000, limitMs: 20_000, fanOut: 100_000 },
 }
 
 type Sizes = typeof fullSizes

@@ -164,6 +164,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
         'snapshots.md',
         'troubleshooting.md',
         'settings.md',
+        'cli-reference.md',
         'dashboard.md',
       ],
     ],

@@ -186,7 +186,7 @@ t.test('a history that was cut on its way, and ended in good order there, is see
   const promise = { 'preference-applied': 'end-mark' }
   t.equal((await read(`${plain}{"end":true}\n`, promise)).length, 1)
   t.equal((await read(plain)).length, 1, 'an older node promises nothing')
-  const cut = { code: 'UNAVAILABLE', retryable: true, message: /cut/ }
+  const cut = { code: 'UNAVAILABLE', retryable: true, message: /truncated/ }
   await t.rejects(read(plain, promise), cut)
   await t.rejects(read(plain.slice(0, 50)), cut)
   await t.rejects(read(plain + failed, promise), { code: 'TIMEOUT', message: 'late' })
