@@ -38,4 +38,5 @@ export async function buildDist(folder: string, changes: BuildOptions = {}): Pro
   cpSync(join(root, 'src', dashboard), join(outdir, dashboard))
 }
 
-if (import.meta.main) await buildDist(process.argv[2] ?? root)
+// Node.js 23 and 24.0 have no `import.meta.main`.
+if (import.meta.main ?? process.argv[1] === import.meta.filename) await buildDist(process.argv[2] ?? root)

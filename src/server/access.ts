@@ -163,6 +163,8 @@ function refuseUnknownToken(): never {
  * unknown certificate.
  */
 function ofCertificate(socket: TLSSocket, callers: Callers): Pending<Caller> | null {
+  // A closed socket has no certificate, and its caller must not pass as one that never sent any.
+  if (socket.destroyed) throw new GlynError('UNAVAILABLE', 'the caller disconnected before it was identified')
   const { subject } = socket.getPeerCertificate()
   if (subject === undefined) return null
   if (!socket.authorized)

@@ -1,5 +1,6 @@
 // Starts the requests that arrive in one turn of the event loop together, after all sockets have been read. Each stage of
 // the work (parsing, access checks, deciding) then runs for many requests in a row, while its code is in the CPU's caches.
+import { AsyncResource } from 'node:async_hooks'
 import { nativeImmediate } from '../time/native-timers.ts'
 
 /**
@@ -14,6 +15,8 @@ export function createRequestTurns(): (start: () => void) => void {
     for (const start of starts) start()
   }
   return start => {
-    if (waiting.push(start) === 1) nativeImmediate(startAll)
+    // Without its own context, a request would join the trace of the turn's first request.
+    const context = new AsyncResource('glyn:request')
+    if (waiting.push(() => context.runInAsyncScope(start)) === 1) nativeImmediate(startAll)
   }
 }

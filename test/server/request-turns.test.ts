@@ -1,4 +1,5 @@
 // Requests start together at the end of an event loop turn. Their order and their cancellation must survive that wait.
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import t, { type Test } from 'tap'
@@ -47,6 +48,14 @@ t.test(
     t.strictSame(started, ['first', 'second', 'third'])
   },
 )
+
+t.test('each request of a turn keeps its own async context, such as its trace', async t => {
+  const inTurn = createRequestTurns()
+  const trace = new AsyncLocalStorage()
+  const start = (name: string) =>
+    new Promise(resolve => trace.run(name, () => inTurn(() => resolve(trace.getStore()))))
+  t.strictSame(await Promise.all([start('a'), start('b')]), ['a', 'b'])
+})
 
 t.test(
   'pipelined commands take effect in order, even if the caller disconnects right after them',
