@@ -92,5 +92,5 @@ t.test('one node whose archive is enough: nothing is lost, and nothing is less',
   await node.kill('SIGTERM')
   const { code, stdout } = await runHere(['doctor', '--deep', '--config', config, ...target])
   t.equal(code, 0, stdout)
-  t.match(stdout, /rest in the archive only/)
+  t.match(stdout, /offloaded to the archive/)
 })

@@ -60,5 +60,5 @@ t.test('a node of another topic, and one of another cluster, are told so', async
     ...config,
   ])
   t.equal(other.code, 8, 'a restart does not help')
-  t.match(other.stderr, /topic bank_events.*asks for other/)
+  t.match(other.stderr, /topic bank_events.*joining node has other/)
 })

@@ -115,7 +115,7 @@ t.test('what nginx ends in good order although it was cut is seen as cut', async
     t.ok(plain.split('\n').length < 400, 'this is the trap')
     t.equal(cutter.cuts(), 1)
     cutter.cutAfter(50_000)
-    await t.rejects(client.loadEvents('bank_account', 'long'), { code: 'UNAVAILABLE', message: /cut/ })
+    await t.rejects(client.loadEvents('bank_account', 'long'), { code: 'UNAVAILABLE', message: /truncated/ })
     t.equal((await client.loadEvents('bank_account', 'long')).length, 401)
     const marked = await (await fetch(history, { headers: { prefer: 'end-mark' } })).text()
     t.ok(marked.endsWith('}\n{"end":true}\n'))
