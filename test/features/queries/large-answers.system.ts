@@ -2,7 +2,9 @@
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { createNode } from '../../../src/index.ts'
+import { systemPorts } from '../../../src/node/node-ports.ts'
+import { startNode } from '../../../src/node/start-node.ts'
+import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { root } from '../../support/snippets.ts'
 
@@ -16,12 +18,22 @@ const query = `
     rows: (db, { count }) => db.prepare(rows).all(count),
   } })`
 
+// On a slow, busy machine, the time limit of a question would otherwise expire before the memory limit is reached.
+const patientClock: typeof systemPorts.clock = {
+  ...systemPorts.clock,
+  after: (ms, work) => systemPorts.clock.after(ms === queryLimits.batchMsMax ? 50_000 : ms, work),
+}
+
 t.test('a question that needs too much memory fails alone', async t => {
   const configDirectory = directoryOf(t)
   cpSync(join(root, 'config', 'aggregates'), join(configDirectory, 'aggregates'), { recursive: true })
   mkdirSync(join(configDirectory, 'queries'))
   writeFileSync(join(configDirectory, 'queries', 'large.mjs'), query)
-  const node = await createNode({ topic: 'bank', dataDirectory: null, partitions: 1, configDirectory })
+  const node = await startNode(
+    { topic: 'bank', dataDirectory: null, partitions: 1, configDirectory },
+    {},
+    { ...systemPorts, clock: patientClock },
+  )
   const ask = (count: number) => node.query('large', 'rows', { count }, { timeoutMs: 60_000 })
   try {
     for (const [what, count] of [
