@@ -33,7 +33,7 @@ export function createSqlApi(
         await host.ask(name, 'seen', {}, { kind: 'seen', ...wait, signal, partial })
       }
       const leftMs = Math.max(1, Math.ceil(until - performance.now()))
-      return await run({ name, path, text, parameters, rows, timeoutMs: leftMs, signal })
+      return await run({ name, path, text, parameters, rows, timeoutMs, leftMs, signal })
     },
   }
 }

@@ -14,8 +14,8 @@ function given(t: Test) {
   db.exec(`create table own (n integer, text text); insert into own values (1, 'one'), (2, 'two')`)
   db.close()
   const run = createSqlRunner({ ...sqlLimits, bytesMax: 10_000 })
-  const timeoutMs = Number.MAX_SAFE_INTEGER
-  const sql = (text: string) => run({ name: 'own', path, text, parameters: {}, rows: 100, timeoutMs })
+  const sql = (text: string, timeoutMs = Number.MAX_SAFE_INTEGER, leftMs = timeoutMs) =>
+    run({ name: 'own', path, text, parameters: {}, rows: 100, timeoutMs, leftMs })
   return { path, sql }
 }
 
@@ -58,4 +58,12 @@ t.test('what could change anything is refused, and changes nothing', async t => 
   }
   t.notOk(existsSync(elsewhere))
   t.strictSame((await sql('select count(*) as n from own')).rows, [{ n: 2 }])
+})
+
+t.test("a timeout names the caller's limit, although part of it was spent before the statement", async t => {
+  const endless = 'with recursive n(i) as (select 1 union all select i + 1 from n) select count(*) from n'
+  await t.rejects(given(t).sql(endless, 3_600_000, 1), {
+    code: 'TIMEOUT',
+    message: /did not finish within 3600000 ms/,
+  })
 })

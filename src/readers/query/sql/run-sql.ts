@@ -20,7 +20,10 @@ export interface SqlCall extends StatementInput {
   readonly name: string
   /** The path of the query's database. */
   readonly path: string
+  /** The caller's timeout, for messages. */
   readonly timeoutMs: number
+  /** The part of the timeout that is left for the statement. */
+  readonly leftMs: number
   readonly signal?: AbortSignal | undefined
 }
 
@@ -55,7 +58,7 @@ const refuseKeyword = (keyword: string): string =>
 
 const script = fileURLToPath(entryPointUrl('readers/query/sql/sql-child'))
 
-function runChild(request: SqlRequest, { timeoutMs, signal, text }: SqlCall): Promise<SqlReply> {
+function runChild(request: SqlRequest, { timeoutMs, leftMs, signal, text }: SqlCall): Promise<SqlReply> {
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted()
     // The child must not inherit the preloads and options of this process.
@@ -71,7 +74,7 @@ function runChild(request: SqlRequest, { timeoutMs, signal, text }: SqlCall): Pr
       child.kill('SIGKILL')
       reject(why)
     }
-    const cancelDeadline = startTimer(timeoutMs, () => abort(timedOut(timeoutMs, text)))
+    const cancelDeadline = startTimer(leftMs, () => abort(timedOut(timeoutMs, text)))
     const onAbort = (): void => abort(signal?.reason)
     signal?.addEventListener('abort', onAbort, { once: true })
     child.on('error', error => abort(failure(error.message)))
