@@ -110,7 +110,7 @@ export interface EventsPage {
 export type ServedNode = MemberApi & Pick<NodeApi, 'subscribe' | 'queryJson' | 'watchJson' | 'readiness'>
 
 /**
- * Serves clients, and throws UNAVAILABLE until a node is attached. Any connected peer may call, so the mesh secret is
+ * Serves clients, and throws UNAVAILABLE until a node is attached. Any connected peer may call, so the cluster secret is
  * the only access control.
  */
 export function serveClients(

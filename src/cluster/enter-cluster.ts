@@ -1,6 +1,7 @@
 // Brings a starting node into its cluster: the node forms or joins one, and waits for its copy of the cluster state.
 
 import type { Clock } from '../core/clock.ts'
+import { counted } from '../core/counted.ts'
 import { GlynError } from '../core/errors.ts'
 import { type ReleaseLevels, thisRelease } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
@@ -75,7 +76,7 @@ export async function formCluster(
     ...(options.replaceAfterMs === undefined ? {} : { replaceAfterMs: options.replaceAfterMs }),
     ...(storeMode === undefined ? {} : { store: storeMode }),
   }
-  options.onProgress?.(`forming cluster ${settings.clusterId} with ${partitions} partitions`)
+  options.onProgress?.(`forming cluster ${settings.clusterId} with ${counted(partitions, 'partition')}`)
   const configuration = { voters: [parts.engine.id], learners: [] }
   const groups = Array.from({ length: partitions + 1 }, (_, partition) => ({ partition, configuration }))
   const isAlone = options.expect === undefined

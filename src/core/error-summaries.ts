@@ -76,7 +76,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   },
   PEER_UNREACHABLE: {
     meaning: 'A member cannot be reached.',
-    action: 'Retry. If the error persists, check the address, the network and the mesh secret.',
+    action: 'Retry. If the error persists, check the address, the network and the cluster secret.',
     see: '[Troubleshooting](troubleshooting.md#members-cannot-reach-each-other)',
   },
   SHUTTING_DOWN: {
@@ -111,7 +111,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     action: 'Stop that process, or choose another `--data-dir`.',
   },
   INSECURE_LISTEN: {
-    meaning: 'The node would listen beyond loopback without a mesh secret or an HTTP access token.',
+    meaning: 'The node would listen beyond loopback without a cluster secret or an HTTP access token.',
     action: 'Set `--secret-file` or `--http-token-file`, or listen on loopback.',
     see: '[Security](security.md)',
   },

@@ -67,7 +67,7 @@ export interface NodePorts {
   readonly watchGroup?: NonNullable<NodePartsInit['watch']>
   /** Called when the parts of the node exist, before any of them starts. */
   onAssembled?(parts: NodeParts): void
-  /** Called when the node begins to close by itself. The options `onFatal` and `onLeft` are called only after it has closed. */
+  /** Called when the node initiates its own shutdown. The options `onFatal` and `onLeft` are called only after it has closed. */
   onClosing?(error: Error, cause: 'failed' | 'removed'): void
   /** Called once the node has started. A test cluster uses it to see when the node is idle. */
   onStarted?(internals: NodeInternals): void

@@ -69,7 +69,7 @@ function checkListenIsSecure({ listen, secret, nextSecret }: CompleteNodeOptions
   if (open.length === 0) return
   throw new GlynError(
     'INSECURE_LISTEN',
-    `listen is ${open.join(', ')}, which other machines can reach, and there is no mesh secret, so anyone could join and read. ` +
+    `listen is ${open.join(', ')}, which other machines can reach, and there is no cluster secret, so anyone could join and read. ` +
       'Create a secret with "glyn-node keygen swarm.key", copy the file to every node and start each with --secret-file swarm.key; ' +
       'or listen on loopback: /ip4/127.0.0.1/tcp/0',
   )

@@ -1,5 +1,5 @@
 // What the hooks need to know about the route of a request. It is computed once per route, because every request reads
-// it several times, and Fastify builds `routeOptions` anew on each access.
+// it several times, and Fastify rebuilds `routeOptions` on each access.
 import type { FastifyRequest } from 'fastify'
 import type { Operation } from '../api/operation.ts'
 import { operations } from '../api/operations.ts'

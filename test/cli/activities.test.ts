@@ -14,7 +14,7 @@ t.test('a paused activity makes no call until it is resumed', async t => {
   await advance(10_000)
   t.same(await seenBy(node, 'o1'), ['Pay'])
   const { out } = await cli('status')
-  t.match(out, /^charge +activity +paused +1 partitions/m)
+  t.match(out, /^charge +activity +paused +1 partition\b/m)
   t.match(out, /activity charge is paused.*\n +resume it with glyn-node handlers resume charge/)
   t.match((await cli('handlers')).out, /^charge +paused /m)
 

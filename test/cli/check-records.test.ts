@@ -31,7 +31,10 @@ export default defineAggregate({
   }
   const row = (fields: object): string =>
     JSON.stringify([{ type: 'member', id: '1', event: 'Joined', time: '2020-01-01T00:00:00Z', ...fields }])
-  t.match(await check(row({ data: { email: 'ann@example.org' } })), { code: 0, out: /has 1 records/ })
+  t.match(await check(row({ data: { email: 'ann@example.org' } })), {
+    code: 0,
+    out: /has 1 record, and it is valid/,
+  })
   t.match(await check(row({ data: { 'e-mail': 'ann@example.org' } })), {
     code: 2,
     err: /line 1: Joined has invalid data: email: .*; it has: e-mail/,

@@ -135,7 +135,7 @@ t.test('records are imported only where no handler of an older release would act
   for (const level of [undefined, 2])
     t.match(await importAt(level), { code: 4, err: /some members run an older release/ }, `level ${level}`)
   t.strictSame(await node.loadEvents('counter', 'old'), [])
-  t.match(await importAt(3), { code: 0, out: /1 events written/ })
+  t.match(await importAt(3), { code: 0, out: /1 event written/ })
   const { err } = await cli('import old.csv --records', { isTTY: true })
   t.match(err, /checking.*importing/s, 'with a bar for both ways through the file')
   t.match(await cli('import old.csv --records --store any'), {

@@ -71,7 +71,7 @@ t.test('the table, JSON, and the exit code by what is complete', async t => {
   t.same(forgotten, [], 'a look changes nothing')
   const done = await cli('forget customer-7 --yes --force --timeout 3s')
   t.equal(done.code, 0)
-  t.match(done.out, /test .* has forgotten {2}1\ncustomer-7 is forgotten on all 1 members\n/)
+  t.match(done.out, /test .* has forgotten {2}1\ncustomer-7 is forgotten on the only member\n/)
   t.match(forgotten, [['customer-7', { force: true, timeoutMs: 3000 }]])
   const json = await cli('forget customer-7 --status --json')
   t.equal(json.code, 0)
@@ -97,7 +97,7 @@ t.test('where only a log is behind, no member is said to be missing', async t =>
   t.equal(code, 4)
   t.match(
     out,
-    /the erasure is not yet recorded for 2 aggregates\nthe keys of customer-7 are destroyed on all 1 members; read models will be notified/,
+    /the erasure is not yet recorded for 2 aggregates\nthe keys of customer-7 are destroyed on the only member; read models will be notified/,
   )
 })
 

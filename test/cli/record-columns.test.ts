@@ -90,6 +90,9 @@ t.test('the flag can be repeated, and needs --records', async t => {
   const cwd = await createFolder(t)
   await writeFile(join(cwd, 'log.csv'), log)
   const argv = ['import', 'log.csv', '--check', ...mapping.flatMap(one => ['--column', one])]
-  t.match(await runCli(cwd, [...argv, '--records', '--type', 'permit']), { code: 0, out: /has 1 records/ })
+  t.match(await runCli(cwd, [...argv, '--records', '--type', 'permit']), {
+    code: 0,
+    out: /has 1 record, and it is valid/,
+  })
   t.match(await runCli(cwd, argv), { code: 2, err: /--column needs --records/ })
 })

@@ -34,7 +34,7 @@ t.test('a failed read is retried', async t => {
   failsNext = true
   t.match(await runCli(folder, ['restore', url, '--data-dir', 'new']), {
     code: 0,
-    out: /1 events of 1 commands/,
+    out: /1 event of 1 command\b/,
     err,
   })
   failsNext = true

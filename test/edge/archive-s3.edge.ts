@@ -157,7 +157,7 @@ t.test('a bucket', { timeout: 300_000 }, async t => {
     await close()
     t.match(await runCli(folder, ['restore', archive, '--data-dir', 'new']), {
       code: 0,
-      out: /1 events of 1/,
+      out: /1 event of 1/,
     })
     const again = await serveNode(t, join(folder, 'new'))
     t.match(await again.node.loadAggregate('counter', 'a'), { state: { total: 3 } })

@@ -32,7 +32,7 @@ t.test('what is wrong is said, without showing the secret', async t => {
   ]
   for (const [bytes, message] of cases) {
     t.throws(() => parseSwarmKey(bytes, 'swarm.key'), { code: 'INVALID_CONFIGURATION', message })
-    t.throws(() => parseSwarmKey(bytes, 'swarm.key'), { message: /^swarm\.key is not a mesh secret/ })
+    t.throws(() => parseSwarmKey(bytes, 'swarm.key'), { message: /^swarm\.key is not a cluster secret/ })
     try {
       parseSwarmKey(bytes, 'swarm.key')
     } catch (error) {

@@ -1,7 +1,9 @@
 // `archive`: waits for the archive, repairs it, and deletes the key copy of a retired cluster.
+
 import { Command } from 'commander'
 import type { ArchiveApi } from '../../api/archive-api.ts'
 import type { ArchiveRepairReport } from '../../api/archive-repair.ts'
+import { counted } from '../../core/counted.ts'
 import { asCalled } from '../as-called.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
@@ -99,7 +101,7 @@ async function awaitRepair(io: Io, archive: ArchiveApi, signal: AbortSignal): Pr
 
 function describeRepair({ location, checked, repaired, damaged, cold }: ArchiveRepairReport): string {
   const lines = [
-    `${location}: ${checked} objects checked, ${repaired.length} repaired, ${damaged.length} still damaged`,
+    `${location}: ${counted(checked, 'object')} checked, ${repaired.length} repaired, ${damaged.length} still damaged`,
     ...repaired.flatMap(({ name, problem, newName }) => [
       `repaired  ${name}`,
       `          ${problem}`,

@@ -1,6 +1,8 @@
 // `backup` writes the history of a running cluster to one file. `backup verify` checks the integrity of such a file.
+
 import { resolve } from 'node:path'
 import { Command } from 'commander'
+import { counted } from '../../core/counted.ts'
 import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
 import type { BackupHeader, BackupSummary } from '../../features/backup/backup-contents.ts'
@@ -192,7 +194,7 @@ function damageError(
     ...(salvaged === null
       ? []
       : [
-          `\`glyn-node restore --skip-damaged\` recovers ${salvaged.events} events, as of ${salvaged.takenAt}.`,
+          `\`glyn-node restore --skip-damaged\` recovers ${counted(salvaged.events, 'event')}, as of ${salvaged.takenAt}.`,
         ]),
   ]
   return new GlynError('FILE_DAMAGED', lines.join('\n'), {
@@ -260,10 +262,10 @@ async function printSummary(
   const { cluster, takenAt, bytes, entries, events, commands, hash, token } = summary
   const deleted = summary.removedLater?.aggregates ?? []
   const lines = [
-    `${file === '-' ? 'the backup' : file} is ${what}: ${entries} entries, ${bytes} bytes`,
-    `cluster  ${cluster.clusterId}, topic ${cluster.topic}, scope ${cluster.scope}, ${cluster.partitions} partitions, ${cluster.replicas} replicas`,
+    `${file === '-' ? 'the backup' : file} is ${what}: ${counted(entries, 'entry', 'entries')}, ${bytes} bytes`,
+    `cluster  ${cluster.clusterId}, topic ${cluster.topic}, scope ${cluster.scope}, ${counted(cluster.partitions, 'partition')}, ${counted(cluster.replicas, 'replica')}`,
     `started  ${summary.requested === undefined ? takenAt : describeTime(summary)}`,
-    `holds    ${events} events of ${commands} commands`,
+    `holds    ${counted(events, 'event')} of ${counted(commands, 'command')}`,
     `hash     ${hash}`,
     `token    ${token}`,
     ...(keys === undefined ? [] : describeKeys(keys)),

@@ -1,5 +1,6 @@
 // `claims` reserves the unique values of aggregates that were imported, or that existed before their type declared
 // `claims`.
+
 import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
 import type { ControlClient } from '../../client/control-client.ts'
@@ -7,6 +8,7 @@ import { executeRetrying } from '../../client/retrying.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { claimCommand, takenIn } from '../../core/claims.ts'
 import type { AggregateKey } from '../../core/command.ts'
+import { counted } from '../../core/counted.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
@@ -123,5 +125,5 @@ async function printResult(io: Io, type: string, { aggregates, conflicts, failed
     ...(failed.length === 0 ? [] : [`${failed.length} not reserved`]),
   ]
   const found = problems.length === 0 ? 'all values are reserved' : problems.join(', ')
-  await writeLine(io.stdout, `${aggregates} aggregates of type ${type}: ${found}`)
+  await writeLine(io.stdout, `${counted(aggregates, 'aggregate')} of type ${type}: ${found}`)
 }

@@ -1,5 +1,7 @@
 // `archive delete-keys`: deletes the key copy of a retired cluster. Nothing else does, because the other cluster may be production.
+
 import { Command } from 'commander'
+import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import {
   deleteKeyCopy,
@@ -75,7 +77,7 @@ export function createDeleteKeysCommand({ io, setExitCode }: CommandContext): Co
       if (json === true) return await writeJson(io.stdout, { location, cluster, objects, isVersionKept })
       await writeLine(
         io.stdout,
-        `The keys of cluster ${cluster} are deleted from ${location} (${objects} objects).`,
+        `The keys of cluster ${cluster} are deleted from ${location} (${counted(objects, 'object')}).`,
       )
       if (isVersionKept)
         await writeLine(

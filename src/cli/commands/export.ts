@@ -1,6 +1,8 @@
 // `export` writes a store's events as JSON lines or as a SQLite table, for other tools or for import into another store.
+
 import { resolve } from 'node:path'
 import { Command, Option } from 'commander'
+import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type ExportFormatName, exportFormats } from '../../features/export/export-format.ts'
 import {
@@ -106,7 +108,7 @@ async function printSummary(io: Io, file: string, flags: ExportFlags, summary: E
   for (const remark of remarks) await writeLine(io.stderr, `${paint('yellow', 'not exported:')} ${remark}`)
   const resumed = resumedAfter === 0 ? '' : `, ${resumedAfter} of them before the interruption`
   const lines = [
-    `${events} events of ${commands} commands in ${file === '-' ? 'this export' : file}${resumed}`,
+    `${counted(events, 'event')} of ${counted(commands, 'command')} in ${file === '-' ? 'this export' : file}${resumed}`,
     `hash   ${hash}`,
     `token  ${token === '' ? 'none' : token}`,
   ]

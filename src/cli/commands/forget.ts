@@ -1,7 +1,9 @@
 // `forget` destroys a subject's keys on every node and shows which members have confirmed.
+
 import { Command } from 'commander'
 import type { KeyCopyReport, LostKeys, MemberMemory, SubjectReport } from '../../api/node-api.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
 import { confirm, requireTerminal } from '../confirm.ts'
@@ -113,7 +115,7 @@ async function forgetLostKeys(io: Io, flags: ForgetFlags): Promise<void> {
     else if (hasMore)
       await writeLine(
         io.stdout,
-        `${lost.keys} keys are declared lost; readers will skip ${lost.events} events`,
+        `${counted(lost.keys, 'key is', 'keys are')} declared lost; readers will skip ${counted(lost.events, 'event')}`,
       )
   })
 }
@@ -125,7 +127,7 @@ function describeLostKeys({ keys, events, aggregates, notAsked }: LostKeys): str
       : `${notAsked.join(', ')} did not report their keys. Start these members first, or remove those that are permanently lost\n`
   if (keys === 0) return `no key is missing\n${silent}`
   const named = aggregates.map(aggregateName).join(', ')
-  return `${keys} keys are missing, and ${events} events cannot be read without them. Affected: ${showText(named)}${aggregates.length < keys ? ' and others' : ''}\n${silent}`
+  return `${counted(keys, 'key is', 'keys are')} missing, and ${counted(events, 'event')} cannot be read without ${keys === 1 ? 'it' : 'them'}. Affected: ${showText(named)}${aggregates.length < keys ? ' and others' : ''}\n${silent}`
 }
 
 /** Returns true if every member reports that it has no data for the subject and never had any. */
@@ -166,19 +168,21 @@ const formatState = ({ state }: MemberMemory): string =>
 function noteOf({ state, untold, error }: MemberMemory): string {
   if (state === 'unknown') return `destroys its keys when it returns (${error ?? 'it did not answer'})`
   if (error !== null) return `could not check whether the erasure is recorded in its logs (${error})`
-  if (untold !== null && untold > 0) return `the erasure is not yet recorded for ${untold} aggregates`
+  if (untold !== null && untold > 0)
+    return `the erasure is not yet recorded for ${counted(untold, 'aggregate')}`
   return ''
 }
 
 function sumUp(report: SubjectReport, isStatus: boolean): string {
   const { subject, complete, members } = report
   if (isStatus && isUnknown(report)) return `${nothingFor(subject)}; check the spelling`
-  if (complete) return `${subject} is forgotten on all ${members.length} members`
+  const everyMember = members.length === 1 ? 'the only member' : `all ${members.length} members`
+  if (complete) return `${subject} is forgotten on ${everyMember}`
   const count = members.filter(({ state }) => state === 'forgotten').length
   if (count === 0 && isStatus) return `${subject} is not forgotten`
   if (count === members.length && report.keyCopy?.isRemoved === false)
-    return `the keys of ${subject} are destroyed on all ${count} members, but a restore could still bring them back. The cluster keeps trying; check with \`glyn-node forget ${subject} --status\``
+    return `the keys of ${subject} are destroyed on ${everyMember}, but a restore could still bring them back. The cluster keeps trying; check with \`glyn-node forget ${subject} --status\``
   if (count === members.length)
-    return `the keys of ${subject} are destroyed on all ${count} members; read models will be notified automatically. Check with \`glyn-node forget ${subject} --status\``
+    return `the keys of ${subject} are destroyed on ${everyMember}; read models will be notified automatically. Check with \`glyn-node forget ${subject} --status\``
   return `${subject} is forgotten on ${count} of ${members.length} members; the others will follow automatically. Check with \`glyn-node forget ${subject} --status\``
 }

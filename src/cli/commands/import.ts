@@ -1,9 +1,11 @@
 // `import` loads an export into a running node, or directly into a shared store.
+
 import { createReadStream, existsSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { Command } from 'commander'
 import type { AnyAggregate } from '../../core/aggregate.ts'
+import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import { levelOf } from '../../core/level.ts'
 import type { ImportCommand } from '../../features/export/import-batch.ts'
@@ -174,7 +176,7 @@ async function importRecords(
       older = { count: older.count + 1, firstLine: older.firstLine || line }
     }
     const progress = { events: 0, bytes: 0 }
-    async function* counted(): AsyncGenerator<Uint8Array> {
+    async function* countedChunks(): AsyncGenerator<Uint8Array> {
       for await (const part of input.open()) {
         options.signal.throwIfAborted()
         onProgress(progress)
@@ -182,7 +184,7 @@ async function importRecords(
         yield part
       }
     }
-    for await (const command of readRecords(counted(), { ...recordOptions, onOlder })) {
+    for await (const command of readRecords(countedChunks(), { ...recordOptions, onOlder })) {
       progress.events += 1
       yield command
     }
@@ -208,7 +210,10 @@ async function importRecords(
     if (flags.check === true)
       return await (flags.json === true
         ? writeJson(io.stdout, { file: input.name, events })
-        : writeLine(io.stdout, `${input.name} has ${events} records, and all are valid`))
+        : writeLine(
+            io.stdout,
+            `${input.name} has ${counted(events, 'record, and it is', 'records, and all are')} valid`,
+          ))
   }
   await withControlClient(io, flags, async client => {
     if (levelOf((await client.status()).cluster) < pastLevel) {
@@ -224,7 +229,7 @@ async function importRecords(
     const before = summary.there === 0 ? '' : `; ${summary.there} were already imported`
     await writeLine(
       io.stdout,
-      `${summary.events} records from ${input.name}: ${summary.appended} events written${before}`,
+      `${counted(summary.events, 'record')} from ${input.name}: ${counted(summary.appended, 'event')} written${before}`,
     )
   })
 }
@@ -280,7 +285,7 @@ async function printContents(
   const { header, events, commands, hash, token } = contents
   const types = header.types === null ? '' : `, only of ${header.types.join(', ')}`
   const lines = [
-    `${name} is intact: ${events} events of ${commands} commands${types}`,
+    `${name} is intact: ${counted(events, 'event')} of ${counted(commands, 'command')}${types}`,
     `hash   ${hash}`,
     `token  ${token === '' ? 'none' : token}`,
   ]
@@ -292,7 +297,7 @@ async function printSummary(io: Io, flags: ImportFlags, name: string, summary: I
   const { events, commands, appended, there, hash } = summary
   const before = there === 0 ? '' : `; ${there} were already imported`
   const lines = [
-    `${events} events of ${commands} commands from ${name}: ${appended} commands written${before}`,
+    `${counted(events, 'event')} of ${counted(commands, 'command')} from ${name}: ${counted(appended, 'command')} written${before}`,
     `hash   ${hash}`,
   ]
   await writeLine(io.stdout, lines.join('\n'))

@@ -1,6 +1,8 @@
 // `left-behind` lists, hands over or drops the orphaned state of handlers and processes whose files were removed.
+
 import { Command } from 'commander'
 import type { LeftBehind } from '../../api/left-behind-api.ts'
+import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, isWanted, write, writeJson, writeLine } from '../io.ts'
 import { formatTable } from '../table.ts'
@@ -96,8 +98,8 @@ export function createLeftBehindCommand({ io }: CommandContext): Command {
 
 const describe = ({ kind, name, timers, parked }: LeftBehind): string =>
   kind === 'process'
-    ? `${timers} timers of process ${name}`
-    : `the checkpoint and ${parked} parked events of handler ${name}`
+    ? `${counted(timers, 'timer')} of process ${name}`
+    : `the checkpoint and ${counted(parked, 'parked event')} of handler ${name}`
 
 function checkKind(kind: string): LeftBehind['kind'] {
   if (kind === 'handler' || kind === 'process') return kind

@@ -1,9 +1,11 @@
 // `queries` shows the status of queries (projections), and rebuilds, pauses and resumes them.
+
 import { SingleBar } from 'cli-progress'
 import { Command } from 'commander'
 import type { QueryStatus } from '../../api/queries-api.ts'
 import { suggesting } from '../../api/suggest.ts'
 import type { ControlClient } from '../../client/control-client.ts'
+import { counted } from '../../core/counted.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { systemClock } from '../../platform/system-clock.ts'
 import { pause } from '../../time/waiting.ts'
@@ -131,7 +133,7 @@ function createQueriesPauseCommand({ io }: CommandContext, action: 'pause' | 're
         const query = await suggesting({ UNKNOWN_QUERY: name }, client.queries[action](name))
         if (flags.json === true) await writeJson(io.stdout, query)
         else if (action === 'resume')
-          await writeLine(io.stdout, `${name} is resumed, ${query.lag} entries behind`)
+          await writeLine(io.stdout, `${name} is resumed, ${counted(query.lag, 'entry', 'entries')} behind`)
         else
           await writeLine(
             io.stdout,

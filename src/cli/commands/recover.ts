@@ -1,8 +1,10 @@
 // `recover` lets the surviving nodes continue after a permanent loss of quorum. It runs offline, warns of data loss and
 // requires confirmation.
+
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import { Command } from 'commander'
+import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { GroupPlan, RecoveryPlan } from '../../features/recovery/index.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
@@ -115,7 +117,7 @@ function formatPlan(io: Io, plan: RecoveryPlan): string {
     'Entries between "known committed" and "last index" are kept, even if they were never acknowledged.\n',
     former === 0
       ? ''
-      : `${paint('red', `For ${former} partitions, only a former replica is left`)}: everything since they moved away from it is lost.\n`,
+      : `${paint('red', `For ${counted(former, 'partition')}, only a former replica is left`)}: everything since they moved away from it is lost.\n`,
     emptyCount === 0
       ? ''
       : `${paint('red', `No replica is left of ${emptyCount} partitions: they lose all their events.`)}\n`,

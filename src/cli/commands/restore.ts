@@ -1,9 +1,11 @@
 // `restore` creates a data directory from a backup, or from an archive as of a point in time.
+
 import { createReadStream } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { Command } from 'commander'
 import type { AggregateKey } from '../../core/command.ts'
+import { counted } from '../../core/counted.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
 import type { ArchivedPoint } from '../../features/archive/restore/read-archive.ts'
@@ -195,7 +197,7 @@ async function printReport(io: Io, directory: string, report: Report): Promise<v
     report
   const paint = createPaint(io, io.stdout)
   const lines = [
-    `${directory} is restored: ${entries} entries, ${events} events of ${commands} commands`,
+    `${directory} is restored: ${counted(entries, 'entry', 'entries')}, ${counted(events, 'event')} of ${counted(commands, 'command')}`,
     `as of    ${describeTime(report)}`,
     `cluster  ${clusterId} (was ${cluster.clusterId})`,
     `hash     ${hash}`,

@@ -1,8 +1,10 @@
 // `stats` shows the statistics of a node or of one aggregate's history.
+
 import { Command } from 'commander'
 import type { AggregateStats, SystemStats } from '../../api/inspection.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { formatCount } from '../queries-table.ts'
@@ -72,11 +74,11 @@ function ofNode(io: Io, { node, store, commands, queries, mesh, quarantined }: S
   const { accepted, replayed, rejected, failed, pending } = commands
   const lines = [
     `node       ${paint('bold', node.name)} ${node.peerId}, up ${node.uptimeSeconds} s, ${inBytes(node.memoryBytes)} of memory`,
-    `store      ${formatCount(store.events)} events in ${formatCount(store.entries)} entries of ${store.partitions} partitions, ${inBytes(store.bytes)}, ${formatCount(store.commits)} commits`,
+    `store      ${formatCount(store.events)} ${store.events === 1 ? 'event' : 'events'} in ${formatCount(store.entries)} ${store.entries === 1 ? 'entry' : 'entries'} of ${counted(store.partitions, 'partition')}, ${inBytes(store.bytes)}, ${formatCount(store.commits)} ${store.commits === 1 ? 'commit' : 'commits'}`,
     `commands   ${formatCount(accepted)} accepted, ${formatCount(rejected)} rejected, ${formatCount(failed)} failed, ${formatCount(replayed)} replayed, ${pending} in flight`,
-    `queries    ${queries.running} of ${queries.total} running, ${formatCount(queries.lagMax)} behind; ${formatCount(queries.answered)} questions answered, ${formatCount(queries.failed)} failed`,
-    `mesh       ${mesh.connected + 1} of ${mesh.members} members reachable; this node leads ${mesh.leads} partitions`,
-    ...(quarantined === 0 ? [] : [paint('red', `quarantine ${quarantined} aggregates`)]),
+    `queries    ${queries.running} of ${queries.total} running, ${formatCount(queries.lagMax)} behind; ${formatCount(queries.answered)} ${queries.answered === 1 ? 'question' : 'questions'} answered, ${formatCount(queries.failed)} failed`,
+    `mesh       ${mesh.connected + 1} of ${counted(mesh.members, 'member')} reachable; this node leads ${counted(mesh.leads, 'partition')}`,
+    ...(quarantined === 0 ? [] : [paint('red', `quarantine ${counted(quarantined, 'aggregate')}`)]),
   ]
   const rows = store.aggregates.map(({ type, aggregates, events, kinds }) => [
     type,

@@ -1,10 +1,12 @@
 // `status` shows the node, its cluster, its queries, handlers and processes, and their problems.
+
 import { Command } from 'commander'
 import { describeKind, describeState, describeWork } from '../../api/describe-calls.ts'
 import { describeProblems } from '../../api/describe-problems.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import type { QueryStatus } from '../../api/queries-api.ts'
 import { buildAdvice } from '../../api/reader-health.ts'
+import { counted } from '../../core/counted.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { levelOf } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
@@ -49,7 +51,7 @@ function formatStatus(io: Io, status: NodeStatus): string {
     formatArchive(status),
     formatKeyCopy(status),
     formatUpgrade(status),
-    `partitions ${cluster.partitions} and the controller, up to ${cluster.replicas} voters each; this node leads ${led.length}; ` +
+    `partitions ${cluster.partitions} and the controller, up to ${counted(cluster.replicas, 'voter')} each; this node leads ${led.length}; ` +
       (leaderless.length === 0
         ? 'all have a leader\n'
         : `${paint('red', `without a leader: ${leaderless.map(({ id }) => id).join(' ')}`)}\n`),
@@ -117,7 +119,9 @@ function formatDisk({ disk }: NodeStatus): string {
   const gibibytes = (bytes: number): string => (bytes / 1024 ** 3).toFixed(1)
   const { freeBytes, totalBytes, daysLeft } = disk
   const left =
-    daysLeft === null || daysLeft > 3650 ? '' : `, full in ${daysLeft} days at the rate of the last week`
+    daysLeft === null || daysLeft > 3650
+      ? ''
+      : `, full in ${counted(daysLeft, 'day')} at the rate of the last week`
   return `disk       ${gibibytes(freeBytes)} of ${gibibytes(totalBytes)} GiB free${left}\n`
 }
 
@@ -132,7 +136,9 @@ function formatArchive({ archive }: NodeStatus): string {
   const progress =
     copying === null ? '' : `, ${Math.floor((100 * copying.done) / copying.total)} % of the rest copied`
   const old =
-    left === undefined ? '' : `; this node has offloaded the events of ${left.entries} old entries to it`
+    left === undefined
+      ? ''
+      : `; this node has offloaded the events of ${counted(left.entries, 'old entry', 'old entries')} to it`
   return `archive    ${location}: ${point}${progress}${old}${problem === null ? '' : `; ${problem}`}\n`
 }
 
@@ -225,7 +231,7 @@ function formatReactions(io: Io, { reactions }: NodeStatus): string {
         name,
         describeKind(reaction),
         state === 'running' ? state : paint('yellow', state),
-        `${partitions} partitions`,
+        counted(partitions, 'partition'),
         String(lag),
         kind === 'process' ? String(timers) : '',
         lastError === null ? '' : `${lastError.message} (${lastError.time})`,

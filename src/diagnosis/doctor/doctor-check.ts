@@ -65,6 +65,4 @@ export const skipped = (name: string, text: string, remedy: string | null = null
 export const replaceDamagedNode =
   'keep the damaged file, and replace the node with an empty one, which copies the history from the other replicas (see docs/replace-node.md). A single node needs a restore (see docs/restore.md)'
 
-export const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? '' : 's'}`
-
 export const textOf = (error: unknown): string => messageOf(error)

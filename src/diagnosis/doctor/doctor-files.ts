@@ -5,6 +5,7 @@ import { type Stats, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
 import { unknownFieldsOf } from '../../api/unknown-fields.ts'
+import { counted } from '../../core/counted.ts'
 import { nonJsonSchemasOfAggregate, nonJsonSchemasOfQuery } from '../../core/non-json-schemas.ts'
 import { diskOf } from '../../platform/disk-space.ts'
 import { isNodeNewEnough, nodeVersionMin } from '../../platform/version.ts'
@@ -13,7 +14,7 @@ import { stemOf } from '../../plugin/plugin-files.ts'
 import { normalizeQuery } from '../../readers/query/define-query.ts'
 import { loadReactions } from '../../readers/reactions/load-reactions.ts'
 import { isNearlyFull } from '../disk.ts'
-import { counted, type DoctorCheck, type DoctorOptions, notOk, ok, skipped, textOf } from './doctor-check.ts'
+import { type DoctorCheck, type DoctorOptions, notOk, ok, skipped, textOf } from './doctor-check.ts'
 
 export function checkNodeVersion(found: string = process.versions.node): DoctorCheck {
   if (isNodeNewEnough(found)) return ok('node.js', `version ${found}`)

@@ -1,5 +1,6 @@
 // The `doctor` checks of the history. They find event kinds that no aggregate defines and, with --deep, replay all
 // aggregates and verify the hash chains.
+
 import { setImmediate as turn } from 'node:timers/promises'
 import { type MisfitDetails, misfitDetailsOf } from '../../aggregates/aggregate-code.ts'
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
@@ -8,6 +9,7 @@ import { readClusterSettings } from '../../cluster/node-settings.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
+import { counted } from '../../core/counted.ts'
 import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import { copyState } from '../../core/own-state.ts'
 import { partitionOf } from '../../core/partition-of.ts'
@@ -19,7 +21,6 @@ import { verifyLog } from '../../store/verify-log.ts'
 import { coverageProblems, uncoveredKinds } from '../history-coverage.ts'
 import { differenceOf } from '../inspection/rebuild-snapshot.ts'
 import {
-  counted,
   type DoctorCheck,
   type DoctorOptions,
   notOk,
@@ -132,7 +133,7 @@ export async function checkChains(
     checks.push(
       ok(
         'hash chains',
-        `${counted(total, 'entry').replace(/entrys$/, 'entries')} of ${counted(ends.size, 'partition')} are intact`,
+        `${counted(total, 'entry', 'entries')} of ${counted(ends.size, 'partition')} are intact`,
       ),
     )
   for (const { partition, index, reason } of broken)
@@ -147,7 +148,7 @@ export async function checkChains(
     checks.push(
       ok(
         'archived events',
-        `the events of ${counted(archived, 'entry').replace(/entrys$/, 'entries')} are offloaded to the archive; check them with \`glyn-node backup verify <archive>\``,
+        `the events of ${counted(archived, 'entry', 'entries')} are offloaded to the archive; check them with \`glyn-node backup verify <archive>\``,
       ),
     )
   const indexes = await checkBlocks(store, options)

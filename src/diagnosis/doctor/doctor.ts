@@ -1,4 +1,5 @@
 // Implements `doctor`, which inspects an installation without changing it, whether or not its node is running.
+
 import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
@@ -10,13 +11,13 @@ import type { ClusterNode } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
 import { readClusterSettings, readRemoval } from '../../cluster/node-settings.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { counted } from '../../core/counted.ts'
 import { hasCode, isGlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { packageVersion } from '../../platform/version.ts'
 import { openStoreReader, type StoreReader } from '../../store/sqlite/open-store-reader.ts'
 import { checkApplication } from './doctor-application.ts'
 import {
-  counted,
   type DoctorCheck,
   type DoctorOptions,
   notOk,
@@ -120,7 +121,7 @@ async function checkCluster(
   const settings = readClusterSettings(store)
   if (settings === undefined) return [skipped('cluster', 'this node has not joined a cluster yet')]
   const { clusterId, topic, scope, partitions, replicas } = settings
-  const text = `${clusterId}, topic ${topic}, scope ${scope}, ${partitions} partitions, up to ${replicas} replicas`
+  const text = `${clusterId}, topic ${topic}, scope ${scope}, ${counted(partitions, 'partition')}, up to ${counted(replicas, 'replica')}`
   const members =
     running !== undefined && !(running instanceof Error)
       ? membersOfStatus(running)

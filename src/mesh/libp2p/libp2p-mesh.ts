@@ -29,7 +29,7 @@ export interface Libp2pMeshInit {
   readonly listen: readonly string[]
   /** Multiaddrs to announce instead of the listen addresses. */
   readonly announce?: readonly string[]
-  /** The contents of a mesh secret file. If omitted, there is no pre-shared key. */
+  /** The contents of a cluster secret file. If omitted, there is no pre-shared key. */
   readonly secret?: Uint8Array
   /** The secret that will replace `secret`. This node can also dial nodes that have only the new one. */
   readonly nextSecret?: Uint8Array

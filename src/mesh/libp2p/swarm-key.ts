@@ -1,4 +1,4 @@
-// The mesh secret: a libp2p pre-shared key, which is 95 bytes of text in three lines.
+// The cluster secret: a libp2p pre-shared key, which is 95 bytes of text in three lines.
 import { randomBytes } from 'node:crypto'
 import { GlynError } from '../../core/errors.ts'
 
@@ -17,7 +17,7 @@ export function parseSwarmKey(bytes: Uint8Array, name: string): Uint8Array {
   const fail = (what: string): never => {
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      `${name} is not a mesh secret: ${what}; allowed: three lines, ${firstLine}, ${secondLine} and 64 hex digits, as keygen writes them`,
+      `${name} is not a cluster secret: ${what}; allowed: three lines, ${firstLine}, ${secondLine} and 64 hex digits, as keygen writes them`,
     )
   }
   if (bytes.length === 0) return fail('it is empty')

@@ -133,7 +133,7 @@ t.test('a rebuilt read model with more parked entries stays incomplete until the
     const node = await restart('a', broken({ ...parking, version: 3 }))
     await t.rejects(count(node), {
       code: 'QUERY_LAGGING',
-      message: /parked 1 entries, while .* replaces has parked 0/,
+      message: /parked 1 entry, while .* replaces has parked 0/,
     })
     await node.queries.dropParked('seen', { all: true })
     t.equal(await count(node), ids.length - 1)

@@ -200,7 +200,7 @@ t.test('a rolling deployment', async t => {
 
   for (const [release, problem] of [
     ['throwing', /query orders: its new version is stalled: .*cannot read an old order/],
-    ['parking', /query orders: its new version cannot take over: it has parked 1 entries/],
+    ['parking', /query orders: its new version cannot take over: it has parked 1 entry/],
   ] as const)
     await t.test(`a ${release} query stops the rollout, and a rollback needs no rebuild`, async t => {
       const before = await summaryOn('a')

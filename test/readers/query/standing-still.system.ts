@@ -81,7 +81,7 @@ t.test('a thread that says nothing more is started again, and sees what it has m
   t.equal(runners.length, 2)
   t.match(
     lines.join('\n'),
-    /query sum: it was stalled for 60000 ms with a lag of 1 entries, while the log grew; its thread restarts/,
+    /query sum: it was stalled for 60000 ms with a lag of 1 entry, while the log grew; its thread restarts/,
   )
   t.match(supervisor.status(), { state: 'retrying', lag: 1, lastError: { message: /^it was stalled/ } })
   open()

@@ -1,6 +1,8 @@
 // Decides when a new read model is complete. Until then it is marked as building, and answers only callers that accept
 // a partial answer.
+
 import type { Clock } from '../../../core/clock.ts'
+import { counted } from '../../../core/counted.ts'
 import { messageOf } from '../../../core/errors.ts'
 import { pause } from '../../../time/waiting.ts'
 import type { EventSource, IncompleteReadModel } from '../query.ts'
@@ -101,7 +103,7 @@ export class QueryCompletion {
 
   /** Explains `hasTooManyParked`. */
   describeParked(): string {
-    return `it has parked ${this.#init.parked().failed} entries, while the read model that it replaces has parked ${this.parkedAllowed()}`
+    return `it has parked ${counted(this.#init.parked().failed, 'entry', 'entries')}, while the read model that it replaces has parked ${this.parkedAllowed()}`
   }
 
   /** Returns null if the read model is complete. */

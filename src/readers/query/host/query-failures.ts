@@ -1,6 +1,8 @@
 // Handles failures of a running query: its code throws, hangs, crashes the thread, or stalls. In response, a partition
 // is retried, an entry is parked, or the thread is restarted or stopped.
+
 import type { Cancel, Clock } from '../../../core/clock.ts'
+import { counted } from '../../../core/counted.ts'
 import { GlynError } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import type { ErrorMemory, ErrorText, LastError } from '../../../plugin/error-text.ts'
@@ -96,7 +98,7 @@ class Failures implements QueryFailures {
       isLagging: () => progress.lag() > 0 && !init.isIdle(),
       isBusy: () => this.#begun.size > 0 || this.#isWaitingToRetry(),
       onStall: () => {
-        const text = `it was stalled for ${stallMsMax} ms with a lag of ${progress.lag()} entries, while the log grew`
+        const text = `it was stalled for ${stallMsMax} ms with a lag of ${counted(progress.lag(), 'entry', 'entries')}, while the log grew`
         this.crashed({ message: text, stack: null })
       },
     })

@@ -1,5 +1,6 @@
 // Derives the status of a query and the reason why it is stalled. Status, problems, `explain`, `forget` and the errors
 // of waiting requests all use this file. README.md lists the states.
+import { counted } from '../../../core/counted.ts'
 import { archiveWaitAdvice, isArchiveWait } from '../../../core/history-offloaded.ts'
 import type { ErrorMemory, LastError } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
@@ -124,7 +125,10 @@ export function describeQueryStall({ name, state, reason, lag, building }: Query
         'correct its code, or fix what it depends on; it then continues from its checkpoint',
       )
     case 'paused':
-      return is(`is paused, with a lag of ${lag} entries`, `glyn-node queries resume ${name}`)
+      return is(
+        `is paused, with a lag of ${counted(lag, 'entry', 'entries')}`,
+        `glyn-node queries resume ${name}`,
+      )
     default:
       return null
   }
