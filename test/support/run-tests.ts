@@ -3,6 +3,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { sharedInstallation } from '../manual/support/installation.ts'
 import { buildQuickPackage } from './build-package.ts'
 import { bundlePackages } from './bundle-packages.ts'
 import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.ts'
@@ -22,8 +23,11 @@ if (/@tapjs\/(typescript|mock)"/.test(readFileSync(generated, 'utf8'))) {
 }
 
 const built = join(checkout, '.tap/package')
-await buildQuickPackage(built)
-await bundlePackages(fileURLToPath(bundles))
+const [installation] = await Promise.all([
+  files.some(usesInstallation) ? sharedInstallation() : undefined,
+  buildQuickPackage(built),
+  bundlePackages(fileURLToPath(bundles)),
+])
 
 const testProcess = `--import=${new URL('./test-process.ts', import.meta.url)}`
 const tap = spawn('tap', [...flags, ...writeEntries(files)], {
@@ -33,6 +37,7 @@ const tap = spawn('tap', [...flags, ...writeEntries(files)], {
   env: {
     ...process.env,
     PACKAGE_UNDER_TEST: built,
+    INSTALLATION_UNDER_TEST: installation?.folder,
     NODE_COMPILE_CACHE: join(checkout, '.tap/compile-cache'),
     NODE_OPTIONS: [process.env['NODE_OPTIONS'], testProcess].filter(option => option !== undefined).join(' '),
   },
@@ -62,6 +67,14 @@ function chooseFiles(choices: readonly string[]): string[] {
     return process.exit(2)
   })
   return [...new Set(chosen)]
+}
+
+/** Packing and installing take about a minute, so `npm test` and most single files do without. */
+function usesInstallation(file: string): boolean {
+  return (
+    suite === 'system' &&
+    /support\/(installation|project)\.ts'/.test(readFileSync(join(checkout, file), 'utf8'))
+  )
 }
 
 /** Writes one program for each group of files that share a process, and returns everything that tap has to run. */
