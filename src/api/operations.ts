@@ -3,9 +3,13 @@ import { aggregateOperations } from './aggregate-operations.ts'
 import { archiveOperations } from './archive-operations.ts'
 import { clusterOperations } from './cluster-operations.ts'
 import { consumerOperations, handlerOperations } from './consumer-operations.ts'
+import { erasureOperations } from './erasure-operations.ts'
+import { eventOperations } from './event-operations.ts'
 import { failureOperations } from './failure-operations.ts'
 import { leftBehindOperations } from './left-behind-operations.ts'
+import { messageOperations } from './message-operations.ts'
 import type { NodeApi } from './node-api.ts'
+import { nodeOperations } from './node-operations.ts'
 import { argumentsOf, type Call, type MemberMethod, type Operation } from './operation.ts'
 import { processOperations } from './process-operations.ts'
 import { projectionOperations } from './projection-operations.ts'
@@ -26,7 +30,11 @@ const all = {
   ...projectionOperations,
   ...failureOperations,
   ...storyOperations,
+  ...eventOperations,
+  ...messageOperations,
   ...clusterOperations,
+  ...erasureOperations,
+  ...nodeOperations,
   ...archiveOperations,
   ...tokenOperations,
   ...ticketOperations,

@@ -768,7 +768,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 100,
     changes: [
       {
-        file: 'src/pubsub/feed.ts',
+        file: 'src/pubsub/recent-entries.ts',
         find: 'if (last !== undefined && entry.index !== last.index + 1) {',
         replace: 'if (Number.isNaN(entry.index)) {',
       },

@@ -29,11 +29,12 @@ import {
   type QueryLifecycle,
 } from './host/query-lifecycle.ts'
 import { openQueryNotes } from './host/query-notes.ts'
-import { type BatchTracing, createQuerySupervisor } from './host/query-supervisor.ts'
+import { createQuerySupervisor } from './host/query-supervisor.ts'
 import type { Disk } from './host/query-version.ts'
 import { createReadModelSweeper } from './host/read-model-sweeper.ts'
 import { type SpawnRunner, spawnInline, spawnInThread } from './host/spawn-runner.ts'
 import { openCodeStore } from './host/stored-code.ts'
+import type { BatchTracing } from './host/supervisor-types.ts'
 import type { QueryPlugin } from './load-queries.ts'
 import type { EventSource, QueryStatus } from './query.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'

@@ -2,10 +2,8 @@
 import t from 'tap'
 import type { ThreadEvents } from '../../../src/plugin/start-thread.ts'
 import { createStartTurns } from '../../../src/plugin/start-turns.ts'
-import {
-  createQuerySupervisor,
-  type QuerySupervisor,
-} from '../../../src/readers/query/host/query-supervisor.ts'
+import { createQuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
+import type { QuerySupervisor } from '../../../src/readers/query/host/supervisor-types.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import type { FromRunner, ToRunner } from '../../../src/readers/query/runner-messages.ts'
 import { createHeadHistory } from '../../../src/time/head-history.ts'

@@ -12,9 +12,9 @@ import type { QueryStatus } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import { whyRebuilt } from '../rebuild-rule.ts'
 import { type AskOptions, isOperation } from './ask-queue.ts'
-import type { QuerySupervisor } from './query-supervisor.ts'
 import { buildStatus, canContinue, type Disk, isOnDisk, isSame, type QueryVersion } from './query-version.ts'
 import type { CodeStore, StoredVersion } from './stored-code.ts'
+import type { QuerySupervisor } from './supervisor-types.ts'
 import { createVersionSwap } from './version-swap.ts'
 
 export interface QueryLifecycleInit {

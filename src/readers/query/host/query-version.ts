@@ -3,7 +3,7 @@
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryBuild } from '../query.ts'
 import { whyRebuilt } from '../rebuild-rule.ts'
-import type { QuerySupervisor } from './query-supervisor.ts'
+import type { QuerySupervisor } from './supervisor-types.ts'
 
 export interface QueryVersion {
   readonly supervisor: QuerySupervisor

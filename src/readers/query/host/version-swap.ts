@@ -2,7 +2,7 @@
 import type { Clock } from '../../../core/clock.ts'
 import { within } from '../../../time/waiting.ts'
 import type { QueryLimits } from '../query-limits.ts'
-import type { QuerySupervisor } from './query-supervisor.ts'
+import type { QuerySupervisor } from './supervisor-types.ts'
 
 /** The failure reason for a question that the old version started but did not answer in time. */
 const replaced = 'a new version has replaced it; retry the call'

@@ -1,0 +1,263 @@
+// Handles the reports of a query version's runner, from loading its code and opening its read model to its exit.
+import type { Cancel } from '../../../core/clock.ts'
+import { fromErrorBody } from '../../../core/errors.ts'
+import { noOrder } from '../../../core/event-order.ts'
+import { type ErrorMemory, toErrorText } from '../../../plugin/error-text.ts'
+import type { PluginThread } from '../../../plugin/plugin-thread.ts'
+import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import type { ParkedCounts } from '../thread/parked-entries.ts'
+import type { AskQueue } from './ask-queue.ts'
+import type { HeadsToSend } from './heads-to-send.ts'
+import type { MessageQueue } from './message-queue.ts'
+import type { QueryCompletion } from './query-completion.ts'
+import type { QueryFailures } from './query-failures.ts'
+import type { QueryHolds } from './query-holds.ts'
+import type { QueryIdentity } from './query-identity.ts'
+import type { QueryProgress } from './query-progress.ts'
+import { type ReadRequest, serveRead } from './serve-read.ts'
+import type { SupervisorInit } from './supervisor-types.ts'
+
+/** The parts of a supervisor that the reports update. */
+export interface SupervisorParts {
+  readonly identity: QueryIdentity
+  readonly completion: QueryCompletion
+  readonly progress: QueryProgress
+  readonly lastError: ErrorMemory
+  readonly asks: AskQueue
+  readonly messages: MessageQueue
+  readonly heads: HeadsToSend
+  readonly holds: QueryHolds
+  readonly thread: PluginThread<ToRunner>
+  readonly failures: QueryFailures
+  /** Stops the runner, because the query cannot run for a reason outside its code. */
+  fail(message: string): void
+  /** Called when the read model has opened. */
+  onOpened(): void
+}
+
+/** The reports after which the answers of a query may differ. */
+const revisingMessages: ReadonlySet<FromRunner['type']> = new Set([
+  'opened',
+  'progress',
+  'parked',
+  'message-done',
+])
+
+export class RunnerReports {
+  readonly #init: SupervisorInit
+  readonly #parts: SupervisorParts
+  // The supervisor exposes these fields. Only this class writes them.
+  revision: symbol = Symbol()
+  hasNext = false
+  isTruncated = false
+  parked: ParkedCounts = { failed: 0, held: 0 }
+  /** Cancels the timer that limits how long questions wait for the initial catch-up. */
+  #cancelFirst: Cancel | undefined
+
+  constructor(init: SupervisorInit, parts: SupervisorParts) {
+    this.#init = init
+    this.#parts = parts
+  }
+
+  receive(message: FromRunner): void {
+    const { identity, completion, progress, lastError, asks, messages, heads, holds, thread, failures } =
+      this.#parts
+    if (revisingMessages.has(message.type)) this.revision = Symbol()
+    switch (message.type) {
+      case 'loaded':
+        this.#onLoaded(message)
+        return
+      case 'load-failed':
+        if (message.code !== undefined) identity.learnParts(message.code.parts)
+        thread.failToLoad(message.error)
+        return
+      case 'opened':
+        this.#onOpened(message)
+        return
+      case 'begin':
+        if (message.ask !== null) asks.begin(message.ask)
+        failures.begin(message)
+        return
+      case 'end':
+        failures.end(message.work)
+        return
+      case 'read':
+      case 'read-cuts':
+        void thread.postResult(ended => this.#read(message, ended))
+        return
+      case 'progress':
+        progress.move(message)
+        this.parked = message.parked ?? this.parked
+        if (message.traces !== undefined) {
+          const { partition, events } = message
+          this.#init.tracing?.batch({ ...message.traces, query: identity.name, partition, events })
+        }
+        failures.progressed(message.partition, message.index)
+        thread.forgetCrashes()
+        completion.check()
+        asks.maybeSend()
+        this.#init.onChange()
+        return
+      case 'held':
+        thread.endTurn()
+        holds.settle()
+        return
+      case 'parked':
+        this.parked = message.counts
+        if (message.note !== null) this.#log('error', message.note)
+        completion.check()
+        this.#init.onChange()
+        return
+      case 'mark-failed':
+        this.#log('warn', `its read model cannot be marked as complete: ${message.error.message}`)
+        return
+      case 'failed':
+        failures.failed(message)
+        return
+      case 'idle':
+        thread.endTurn()
+        if (heads.becomeIdle() && message.isEarly !== true) {
+          progress.catchUp()
+          this.#takeQuestions()
+        }
+        this.#init.onChange()
+        return
+      case 'message-done':
+        messages.settle(message)
+        if (message.error !== null) lastError.remember(message.error)
+        this.#init.onChange()
+        return
+      case 'answer':
+        asks.settle(message.id, message)
+        return
+      case 'answer-deferred':
+        asks.defer(message.id)
+        return
+      case 'answer-failed':
+        asks.settle(message.id, { error: fromErrorBody(message.error) })
+        return
+    }
+  }
+
+  #onLoaded(message: Extract<FromRunner, { type: 'loaded' }>): void {
+    const { identity, asks, messages, thread, failures } = this.#parts
+    const { limits, source, history, mayReadLog } = this.#init
+    identity.learn(message)
+    if (message.reads.order === 'cluster' && source.readCuts === undefined) {
+      this.#parts.fail(noOrder)
+      return
+    }
+    let paths: ReturnType<SupervisorInit['claim']>
+    try {
+      paths = this.#init.claim(message)
+    } catch (error) {
+      this.#parts.fail(toErrorText(error).message)
+      return
+    }
+    failures.setPolicy(message)
+    asks.setQuestions(message.name, message.questions)
+    messages.setWanted(message.takesMessages)
+    thread.expectOpen(limits.openMsMax, 'did not open its read model')
+    const { localLog } = source
+    thread.post({
+      type: 'open',
+      ...paths,
+      contentHash: identity.contentHash,
+      linkedHash: identity.linkedHash,
+      history,
+      parkedAlongside: this.#init.parkedAlongside(),
+      localLog:
+        localLog === null || !mayReadLog
+          ? null
+          : { path: localLog.path, readerModule: localLog.readerModule },
+      batchEventsMax: limits.batchEventsMax,
+      isTracing: this.#init.tracing?.isOn() === true,
+      resting: failures.backingOff(),
+      suspects: failures.suspects(),
+      batchMs: limits.batchMs,
+      parkedMax: limits.parkedMax,
+      answerBytesMax: limits.answerBytesMax,
+      cacheBytes: Math.round(
+        Math.min(limits.cacheBytesPerQueryMax, limits.cacheBytesMax / this.#init.count()),
+      ),
+    })
+  }
+
+  #onOpened({ positions, note, parked, hasNext, mark }: Extract<FromRunner, { type: 'opened' }>): void {
+    const { identity, completion, progress, asks, messages, heads, holds, thread, failures } = this.#parts
+    this.hasNext = hasNext
+    this.parked = parked
+    if (note === null) this.#init.log.debug(identity.fields(), `${identity.label()} runs`)
+    else this.#log('warn', note)
+    const before = progress.positions
+    progress.open(positions)
+    completion.open(mark)
+    thread.becomeOpen()
+    identity.trustCode()
+    const { source } = this.#init
+    if (source.onTruncated !== undefined)
+      for (const [partition, head] of source.heads()) this.truncated(partition, head)
+    failures.resume(before)
+    if (holds.isHeld()) thread.post({ type: 'hold' })
+    heads.open()
+    // A version that has just taken over was held for the swap. Release it after sending the heads, or it would report
+    // that it has caught up.
+    if (!holds.isHeld()) thread.post({ type: 'release' })
+    if (identity.isServing) completion.start()
+    else asks.maybeSend()
+    // The first answer after a restart should include the events that were missed. The wait is limited, because there
+    // may be many.
+    if (holds.isHeld()) this.#takeQuestions()
+    else
+      this.#cancelFirst = this.#init.clock.after(this.#init.limits.firstLookMs, () => this.#takeQuestions())
+    messages.open()
+    this.#parts.onOpened()
+    this.#init.onChange()
+  }
+
+  /** Reports that the store lost the entries of a partition after this index. */
+  truncated(partition: number, keptIndex: number): void {
+    if (this.#parts.progress.indexOf(partition) > keptIndex) this.#truncate()
+  }
+
+  /** Starts sending questions, once the query has caught up or the initial wait has expired. */
+  #takeQuestions(): void {
+    this.#cancelFirst?.()
+    this.#cancelFirst = undefined
+    if (this.#parts.identity.isServing && this.#parts.thread.phase === 'open') this.#parts.asks.open()
+  }
+
+  #truncate(): void {
+    if (this.isTruncated) return
+    this.isTruncated = true
+    const message =
+      'the store has lost events that the query had processed; the read model is rebuilt from the first event'
+    this.#parts.lastError.remember({ message, stack: null })
+    this.#log('error', message)
+    this.#init.onChange()
+  }
+
+  /** Cleans up when the thread has exited or was asked to exit. */
+  down(): void {
+    const { identity, completion, messages, heads, holds, thread, failures } = this.#parts
+    this.revision = Symbol()
+    this.#cancelFirst?.()
+    this.#cancelFirst = undefined
+    if (thread.phase === 'failed') identity.forgetUntrusted()
+    completion.stop()
+    messages.close()
+    holds.settle()
+    failures.pause()
+    heads.close()
+  }
+
+  #read(request: ReadRequest, ended: AbortSignal): Promise<ToRunner | null> {
+    const { source, clock, limits } = this.#init
+    const onTruncated = (): void => this.#truncate()
+    return serveRead({ source, clock, readMsMax: limits.readMsMax, ended, onTruncated }, request)
+  }
+
+  #log(level: 'warn' | 'error', note: string): void {
+    this.#init.log[level](this.#parts.identity.fields(), `${this.#parts.identity.label()}: ${note}`)
+  }
+}

@@ -1,0 +1,135 @@
+// What the supervisor of a query version needs from its host, and what it offers.
+import type { Clock } from '../../../core/clock.ts'
+import type { Log } from '../../../core/log.ts'
+import type { QueryMessage } from '../../../core/query-message.ts'
+import type { PluginThreadInit } from '../../../plugin/plugin-thread.ts'
+import type { HeadHistory } from '../../../time/head-history.ts'
+import type { QueryNames, QueryReads } from '../define-query.ts'
+import type { EventSource } from '../query.ts'
+import type { QueryLimits } from '../query-limits.ts'
+import type { BatchTraces, FromRunner, ToRunner } from '../runner-messages.ts'
+import type { ReadModelPaths } from '../thread/read-model-files.ts'
+import type { AskOptions, AskQueue } from './ask-queue.ts'
+import type { QueryCompletion } from './query-completion.ts'
+import type { QueryFailures } from './query-failures.ts'
+import type { HoldReason } from './query-holds.ts'
+import type { CodeParts, QueryIdentity } from './query-identity.ts'
+import type { SpawnRunner } from './spawn-runner.ts'
+import type { VersionStatus } from './version-status.ts'
+
+/** Receives the batches whose events belong to traces. */
+export interface BatchTracing {
+  isOn(): boolean
+  batch(
+    batch: BatchTraces & { readonly query: string; readonly partition: number; readonly events: number },
+  ): void
+}
+
+export interface SupervisorInit {
+  /** A provisional name for status and logs, used until the file is loaded. */
+  readonly name: string
+  readonly file: string | null
+  /**
+   * The hash of a definition passed in code. The hash of a file covers its imports, so it is known only after loading.
+   */
+  readonly contentHash: string
+  readonly history: string
+  readonly spawn: SpawnRunner
+  /** See {@link PluginThreadInit}. */
+  readonly turns: PluginThreadInit<ToRunner, FromRunner>['turns']
+  /** False for inline runners, which read through the host. */
+  readonly mayReadLog: boolean
+  /** The number of queries on this node. */
+  count(): number
+  /** Returns the paths of the read model for these names. Throws if another query has one of them. */
+  claim(names: QueryNames): Pick<ReadModelPaths, 'path'> & { readonly nextPath: string | null }
+  /** False while this version is being built alongside the serving one. It accepts no questions then. */
+  readonly isServing: boolean
+  /** The number of parked entries in the read model that this one is built alongside, or null if there is none. */
+  parkedAlongside(): number | null
+  /** Called when any state that {@link QuerySupervisor} exposes has changed. */
+  onChange(): void
+  readonly source: EventSource
+  readonly headHistory: HeadHistory
+  readonly tracing?: BatchTracing | undefined
+  readonly clock: Clock
+  readonly log: Log
+  readonly limits: QueryLimits
+}
+
+export interface QuerySupervisor extends QueryNames {
+  /** Resolves when the first load of the query has succeeded or failed. */
+  start(): Promise<void>
+  /** Returns the answer as UTF-8 JSON. */
+  ask(
+    question: string,
+    parameters: Readonly<Record<string, unknown>>,
+    options: AskOptions,
+  ): Promise<Uint8Array>
+  /** See {@link HeadsToSend.catchUp}. */
+  catchUp(): Promise<void> | undefined
+  status(): VersionStatus
+  /** Changes whenever the read model may have changed, and when the runner exits. No two versions share a revision. */
+  readonly revision: symbol
+  readonly version: number
+  /** Null until the query is loaded. */
+  readonly reads: QueryReads | null
+  /** The hex SHA-256 hash of the code that was loaded last. */
+  readonly contentHash: string
+  /** The hash of the linked parts of the code. */
+  readonly linkedHash: string
+  /** The files that were loaded, up to the failure if loading failed. Empty if unknown. */
+  parts(): CodeParts
+  /** Whether a thread has loaded the code, or can be restarted with the kept copy. */
+  isLoaded(): boolean
+  /** Whether the read model is open. */
+  isOpen(): boolean
+  /** Whether the read model is complete, and what it is waiting for if it is not. */
+  readonly completion: QueryCompletion
+  /** Whether this version has caught up, or nearly so, and has neither failures nor too many parked entries. */
+  isCaughtUp(): boolean
+  /** Whether this version has reached the positions of the other one. */
+  hasReached(other: QuerySupervisor): boolean
+  positions(): ReadonlyMap<number, number>
+  /** The partitions in which this version is failing. */
+  failing(): ReturnType<QueryFailures['failing']>
+  skipBackoff(partition: number, action: 'retry' | 'park'): boolean
+  /** Whether this version has processed events that the store has since lost. Only a rebuild fixes that. */
+  readonly isTruncated: boolean
+  /** Whether a rebuild of the same version was in progress when the node exited. */
+  readonly hasNext: boolean
+  /** Stops starting batches for this reason, but keeps answering. Resolves when no batch is in progress. */
+  hold(why: HoldReason): Promise<void>
+  release(why: HoldReason): void
+  /** Accepts questions from now on. They wait until the read model is open. */
+  serve(): void
+  readonly identity: QueryIdentity
+  /** Adopts the names and files of another version that has the same code. */
+  follow(other: QuerySupervisor): void
+  /**
+   * Moves the read model to the path that `claim` now returns, and starts answering. Call it after `serve`. Resolves
+   * when the move has succeeded or failed.
+   */
+  takeOver(): Promise<void>
+  /** Transfers the waiting requests to the other version. */
+  handOver(to: QuerySupervisor): void
+  accept(queue: AskQueue): void
+  whenAnswered(): Promise<void>
+  /** Retries a failed load now. */
+  retryNow(): void
+  /**
+   * Stops the runner, because the query cannot run for a reason outside its code. It is retried after the long backoff.
+   */
+  fail(message: string): void
+  /** Call this when the heads have advanced. */
+  advance(): void
+  /** Reports that the store lost the entries of a partition after this index. */
+  truncated(partition: number, keptIndex: number): void
+  /** Delivers a message to `onMessage`. The message is dropped and counted if the query cannot accept it now. */
+  deliver(message: QueryMessage): void
+  /**
+   * Unanswered questions fail with UNAVAILABLE and `why`, or with SHUTTING_DOWN if `why` is omitted because the node is
+   * stopping.
+   */
+  close(why?: string): Promise<void>
+}
