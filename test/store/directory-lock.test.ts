@@ -1,3 +1,4 @@
+// Runs in its own process: one test needs SQLite not to be loaded yet.
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

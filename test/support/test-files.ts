@@ -1,6 +1,6 @@
 // Finds the test files of `npm test` and `npm run test:system`, and decides which of them share a process.
 import { readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 
 export const checkout = join(import.meta.dirname, '../..')
 
@@ -8,6 +8,20 @@ export const checkout = join(import.meta.dirname, '../..')
 export const systemParts = { real: '.system.ts', long: '.long.ts', edge: '.edge.ts' } as const
 
 const ownProcess = /^\/\/ Runs in its own process: /m
+
+/**
+ * The folders whose files share a process. The first match counts. Each process spends seconds on loading and compiling
+ * the source, so there are few.
+ */
+const groups: Readonly<Record<string, readonly string[]>> = {
+  interfaces: ['cli', 'client', 'server'],
+  backups: ['features/archive', 'features/backup', 'features/export', 'features/recovery'],
+  features: ['features'],
+  readers: ['diagnosis', 'plugin', 'pubsub', 'readers'],
+  simulator: ['sim', 'testing'],
+  cluster: ['cluster', 'mesh', 'node', 'registry'],
+  storage: ['aggregates', 'properties', 'raft', 'replication', 'store'],
+}
 
 /** Returns paths relative to the checkout, sorted. */
 export function findTestFiles(ending: string): string[] {
@@ -17,16 +31,19 @@ export function findTestFiles(ending: string): string[] {
     .sort()
 }
 
-/** The `.test.ts` files of a folder share a process. All other files run alone. */
+/** The `.test.ts` files of a group share a process. All other files run alone. */
 export function groupFiles(files: readonly string[]): { alone: string[]; shared: Map<string, string[]> } {
   const isAlone = (file: string): boolean =>
     !file.endsWith('.test.ts') || ownProcess.test(readFileSync(join(checkout, file), 'utf8'))
-  const folderOf = (file: string): string => dirname(file).split('/').slice(1, 3).join('-')
+  const groupOf = (file: string): string =>
+    Object.entries(groups).find(([, folders]) =>
+      folders.some(folder => file.startsWith(`test/${folder}/`)),
+    )?.[0] ?? 'others'
   return {
     alone: files.filter(isAlone),
     shared: Map.groupBy(
       files.filter(file => !isAlone(file)),
-      folderOf,
+      groupOf,
     ),
   }
 }

@@ -1,4 +1,4 @@
-// The compiler checks the events, reads and commands of activities. `types.test.ts` compiles this file.
+// The compiler checks the events, reads and commands of activities. `types.system.ts` compiles this file.
 import {
   type AnyActivity,
   type Command,

@@ -1,4 +1,4 @@
-// What must compile, and what must not, of defineAggregate. `types.test.ts` compiles it.
+// What must compile, and what must not, of defineAggregate. `types.system.ts` compiles it.
 import {
   type AnyAggregate,
   type CodeOf,

@@ -1,4 +1,4 @@
-// What must compile, and what must not, of calls by definition. `types.test.ts` compiles it.
+// What must compile, and what must not, of calls by definition. `types.system.ts` compiles it.
 import {
   defineAnswer,
   defineQuery,

@@ -1,4 +1,4 @@
-// `glyn-node/client` types its calls from definitions that are imported only as types. `types.test.ts` compiles this file.
+// `glyn-node/client` types its calls from definitions that are imported only as types. `types.system.ts` compiles this file.
 import { aggregateNamed, createClient, queryNamed } from 'glyn-node/client'
 import type bankAccount from '../../config/aggregates/bank-account.ts'
 import type { BankAccount } from '../../config/aggregates/bank-account.ts'

@@ -1,4 +1,4 @@
-// Everyday mistakes do not compile, and the correct programs next to them do. `types.test.ts` compiles this file.
+// Everyday mistakes do not compile, and the correct programs next to them do. `types.system.ts` compiles this file.
 import {
   type AnyProcess,
   type Command,

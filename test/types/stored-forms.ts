@@ -1,4 +1,4 @@
-// The types of event data and process state are those of the values that arrive. `types.test.ts` compiles this file.
+// The types of event data and process state are those of the values that arrive. `types.system.ts` compiles this file.
 import {
   type Aggregate,
   type AnyAggregate,

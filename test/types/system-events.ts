@@ -1,4 +1,4 @@
-// The event types of a reader include the events that glyn-node adds. `types.test.ts` compiles this file.
+// The event types of a reader include the events that glyn-node adds. `types.system.ts` compiles this file.
 import {
   type Aggregate,
   type AnyHandler,

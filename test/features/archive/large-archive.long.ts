@@ -1,4 +1,4 @@
-// Archives with many objects, at full size. archive-names.test.ts and archive-locations.test.ts run smaller ones.
+// Archives with many objects, at full size. archive-names.test.ts and archive-locations.long.ts run smaller ones.
 import t from 'tap'
 import {
   gapsIn,

@@ -16,7 +16,7 @@ import { testConformance } from './conformance.ts'
 import { batchOf, type Chain, createChain } from './entries.ts'
 import { allowBlocks, openPackedStore, packAll } from './packed-store.ts'
 
-// `sqlite-tail.test.ts` has histories that lie in blocks, in the log and in the tail.
+// `sqlite-tail.long.ts` has histories that lie in blocks, in the log and in the tail.
 t.test('with a block for each entry, the SQLite store keeps the promises of a local store', t =>
   testConformance(t, {
     async open(t) {
