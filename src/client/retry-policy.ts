@@ -84,7 +84,7 @@ async function hedging<Result>(
         ...policy,
         clock,
         ...options,
-        timeoutMs: Math.max(1, beganMs + options.timeoutMs - clock.now()),
+        timeoutMs: isSecond ? Math.max(1, beganMs + options.timeoutMs - clock.now()) : options.timeoutMs,
         signal: ending.signal,
       },
     )

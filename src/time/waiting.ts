@@ -265,7 +265,8 @@ export async function retrying<Result>(
   let isRetry = false
   let before: GlynError | undefined
   for (let attempt = 1; ; attempt += 1) {
-    const leftMs = Math.max(1, Math.ceil(deadline - clock.now()))
+    // The first attempt gets the exact timeout, because error messages quote it to the caller.
+    const leftMs = Math.max(1, Math.ceil(attempt === 1 ? options.timeoutMs : deadline - clock.now()))
     try {
       return await act({ timeoutMs: Math.min(leftMs, attemptMsMax), isRetry })
     } catch (error) {

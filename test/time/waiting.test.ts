@@ -225,6 +225,14 @@ t.test('after an attempt that may have arrived, all later ones are retries', asy
   ])
 })
 
+t.test('the first attempt gets the whole timeout, even if the process stalls before it', async t => {
+  const clock = createManualClock()
+  let nowMs = 0
+  const { made, result } = attempts({ ...clock, now: () => (nowMs += 2) }, [])
+  await result
+  t.match(made, [{ timeoutMs: 1000 }])
+})
+
 t.test('a last attempt that had hardly any time does not hide the reason', async t => {
   const noMajority = new GlynError('UNAVAILABLE', 'no majority')
   const late = new GlynError('TIMEOUT', 'no answer')
