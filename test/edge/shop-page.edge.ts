@@ -110,6 +110,7 @@ async function checkDrawn(t: Test, expected: readonly string[]): Promise<void> {
 }
 
 t.test('two pages show a seat that a third has taken, and only its customer has the ticket', async t => {
+  await operator.query('seats', 'map', { show: 'hamlet' }, { after: 'now', timeoutMs: soonMs })
   // From now on the seat map of the voter lags, so that it has an older answer to offer.
   await operator.queries.pause('seats')
   await hold(eve, 'A1')
@@ -169,7 +170,8 @@ t.test('a page follows one aggregate with an events ticket, but only from a list
     read(await openPage(`http://localhost:${port}/api/cards`)),
     /--http-ticket-origin|did not answer/,
   )
-  t.match(voter.log(), `--http-ticket-origin http://localhost:${port}`, 'the node logs the flag to add')
+  const flag = `--http-ticket-origin http://localhost:${port}`
+  await eventually(async () => voter.log().includes(flag), 'the node logs the flag to add')
 })
 
 t.test("a customer's ticket cannot read the tickets of another, whatever the page changes", async t => {

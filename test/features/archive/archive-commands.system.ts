@@ -8,7 +8,7 @@ import { eventually } from '../../support/eventually.ts'
 import { runCli } from '../../support/memory-io.ts'
 import { serveNode } from '../backup/served-node.ts'
 
-t.test('a user starts a node with an archive, and restores it', { timeout: 120_000 }, async t => {
+t.test('a user starts a node with an archive, and restores it', { timeout: 240_000 }, async t => {
   const folder = directoryOf(t)
   const place = join(folder, 'archive')
   const archive = pathToFileURL(place).href
@@ -18,11 +18,11 @@ t.test('a user starts a node with an archive, and restores it', { timeout: 120_0
   await add('a')
   const added = new Date().toISOString()
   const complete = async () => (await node.status()).archive?.completeUntil ?? ''
-  await eventually(async () => (await complete()) > added, 'it is copied', 20_000)
+  await eventually(async () => (await complete()) > added, 'it is copied')
   const before = new Date().toISOString()
   await add('b')
   const after = new Date().toISOString()
-  await eventually(async () => (await complete()) > after, 'the rest, too', 20_000)
+  await eventually(async () => (await complete()) > after, 'the rest, too')
   t.match(
     (await runCli(folder, ['status', '--data-dir', 'data'])).out,
     /^archive {4}file:.*: restore point of /m,

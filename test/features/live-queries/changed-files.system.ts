@@ -47,6 +47,7 @@ t.test('a watch follows new code, and ends when its question or its query is gon
   await untilAll(20)
   await pay()
   await untilAll(30)
+  await eventually(() => totals.every(({ isOver }) => isOver), 'the watches of the removed question end')
   for (const { error } of totals) t.match(error, { code: 'UNKNOWN_QUESTION' })
 
   rmSync(file)

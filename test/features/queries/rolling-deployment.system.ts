@@ -222,6 +222,11 @@ t.test('a rolling deployment', async t => {
     await untilReady('c')
     writeFileSync(holdFile, '')
     await restart('a', 'added')
+    // A start waits only three seconds for queries, and a query that is still loading reports no progress.
+    await eventually(async () => {
+      const queries = await (await get('a', '/v1/queries')).json()
+      return queries.some(({ name, incomplete }) => name === 'added' && incomplete !== undefined)
+    }, 'the new query is being built')
     const path = '/v1/queries/added/summary'
     const refused = await get('a', `${path}?timeoutMs=300`)
     t.match(await refused.json(), {

@@ -47,9 +47,11 @@ t.test('a query whose file is gone keeps what has ended, for as long as its read
   place.write({ 'queries/revenue.ts': revenue("'order'") })
   const node = await place.start({ aggregates: [orderKeptFor('0s')], partitions: 1 })
   await loaded(node)
-  await tell(node, 'order', 'o1', 'Delivered')
   await tell(node, 'order', 'o2', 'Placed')
   rmSync(join(place.folder, 'config', 'queries', 'revenue.ts'))
+  // A query that still runs would handle the end of the order, and the order would then be removed.
+  await eventually(async () => (await node.queries.list()).length === 0, 'the query has stopped')
+  await tell(node, 'order', 'o1', 'Delivered')
   t.match(await whyItStays(node, 'order', 'o1', 'notes'), /a query whose file was deleted.*revenue\.db/)
   t.match(await node.deleteAggregate('order', 'o2'), {
     isDeleted: true,
@@ -112,7 +114,7 @@ t.test('the retention example works with its periods set to zero', async t => {
     async () => (await typesOf(node, 'account', 'b')) === 'glyn.Removed',
     'the closed account is removed',
   )
-  t.same(await node.query('statement', 'of', { id: 'a' }), [
+  t.same(await node.query('statement', 'of', { id: 'a' }, { after: 'now' }), [
     { type: 'BalanceCarried', amount: 12 },
     { type: 'Booked', amount: 1 },
   ])
