@@ -1,28 +1,17 @@
 // What users install: the packed tarball in an empty directory, without the sources around it. To pack also makes the API
 // reference, and that fails when an export has no docstring, or speaks of a type that is not exported.
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { type BuildOptions, build } from 'esbuild'
 import t from 'tap'
+import { sharedInstallation } from '../manual/support/installation.ts'
+import { createProject } from '../manual/support/project.ts'
 import { anyIn, anyInTypes } from '../package/any-in-types.ts'
-import { runTutorial } from '../package/run-tutorial.ts'
 import { postgresIsMissing, startPostgres } from '../support/postgres-server.ts'
-import { snippetsOf } from '../support/snippets.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { eventually } from './real-node.ts'
 
@@ -31,42 +20,6 @@ const tools = join(root, 'node_modules', '.bin')
 const run = (file: string, args: readonly string[], options: { readonly cwd: string }) =>
   promisify(execFile)(...withoutTapHooks(file, args), options)
 const readyTimeoutMs = 60_000
-
-/** What `npm pack` reads, and what `prepack` needs to build. */
-const packed = [
-  'package.json',
-  'bin',
-  'src',
-  'config',
-  'deploy',
-  'docs',
-  'examples',
-  'proto',
-  'tsconfig.json',
-  'tsconfig.build.json',
-  join('tools', 'build.ts'),
-  join('tools', 'build-client.ts'),
-  join('tools', 'hide-prepare.ts'),
-]
-const alsoPacked = ['README.md', 'LICENSE', 'CHANGELOG.md']
-
-/** Packs a copy, because building writes `dist`, which a node of the checkout may be running from. */
-async function pack(folder: string): Promise<string> {
-  mkdirSync(folder)
-  for (const name of [...packed, ...alsoPacked]) {
-    if (existsSync(join(root, name))) cpSync(join(root, name), join(folder, name), { recursive: true })
-  }
-  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
-  const generator = join('tools', 'api-docs')
-  mkdirSync(join(folder, generator), { recursive: true })
-  for (const name of ['package.json', 'typedoc.json'])
-    cpSync(join(root, generator, name), join(folder, generator, name))
-  symlinkSync(join(root, generator, 'node_modules'), join(folder, generator, 'node_modules'))
-  await run('npm', ['pack', '--loglevel=error'], { cwd: folder })
-  const tarball = readdirSync(folder).find(name => name.endsWith('.tgz'))
-  if (tarball === undefined) throw new Error(`npm pack made no tarball in ${folder}`)
-  return join(folder, tarball)
-}
 
 function readyLine(child: ChildProcess, log: () => string): Promise<Record<string, unknown>> {
   return new Promise((resolve, reject) => {
@@ -85,9 +38,7 @@ function readyLine(child: ChildProcess, log: () => string): Promise<Record<strin
   })
 }
 
-// Five minutes as a rule, and three times as long on a slow machine. tap starts files in the order of their names, and this one must
-// not be among the last.
-t.setTimeout(1_600_000)
+t.setTimeout(900_000)
 
 t.test('any is found in declarations where it is', async t => {
   t.strictSame(anyIn('export type A = Map<string, any>'), ['export type A = Map<string, any>'])
@@ -96,24 +47,15 @@ t.test('any is found in declarations where it is', async t => {
 })
 
 t.test('the packed tarball works in an empty directory', async t => {
-  // Outside of the checkout: nothing may be found in a node_modules further up.
-  const folder = mkdtempSync(join(tmpdir(), 'glyn-pack-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  const tarball = await pack(join(folder, 'packed'))
-  const home = join(folder, 'home')
-  mkdirSync(home)
-  writeFileSync(join(home, 'package.json'), JSON.stringify({ name: 'home', private: true, type: 'module' }))
-  await run('npm', ['install', tarball, '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'], {
-    cwd: home,
-  })
-  const installed = join(home, 'node_modules', 'glyn-node')
+  const { folder: home } = await createProject(t)
+  const installed = realpathSync(join(home, 'node_modules', 'glyn-node'))
   const executable = join(home, 'node_modules', '.bin', 'glyn-node')
   const glyn = (...args: string[]) => run(executable, args, { cwd: home })
 
   await t.test('it holds what is needed to run, and neither sources nor tests', async t => {
     const names = readdirSync(installed).sort()
     const wanted = ['bin', 'config', 'deploy', 'dist', 'docs', 'examples', 'package.json', 'proto']
-    t.strictSame(names, [...wanted, ...alsoPacked.filter(name => existsSync(join(root, name)))].sort())
+    t.strictSame(names, ['CHANGELOG.md', 'LICENSE', 'README.md', ...wanted])
   })
 
   await t.test('links of its pages lead to what is there', async t => {
@@ -146,7 +88,8 @@ t.test('the packed tarball works in an empty directory', async t => {
 
   await t.test('the executable says its version', async t => {
     const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string }
-    const { stdout } = await run('npx', ['--no-install', 'glyn-node', '--version'], { cwd: home })
+    const { folder } = await sharedInstallation()
+    const { stdout } = await run('npx', ['--no-install', 'glyn-node', '--version'], { cwd: folder })
     t.equal(stdout.trim(), version)
   })
 
@@ -284,22 +227,6 @@ t.test('the packed tarball works in an empty directory', async t => {
     t.equal(stdout, '1\n'.repeat(1 + stores.length))
   })
 
-  await t.test('docs/tutorial.md', async t => {
-    // Each takes as long as all the rest.
-    t.jobs = 2
-    for (const version of ['22', '24']) {
-      void t.test(`on Node.js ${version}`, async t => {
-        const place = join(folder, `tutorial-${version}`)
-        mkdirSync(join(place, 'node'), { recursive: true })
-        writeFileSync(join(place, 'node', 'package.json'), '{ "allowScripts": { "node": true } }')
-        await run('npm', ['install', `node@${version}`, '--prefer-offline'], { cwd: join(place, 'node') })
-        const bin = join(place, 'node', 'node_modules', 'node', 'bin')
-        t.match((await run(join(bin, 'node'), ['--version'], { cwd: place })).stdout, `v${version}.`)
-        await runTutorial(t, { folder: place, tarball, bin })
-      })
-    }
-  })
-
   await t.test('init, start, a command, queries, a handler, a backup', async t => {
     await glyn('init', 'app')
     // With the settings that TypeScript itself proposes.
@@ -339,13 +266,6 @@ t.test('the packed tarball works in an empty directory', async t => {
     const balance = await glyn('query', 'balance', 'get', 'id=acc-1', '--after', token, '--json')
     t.match(JSON.parse(balance.stdout), { amount: 100 })
     t.match((await glyn('sql', 'balance', 'select amount from balance')).stdout, /^100$/m)
-    // README.md, as it is printed.
-    const lines = snippetsOf('README.md').flatMap(({ text }) => text.split('\n'))
-    const first = lines.filter(line =>
-      /^npx glyn-node (send-command|state|events|query) (?!.*--data-dir)/.test(line),
-    )
-    t.ok(first.length >= 6)
-    for (const line of first) await run('sh', ['-c', line.replaceAll('acc-1', 'acc-2')], { cwd: home })
     await glyn('backup', 'saved.glyn')
     t.ok(existsSync(join(home, 'saved.glyn')))
     await eventually(async () => log.includes('seen: AccountOpened'), 'the handler runs')

@@ -42,3 +42,9 @@ t.test('docs/history.md', async t => {
     await check(t, project, 'npx glyn-node doctor --deep')
   })
 })
+
+t.test('docs/erasure.md', async t => {
+  const project = await createProject(t)
+  project.copy('examples/erasure')
+  await follow(t, project, stepsOf('docs/erasure.md'))
+})

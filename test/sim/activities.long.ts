@@ -1,11 +1,6 @@
 // Twenty seeds of the world of activities. Together they must reach the situations that the checks are about.
-import { execFile } from 'node:child_process'
-import { join } from 'node:path'
-import { promisify } from 'node:util'
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
-import { root } from '../support/snippets.ts'
-import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { worlds } from './worlds.ts'
 
 const seeds = 20
@@ -20,11 +15,4 @@ t.test(`${seeds} seeds of the world activities`, async t => {
       totals.set(name, (totals.get(name) ?? 0) + count)
   }
   for (const [name, total] of totals) t.ok(total > 0, `${name}: ${total}`)
-})
-
-t.test('the example of docs/testing.md passes', async t => {
-  const hooks = join(root, 'test', 'support', 'resolve-glyn-node.ts')
-  const args = ['--import', hooks, '--test-reporter=tap', join(root, 'examples', 'testing', 'charges.ts')]
-  const { stdout } = await promisify(execFile)(...withoutTapHooks(process.execPath, args))
-  t.match(stdout, /^# pass 2$/m, stdout)
 })

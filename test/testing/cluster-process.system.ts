@@ -1,6 +1,5 @@
 // What a test cluster and a node do to the process of a test: files, sockets, loaded code and fake timers.
 import { execFile } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
@@ -20,13 +19,6 @@ const runProgram = async (text: string, flags: readonly string[] = []): Promise<
   JSON.parse(await runNode([...flags, '--input-type=module', '-e', text]))
 
 t.setTimeout(120_000)
-
-t.test('the example of docs/testing.md is that of examples/orders, and passes', async t => {
-  const file = join(root, 'examples/orders/test/orders.test.ts')
-  const body = readFileSync(file, 'utf8').replace(/^.*\n/, '')
-  t.ok(readFileSync(join(root, 'docs/testing.md'), 'utf8').includes(body))
-  t.match(await runNode(['--test-reporter=tap', file]), /^# pass 1\n# fail 0$/m)
-})
 
 t.test('a cluster loads lazily, writes no file, opens no socket, and lets the process exit', async t => {
   const program = `

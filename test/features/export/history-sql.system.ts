@@ -14,12 +14,11 @@ import { serveNode } from '../backup/served-node.ts'
 t.setTimeout(200_000)
 
 const book = defineAggregate({ type: 'book', emptyState: {}, handle: () => [], apply: state => state })
-const bankAccount = defineAggregate({ ...book, type: 'bank_account' })
 const endless = 'with recursive n(i) as (select 1 union all select i + 1 from n) select count(*) from n'
 
 async function setUp(t: Test) {
   const cwd = await createFolder(t)
-  const served = await serveNode(t, join(cwd, 'data'), { aggregates: [counter, book, bankAccount] })
+  const served = await serveNode(t, join(cwd, 'data'), { aggregates: [counter, book] })
   const sql = (...argv: string[]) => runCli(cwd, ['sql', '--events', ...argv])
   return { cwd, ...served, sql }
 }
@@ -54,23 +53,6 @@ t.test('flags select events, from a running node and from a stopped one', async 
   await close()
   t.same(await ids('--until', '2020-03-01'), ['b-1'])
   t.match(await sql('select 1', '--upcast'), { code: 2, err: /shows events only as they are stored/ })
-})
-
-t.test('the examples of the manual print what it shows', async t => {
-  const { cwd } = await setUp(t)
-  const page = (name: string): string =>
-    readFileSync(new URL(`../../../docs/${name}.md`, import.meta.url), 'utf8')
-  // The examples start from the import in this section.
-  const manual = page('moving').replace(/^.*?^#+ Map columns$/ms, '') + page('history-sql')
-  writeFileSync(join(cwd, 'deposits.csv'), /```csv\n([^`]*)/.exec(manual)?.[1] ?? '')
-  const examples = [...manual.matchAll(/```console\n\$ npx glyn-node (.*(?:\n {4}.*)*)\n([^`]*)/g)]
-  t.equal(examples.length, 4)
-  const withoutToken = (text: string): string => text.replace(/^token .*/m, '')
-  for (const [, line = '', shown = ''] of examples) {
-    const argv = [...line.matchAll(/"([^"]*)"|[^\s\\]+/g)].map(([word, quoted]) => quoted ?? word)
-    const { out, err } = await runCli(cwd, argv)
-    t.equal(withoutToken(out + err), withoutToken(shown), line)
-  }
 })
 
 t.test('a statement that is invalid, writes, or exceeds a limit fails', async t => {

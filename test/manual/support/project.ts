@@ -22,7 +22,7 @@ export interface RunningNode extends Job {
   ready(): Promise<string>
 }
 
-/** All methods that take a command or a text apply the replacements to it. */
+/** All methods that take a command or a text apply the replacements to it. Paths start at the shell's working directory. */
 export interface Project {
   readonly folder: string
   /** Patterns for values that differ between runs, in addition to those in compare.ts. */
@@ -56,8 +56,11 @@ export interface Project {
 const printedPorts = [3000, 4001, 8080, 8443]
 const logLinesMax = 30
 
-/** With `isInstalled: false`, the project is empty, and the test installs the package itself. */
-export async function createProject(t: Test, { isInstalled = true } = {}): Promise<Project> {
+/** With `isInstalled: false`, the project is empty, and the test installs the package itself. `node` is the path of a Node.js executable. */
+export async function createProject(
+  t: Test,
+  { isInstalled = true, node = process.execPath } = {},
+): Promise<Project> {
   // The parent folder stands for the reader's machine, so that a page can use `../deployed` or `/mnt/archive`.
   const machine = realpathSync(mkdtempSync(join(tmpdir(), 'glyn-')))
   const folder = join(machine, 'project')
@@ -68,7 +71,7 @@ export async function createProject(t: Test, { isInstalled = true } = {}): Promi
     await shell.close()
     rmSync(machine, { recursive: true, force: true })
   })
-  symlinkSync(process.execPath, join(machine, 'bin/node'))
+  symlinkSync(node, join(machine, 'bin/node'))
   if (isInstalled) env['NODE_COMPILE_CACHE'] = join(await linkInstallation(machine), 'compile-cache')
 
   const replacements = new Map<string | RegExp, string>()
@@ -88,13 +91,15 @@ export async function createProject(t: Test, { isInstalled = true } = {}): Promi
     replace: (printed, actual) => void replacements.set(printed, actual),
     adapt,
     save(file, text) {
-      const path = resolve(folder, file)
+      const path = resolve(shell.workingDirectory(), file)
       mkdirSync(dirname(path), { recursive: true })
       writeFileSync(path, adapt(text), { mode: text.startsWith('#!') ? 0o755 : 0o644 })
     },
-    read: file => readFileSync(resolve(folder, file), 'utf8'),
+    read: file => readFileSync(resolve(shell.workingDirectory(), file), 'utf8'),
     copy: (path, to = path) =>
-      cpSync(join(folder, 'node_modules/glyn-node', path), resolve(folder, to), { recursive: true }),
+      cpSync(join(folder, 'node_modules/glyn-node', path), resolve(shell.workingDirectory(), to), {
+        recursive: true,
+      }),
     run: (command, timeoutMs) => shell.run(adapt(command), timeoutMs),
     async succeed(command) {
       const { code, output } = await project.run(command)
@@ -127,16 +132,16 @@ export async function createProject(t: Test, { isInstalled = true } = {}): Promi
 
 function environmentFor(machine: string): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(
-    ([name]) =>
-      !/^(GLYN_|TAP|_TAPJS|NODE_OPTIONS$|NODE_TEST_|FORCE_COLOR$|npm_(?!config_(registry|cache|userconfig)$))/.test(
-        name,
-      ),
+    ([name]) => !/^(GLYN_|TAP|_TAPJS|NODE_OPTIONS$|NODE_TEST_|FORCE_COLOR$)/.test(name),
   )
   return {
     ...Object.fromEntries(inherited),
     PATH: `${join(machine, 'bin')}${delimiter}${process.env['PATH']}`,
     NO_COLOR: '1',
     TZ: 'UTC',
+    npm_config_prefer_offline: 'true',
+    npm_config_audit: 'false',
+    npm_config_fund: 'false',
   }
 }
 

@@ -29,6 +29,7 @@ export interface Job {
 export interface Shell {
   /** All background commands so far, including those that have exited. */
   readonly jobs: readonly Job[]
+  workingDirectory(): string
   run(command: string, timeoutMs?: number): Promise<Result>
   background(command: string): Job
   /** Kills everything that still runs. */
@@ -38,7 +39,7 @@ export interface Shell {
 const jobTimeoutMs = 120_000
 
 /** On exit, bash writes a script to descriptor 3 that restores its variables and its working directory. */
-const saveState = `trap '{ export -p; declare -p $(compgen -v | grep -vxF "$_inherited" | grep -vE "^(BASH|PIPESTATUS)"); printf "cd %q\\n" "$PWD"; } >&3' EXIT`
+const saveState = `trap '{ echo "# $PWD"; export -p; declare -p $(compgen -v | grep -vxF "$_inherited" | grep -vE "^(BASH|PIPESTATUS)"); printf "cd %q\\n" "$PWD"; } >&3' EXIT`
 
 /** Each command has its own process group, which would outlive an interrupted test. */
 const running = new Set<Job>()
@@ -59,6 +60,7 @@ export function createShell(cwd: string, env: NodeJS.ProcessEnv): Shell {
     })
   return {
     jobs,
+    workingDirectory: () => /^# (.*)/.exec(state)?.[1] ?? cwd,
     async run(command, timeoutMs = jobTimeoutMs) {
       const child = bash('exec 2>&1', '_inherited=$(compgen -v)', state, saveState, command)
       let saved = ''

@@ -1,15 +1,10 @@
 // The Next.js recipe of docs/frameworks.md, without Next.js. Importing a module under a new URL runs it again, as
 // `next dev` does after each saved file.
-import { execFile } from 'node:child_process'
-import { cpSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { promisify } from 'node:util'
 import t from 'tap'
-import { directoryOf } from '../support/directory-of.ts'
-import { root, snippetsOf } from '../support/snippets.ts'
-import { withoutTapHooks } from '../support/without-tap-hooks.ts'
+import { blockWith } from './support/page.ts'
+import { createProject } from './support/project.ts'
 
-t.setTimeout(120_000)
+t.setTimeout(900_000)
 
 const program = `
   import { createNode } from 'glyn-node'
@@ -27,18 +22,12 @@ const program = `
   console.log(JSON.stringify({ refusal: { code, message, details }, isShared: node === again, account }))`
 
 t.test('a module that runs twice shares one node, and a second node gets a helpful error', async t => {
-  const folder = directoryOf(t)
-  const recipe = snippetsOf('docs/frameworks.md').find(({ text }) => text.includes('// lib/glyn.ts'))
-  if (recipe === undefined) throw new Error('docs/frameworks.md has no lib/glyn.ts')
-  cpSync(join(root, 'config'), join(folder, 'config'), { recursive: true })
-  writeFileSync(join(folder, 'glyn.ts'), recipe.text)
-  writeFileSync(join(folder, 'program.ts'), program)
+  const project = await createProject(t)
+  project.copy('config')
+  project.save('glyn.ts', blockWith('docs/frameworks.md', '// lib/glyn.ts').text)
+  project.save('program.ts', program)
 
-  const hooks = join(root, 'test', 'support', 'resolve-glyn-node.ts')
-  const command = withoutTapHooks(process.execPath, ['--import', hooks, 'program.ts'])
-  const { stdout } = await promisify(execFile)(...command, { cwd: folder, timeout: 100_000 })
-
-  t.match(JSON.parse(stdout), {
+  t.match(JSON.parse(await project.succeed('node program.ts')), {
     refusal: {
       code: 'ALREADY_RUNNING',
       message: /in use by this same process .* keep it on globalThis: see docs\/frameworks\.md/,
