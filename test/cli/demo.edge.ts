@@ -9,11 +9,13 @@ import { createDemoReport } from '../../src/cli/demo/demo-report.ts'
 import type { DemoUpdate } from '../../src/cli/demo/demo-update.ts'
 import { parentVariable, processIo } from '../../src/cli/io.ts'
 import { eventually } from '../e2e/real-node.ts'
-import { executable } from '../support/executable.ts'
+import { sharedInstallation } from '../manual/support/installation.ts'
 import { createFolder, createMemoryIo } from '../support/memory-io.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
-/** Starts `demo --json` where temporary folders are the test's own. */
+const executable = join((await sharedInstallation()).modules, '.bin/glyn-node')
+
+/** Starts `demo --json` of the installed package, where temporary folders are the test's own. */
 async function start(t: Test, argv: readonly string[]) {
   const cwd = await createFolder(t)
   const demo = spawn(...withoutTapHooks(process.execPath, [executable, 'demo', '--json', ...argv]), {

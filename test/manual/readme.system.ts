@@ -1,5 +1,6 @@
 // The README's example and its cluster. install-from-git.edge.ts and tutorial.edge.ts run the installation commands.
 import t from 'tap'
+import { eventually } from '../e2e/real-node.ts'
 import { clientOf } from './support/client.ts'
 import { check, follow } from './support/follow.ts'
 import { stepsOf } from './support/page.ts'
@@ -14,10 +15,14 @@ t.test('README.md', async t => {
   await followReadmeExample(t, project)
 
   project.replace('/ip4/127.0.0.1/tcp/…/p2p/12D3Koo…', await project.node().ready())
+  const client = clientOf(t, project)
+  const hasThreeVoters = async () =>
+    (await client.status()).partitions.every(({ voters }) => voters.length === 3)
   await follow(t, project, stepsOf('README.md', 'Start a cluster'), {
+    'glyn-node status': { before: () => eventually(hasThreeVoters, 'the new nodes are voters', 300_000) },
     'query balance': { output: /\bacc-1\b.*\b71\b/s },
   })
-  const { queries } = await clientOf(t, project).status()
+  const { queries } = await client.status()
   t.ok(queries.length > 1)
   t.strictSame(
     queries.filter(({ lastError }) => lastError !== null),

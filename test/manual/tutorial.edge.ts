@@ -33,7 +33,7 @@ for (const version of ['22', '24']) {
           }),
       },
       JoinLibrary: {
-        before: () => project.node().waitFor(/RELOADED/),
+        before: () => project.node().waitFor('member: the new code is live'),
         after: () =>
           check(t, project, 'npx glyn-node send-command member bob JoinLibrary email=ann@example.org', {
             output: 'rejected claimed…',

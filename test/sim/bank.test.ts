@@ -1,10 +1,10 @@
-// examples/testing/transfers.ts runs as it stands there; and its invariant sees a bank that makes money.
+// The first seed of examples/testing/transfers.ts passes, and its invariant detects a bank that creates money.
+// test/manual/testing.system.ts runs all seeds.
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import t from 'tap'
 import { installPluginResolution } from '../../src/plugin/resolve-hook.ts'
-import { seedsToRun } from './test-seeds.ts'
 
 installPluginResolution()
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -20,7 +20,7 @@ function lay(folder: string, changes: { readonly find: string; readonly replace:
     example
       .replaceAll('../../config/', './config/')
       .replace("'glyn-node/testing'", `'${testing}'`)
-      .replace('seed <= 5', `seed <= ${seedsToRun([1, 2, 3, 4, 5]).length}`)
+      .replace('seed <= 5', 'seed <= 1')
       .replace(changes.find, changes.replace),
   )
   return pathToFileURL(path).href

@@ -23,5 +23,5 @@ for (const [world, count] of [
 }
 
 useAllSeeds()
-for (const name of ['bank', 'claims', 'groups', 'parked', 'parts', 'seeds', 'simulate', 'slow-disk'])
+for (const name of ['claims', 'groups', 'parked', 'parts', 'seeds', 'simulate', 'slow-disk'])
   await import(`./${name}.test.ts`)

@@ -1,0 +1,87 @@
+// The messages and programs of docs/pubsub.md, and the listener of proto/README.md, on one node.
+import { mkdirSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { eventually } from '../support/eventually.ts'
+import { checkout } from '../support/test-files.ts'
+import { clientOf } from './support/client.ts'
+import { check, follow } from './support/follow.ts'
+import { blockWith, stepsIn, stepsOf } from './support/page.ts'
+import { createProject } from './support/project.ts'
+
+t.setTimeout(900_000)
+
+/** Defines the names that the page leaves to the reader. */
+const programWith = (fragment: string): string => `
+  import { readFile, writeFile } from 'node:fs/promises'
+  import { connect } from 'glyn-node'
+  const node = await connect('./data')
+  const notify = event => console.log(event.type)
+  ${blockWith('docs/pubsub.md', fragment).text}
+  await node.close()`
+
+t.test('docs/pubsub.md', async t => {
+  const project = await createProject(t)
+  project.copy('config')
+  project.copy('examples/queries/exchange-rates.ts', 'config/queries/exchange-rates.ts')
+  const node = await project.start('npx glyn-node start --topic bank_events --name a')
+  const client = clientOf(t, project)
+  const deposit = (amount: number) =>
+    client.execute('bank_account', 'acc-1', { type: 'DepositMoney', data: { amount } })
+  const untilRateIs = (rate: number) =>
+    eventually(
+      async () => (await client.query('rates', 'of', { currency: 'EUR' })) === rate,
+      `the rate is ${rate}`,
+    )
+
+  await t.test('messages', async t => {
+    // A query that is still starting misses messages.
+    await eventually(
+      async () => (await client.status()).queries.every(({ state }) => state === 'running'),
+      'the queries run',
+    )
+    await follow(t, project, stepsOf('docs/pubsub.md', 'Send messages to queries'), {
+      'publish RateChanged': { output: 'published RateChanged to this node alone…' },
+      'query rates': { output: '1.08' },
+      subscribers: { output: /^a +\w+ +rates +1 +running +0 +2 messages handled$/m },
+      '/v1/messages': { output: /"peers":0/, after: () => untilRateIs(1.09) },
+    })
+    project.save('publish.ts', programWith('node.publish('))
+    await check(t, project, 'node publish.ts')
+    await untilRateIs(1.1)
+  })
+
+  await t.test('the subscriber resumes from its token', async t => {
+    await client.execute('bank_account', 'acc-1', { type: 'OpenAccount', data: {} })
+    await deposit(5)
+    project.save('subscribe.ts', programWith('node.subscribe({ from: saved'))
+    await check(t, project, 'node subscribe.ts', { output: 'AccountOpened CustomerDepositedCash' })
+    await deposit(1)
+    await check(t, project, 'node subscribe.ts', { output: 'CustomerDepositedCash' })
+  })
+
+  await t.test('the listener of proto/README.md prints events', async t => {
+    // These links stand for the two packages that the reader installs in addition.
+    const modules = join(project.folder, 'listener/node_modules')
+    mkdirSync(join(modules, '@libp2p'), { recursive: true })
+    symlinkSync(join(checkout, 'node_modules/protobufjs'), join(modules, 'protobufjs'))
+    symlinkSync('../../../node_modules/@chainsafe/libp2p-gossipsub', join(modules, '@libp2p/gossipsub'))
+    await project.succeed('cp node_modules/glyn-node/examples/topic/listen.js listener && cd listener')
+    project.replace('/ip4/127.0.0.1/tcp/4001/p2p/12D3Koo…', await node.ready())
+    await follow(t, project, stepsIn([blockWith('proto/README.md', 'node listen.js')]), {
+      'listen.js': { background: true },
+    })
+    const listener = project.job('listen.js')
+    const line = /^\d+:\d+ bank_account\/acc-1 \d+ CustomerDepositedCash \{"amount":7,"balance":\d+\}$/m
+    // The listener misses the events from before it has joined the topic.
+    await eventually(
+      async () => {
+        await deposit(7)
+        return line.test(listener.stdout()) || !listener.isRunning()
+      },
+      project.logs,
+      120_000,
+    )
+    t.match(listener.output(), line)
+  })
+})
