@@ -6,6 +6,6 @@ import { fileStore } from './file-store.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'stores-'))
 
-// One name is always the same data: the kit opens several store objects on it, as several nodes do.
+// The same name must open the same data, because the kit simulates several nodes.
 const claims = await checkSharedStore({ create: name => fileStore(join(folder, `${name}.db`)) })
 console.log(`${claims.length} claims hold`)

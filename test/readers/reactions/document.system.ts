@@ -20,10 +20,9 @@ const document = ['handlers.md', 'processes.md']
   .map(page => readFileSync(join(root, 'docs', page), 'utf8'))
   .join('\n')
 
-/** Each example under the path that its first line names, beside a copy of the bank, and the processes of which the manual shows a part. */
+/** Each example under the path that its first line names, beside a copy of the bank. */
 function lay(folder: string): void {
   cpSync(join(root, 'config'), join(folder, 'config'), { recursive: true })
-  cpSync(join(root, 'examples', 'processes'), join(folder, 'config', 'processes'), { recursive: true })
   for (const [, path = '', text = ''] of document.matchAll(/```ts\n\/\/ (\S+)\n([\s\S]*?)```/g)) {
     mkdirSync(dirname(join(folder, path)), { recursive: true })
     writeFileSync(join(folder, path), text)
@@ -56,16 +55,7 @@ t.test('the config folder: a present once, and a report with a key for a large d
     partitions: 2,
   })
   t.teardown(() => node.close())
-  const { problems } = await node.status()
-  // The manual does not show the aggregates of these.
-  const named = problems.map(
-    text => /^the filter of process (\S+ names \S+), which matches no aggregate/.exec(text)?.[1] ?? text,
-  )
-  t.strictSame(named.toSorted(), [
-    'cleaning names room',
-    'payment-reminder names order',
-    'reminder names visit',
-  ])
+  t.strictSame((await node.status()).problems, [])
   const act = (type: string, data: object = {}) =>
     node.execute('bank_account', 'ann', { type, data }, { metadata: { user: type } })
   const balance = async (): Promise<number> =>

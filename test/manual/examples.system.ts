@@ -1,0 +1,78 @@
+// Runs examples that are folders or files of the package, and follows the pages that use them.
+import t from 'tap'
+import { check, follow } from './support/follow.ts'
+import { blockWith, stepsOf } from './support/page.ts'
+import { createProject } from './support/project.ts'
+import { quotedIn } from './support/prose.ts'
+
+t.setTimeout(900_000)
+
+t.test('examples/orders/README.md', async t => {
+  const page = 'examples/orders/README.md'
+  const project = await createProject(t)
+  project.copy('examples/orders')
+  await follow(t, project, stepsOf(page), {
+    '--bootstrap': {
+      before: async () =>
+        project.replace('/ip4/127.0.0.1/tcp/…/p2p/12D3Koo…', await project.node('orders-1').ready()),
+    },
+    // On a busy machine, a command could time out while its partition moves to the second node.
+    Restock: {
+      before: () =>
+        check(t, project, 'curl -s --unix-socket orders-1/control.sock http://glyn/v1/placement', {
+          poll: true,
+          output: /"asWanted":true/,
+        }),
+    },
+    // Polling for the whole payment timeout would start many processes.
+    'get id=o-3': {
+      async before() {
+        const events = project.background('npx glyn-node events order o-3 --follow --data-dir orders-1')
+        await events.waitFor('OrderCancelled {"reason":"not paid in time"}')
+      },
+    },
+  })
+  const instance = quotedIn(page, 'npx glyn-node state glyn.process.fulfilment o-3 --data-dir orders-1')
+  await check(t, project, instance, { output: /^glyn.process.fulfilment\/o-3/ })
+})
+
+t.test('docs/outside-calls.md, on the shop', async t => {
+  const page = 'docs/outside-calls.md'
+  const project = await createProject(t)
+  project.copy('examples/shop')
+  // The shop deletes its data directory only when it exits normally, so it must be inside the project.
+  // npm's own npx sets `npm_command`, which makes messages suggest commands with `npx`.
+  await project.succeed('export npm_command=exec PORT=0 TMPDIR="$PWD" DATABASE_URL=')
+  await follow(t, project, stepsOf('examples/shop/README.md', 'Run it'), {
+    [quotedIn(page, 'npx node examples/shop/start.ts')]: {
+      background: true,
+      masks: [/\S+\/shop-\w+/g],
+      after: output => project.replace('/tmp/shop-CBwCGZ', /--data-dir (\S+)/.exec(output)?.[1] ?? ''),
+    },
+  })
+  await follow(t, project, stepsOf(page), { story: { masks: [/\+(\d+ min )?[\d.]+ s/g] } })
+  t.equal(await project.job('start.ts').stop(), 0)
+})
+
+t.test('examples/processes', async t => {
+  const project = await createProject(t)
+  project.copy('examples/processes')
+  await check(t, project, 'node --test --test-reporter=tap examples/processes/test/processes.test.ts', {
+    output: /^# pass 3$/m,
+  })
+})
+
+t.test('these files equal the copies that pages show and other tests run', async t => {
+  const project = await createProject(t)
+  const codeOf = (text: string): string =>
+    text.replace(/^\/\/.*\n/, '').replace("'../../config/aggregates/", "'../aggregates/")
+  for (const [file, page, fragment] of [
+    ['examples/library/reader.ts', 'docs/unique.md', '// config/aggregates/reader.ts'],
+    ['examples/queries/ledger.ts', 'docs/global-order.md', '// config/queries/ledger.ts'],
+  ] as const)
+    t.equal(
+      codeOf(project.read(`node_modules/glyn-node/${file}`)),
+      codeOf(blockWith(page, fragment).text),
+      file,
+    )
+})

@@ -1,0 +1,21 @@
+// Takes the commands that a page gives in a sentence instead of a code block.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Test } from 'tap'
+import { checkout } from '../../support/test-files.ts'
+import { createProject, type Project } from './project.ts'
+
+/** Returns the command, and throws unless the page quotes it. */
+export function quotedIn(page: string, command: string): string {
+  if (!readFileSync(join(checkout, page), 'utf8').includes(`\`${command}\``))
+    throw new Error(`${page} does not quote \`${command}\`.`)
+  return command
+}
+
+/** Creates the starting point of a page that begins "in a project with the bank example". `init` copies the same files. */
+export async function createBankProject(t: Test, page: string): Promise<Project> {
+  quotedIn(page, 'npx glyn-node init')
+  const project = await createProject(t)
+  project.copy('config')
+  return project
+}
