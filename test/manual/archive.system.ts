@@ -1,0 +1,58 @@
+// Follows docs/archive.md, docs/archive-repair.md and docs/key-copies.md with one node and a folder.
+import t from 'tap'
+import { damageIncrementWith } from './support/damage-archive.ts'
+import { check, follow } from './support/follow.ts'
+import { mentioned } from './support/mentioned.ts'
+import { curl, openAccount, syncArchive } from './support/node-api.ts'
+import { blocksOf, blockWith, stepsIn, stepsOf } from './support/page.ts'
+import { createProject } from './support/project.ts'
+
+t.setTimeout(900_000)
+
+t.test('one node with an archive', async t => {
+  const project = await createProject(t)
+  project.masks.push(/\d[\w. ]* ago/g, /\d+ objects?/g, /byte \d+/g, /\d{10}-\d{10}(\.\d+)?/g)
+  await project.succeed('mkdir /mnt/archive /mnt/keys && export GLYN_PARTITIONS=1 npm_command=exec')
+  project.copy('config')
+  project.copy('examples/erasure/config/aggregates/customer.ts', 'config/aggregates/customer.ts')
+
+  await t.test('docs/archive.md', t => follow(t, project, stepsOf(t.name)))
+
+  await t.test('docs/archive-repair.md', async t => {
+    // The writer checks the first and the newest object every minute, so the damage is in between.
+    for (const id of ['acc-1', 'acc-2', 'acc-3']) {
+      await openAccount(project, id)
+      await syncArchive(project)
+    }
+    // This also completes the monthly verification, which could otherwise repair the damage before the command does.
+    await project.succeed(`${curl('archive/repair')} -X POST`)
+    await damageIncrementWith(project.adapt('/mnt/archive'), 'acc-2')
+    await follow(t, project, stepsOf(t.name))
+    await check(t, project, mentioned(t.name, 'backup verify'))
+  })
+
+  await t.test('docs/archive.md: Stopping a cluster', async t => {
+    t.equal(await project.node().stop('SIGTERM'), 0)
+    t.match(project.node().output(), blockWith('docs/archive.md', 'copy is complete').text.trim())
+  })
+
+  await t.test('docs/key-copies.md', async t => {
+    const page = t.name
+    await follow(t, project, stepsIn(blocksOf(page).filter(({ headings }) => headings.length === 1)))
+    const register = { command: 'Register', data: { name: 'Ann', email: 'ann@example.org' } }
+    await project.succeed(curl('aggregates/customer/4711/commands', register))
+    await syncArchive(project)
+    await follow(t, project, stepsOf(page, 'Check the copy'))
+
+    await project.node().stop()
+    await project.succeed('rm -r data')
+    const restored = await project.succeed(
+      'npx glyn-node restore file:///mnt/archive --keys file:///mnt/keys --data-dir data',
+    )
+    await project.start(/^start it with: (.*)/m.exec(restored)?.[1] ?? '')
+    await check(t, project, mentioned(page, 'archive sync'))
+    project.replace('0199f0c1-7b7e-7c4c-9d5e-2b1f6a3c8d01', /--cluster (\S+)/.exec(restored)?.[1] ?? '')
+    await follow(t, project, stepsOf(page, 'Delete the keys of the old cluster'))
+    await check(t, project, curl('aggregates/customer/4711'), { output: /"name":"Ann"/ })
+  })
+})
