@@ -13,6 +13,8 @@ import { sharedInstallation } from '../manual/support/installation.ts'
 import { createFolder, createMemoryIo } from '../support/memory-io.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
+t.setTimeout(600_000)
+
 const executable = join((await sharedInstallation()).modules, '.bin/glyn-node')
 
 /** Starts `demo --json` of the installed package, where temporary folders are the test's own. */

@@ -21,6 +21,7 @@ const documents = [
   join('examples', 'orders', 'README.md'),
   join('examples', 'shop', 'README.md'),
   join('proto', 'README.md'),
+  join('test', 'manual', 'README.md'),
   join('test', 'parity', 'README.md'),
   ...globSync('src/**/README.md', { cwd: root }),
 ]
