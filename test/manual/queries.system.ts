@@ -30,8 +30,8 @@ t.test('queries', async t => {
   await t.test('docs/failed-events.md: queries', async t => {
     addExample('rates')
     await follow(t, project, stepsOf('docs/failed-events.md', 'Queries'), {
-      // The table still refuses the entry. The exit code is 1 if the command sees it fail again.
-      'queries retry': { exitCode: [0, 1] },
+      // The entry fails again, because the table still refuses it.
+      'queries retry': { exitCode: 1 },
     })
   })
 
