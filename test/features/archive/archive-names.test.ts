@@ -1,5 +1,6 @@
 // The names of an archive's objects: which one holds an increment, where the chain ends, and what is joined with what.
 import t from 'tap'
+import { isArchiveLocation } from '../../../src/api/archive-location.ts'
 import {
   type ArchiveObject,
   chainOf,
@@ -9,7 +10,6 @@ import {
   planNextMerge,
   sortObjects,
 } from '../../../src/features/archive/format/archive-names.ts'
-import { isArchiveLocation } from '../../../src/features/archive/locations/open-object-store.ts'
 
 const cluster = '0199f0c1-7b7e-7c4c-9d5e-2b1f6a3c8d01'
 const of = { cluster, series: 1 }

@@ -1,33 +1,13 @@
-// Parses, compares and opens the locations of archives and key copies.
+// Compares and opens the locations of archives and key copies.
 import { realpath } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { archiveLocations, isArchiveLocation, isFolder, keyPrefixOf } from '../../../api/archive-location.ts'
 import { GlynError } from '../../../core/errors.ts'
 import { realTimers, within } from '../../../time/waiting.ts'
 import { openFolderStore } from './folder-store.ts'
 import type { ObjectStore } from './object-store.ts'
-import { isBucket, keyPrefixOf, openS3Store } from './s3-store.ts'
-
-export const archiveLocations = 'an existing folder, such as file:///mnt/archive, or s3://bucket/prefix'
-
-function isFolder(url: URL): boolean {
-  const { protocol, host, pathname, search, hash } = url
-  if (protocol !== 'file:' || host !== '' || pathname.length < 2 || search !== '' || hash !== '') return false
-  try {
-    fileURLToPath(url)
-    return true
-  } catch {
-    // The path has a lone `%`, or lacks a drive letter on Windows.
-    return false
-  }
-}
-
-/** Checks only the syntax. */
-export function isArchiveLocation(text: string): boolean {
-  if (!URL.canParse(text)) return false
-  const url = new URL(text)
-  return isFolder(url) || isBucket(url)
-}
+import { openS3Store } from './s3-store.ts'
 
 /** Does not contact the location. Throws INVALID_ARGUMENT for an invalid one. */
 export async function openObjectStore(location: string): Promise<ObjectStore> {

@@ -1,46 +1,13 @@
 // The object store adapter for Amazon S3 and compatible services.
 import { createHash, getFips } from 'node:crypto'
 import { addAbortSignal } from 'node:stream'
+import { keyPrefixOf } from '../../../api/archive-location.ts'
 import { type ListedObject, type ObjectStore, permanentFailure } from './object-store.ts'
 import { connectS3, type ListedPage } from './s3-client.ts'
 import { describeS3Error, isLocked, isMissingObject, statusOf } from './s3-errors.ts'
 
 /** Objects in these classes cannot be read before they are restored. GLACIER_IR can be read at once. */
 const coldClasses = ['GLACIER', 'DEEP_ARCHIVE']
-
-/** Accepts `s3://bucket/prefix`, optionally with `?endpoint=https://…` and `region=…`. */
-export function isBucket(url: URL): boolean {
-  const { protocol, host, username, password, searchParams, hash } = url
-  const endpoint = searchParams.get('endpoint')
-  return (
-    protocol === 's3:' &&
-    host !== '' &&
-    isDecodable(url) &&
-    `${username}${password}${hash}` === '' &&
-    [...searchParams].every(([name, value]) => ['endpoint', 'region'].includes(name) && value !== '') &&
-    (endpoint === null || (URL.canParse(endpoint) && isEndpoint(new URL(endpoint))))
-  )
-}
-
-function isDecodable(url: URL): boolean {
-  try {
-    keyPrefixOf(url)
-    return true
-  } catch {
-    // The path has a `%` that starts no escape sequence.
-    return false
-  }
-}
-
-/** An endpoint must not contain credentials, because `status` shows the location. */
-const isEndpoint = ({ protocol, username, password }: URL): boolean =>
-  /^https?:$/.test(protocol) && `${username}${password}` === ''
-
-/** The start of all keys of a location: empty, or a path that ends with a slash. Throws URIError for invalid percent-encoding. */
-export function keyPrefixOf(url: URL): string {
-  const folder = decodeURIComponent(url.pathname).replace(/^\/+|\/+$/g, '')
-  return folder === '' ? '' : `${folder}/`
-}
 
 /** Throws INVALID_ARGUMENT if the AWS SDK is not installed. */
 export async function openS3Store(url: URL): Promise<ObjectStore> {
