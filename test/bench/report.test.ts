@@ -5,7 +5,7 @@ import t from 'tap'
 import { inMs, plain, type Row, row } from '../../bench/report/figures.ts'
 import { labels } from '../../bench/report/labels.ts'
 import { blocksOf } from '../../bench/report/markdown.ts'
-import { fillPage, writePages } from '../../bench/report/pages.ts'
+import { fillPage, pages, writePages } from '../../bench/report/pages.ts'
 import type { Report } from '../../bench/report/report.ts'
 
 const machine = {
@@ -91,4 +91,11 @@ t.test('no page is written from a quick or incomplete run', async t => {
   t.throws(() => writePages(root, { ...failover, problems: ['nats was skipped'] }), /incomplete/)
   t.throws(() => writePages(root, failover), /has no table "restore"/)
   t.equal(readFileSync(join(root, 'README.md'), 'utf8'), page)
+})
+
+t.test('the published tables are those of bench/published.json', async t => {
+  const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
+  const report = JSON.parse(read('bench/published.json')) as Report
+  t.match(report, { isQuick: false, problems: { length: 0 } })
+  for (const path of pages) t.equal(read(path), fillPage(read(path), report), path)
 })
