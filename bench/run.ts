@@ -127,6 +127,8 @@ async function measureParts(): Promise<Report> {
         const output = await runPartProcess(part, settings, interruption.signal)
         const seconds = Math.round((performance.now() - startedMs) / 1000)
         results.push({ part: part.name, round, seconds, ...output })
+        // A part that --from adds later must not change the order of a table's rows.
+        results.sort((a, b) => partNames.indexOf(a.part) - partNames.indexOf(b.part))
         printProgress(`${title} took ${seconds} s`)
       } catch (error) {
         problems.push(`${title} failed: ${messageOf(error)}`)
