@@ -56,7 +56,8 @@ await runPart(async (settings, cleanUp) => {
   const deposit = { command: 'DepositMoney', data: { amount: 1 } }
   const targets: readonly Target[] = [
     { label: labels.exampleCommands, loads, ...example.commands },
-    { label: labels.commandsOnly, loads: [1], ...withoutQueries.commands },
+    // Both nodes get the same loads. Otherwise, only one would have its code fully compiled and its log files grown.
+    { label: labels.commandsOnly, loads, ...withoutQueries.commands },
     {
       label: labels.queryReads,
       loads: [32],
