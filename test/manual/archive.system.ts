@@ -12,7 +12,7 @@ t.setTimeout(900_000)
 t.test('one node with an archive', async t => {
   const project = await createProject(t)
   project.masks.push(/\d[\w. ]* ago/g, /\d+ objects?/g, /byte \d+/g, /\d{10}-\d{10}(\.\d+)?/g)
-  await project.succeed('mkdir /mnt/archive /mnt/keys && export GLYN_PARTITIONS=1 npm_command=exec')
+  await project.succeed('mkdir /mnt/archive /mnt/keys && export GLYN_PARTITIONS=1')
   project.copy('config')
   project.copy('examples/erasure/config/aggregates/customer.ts', 'config/aggregates/customer.ts')
 

@@ -19,7 +19,7 @@ t.test('docs/access.md', async t => {
   const project = await createBankProject(t, page)
   await follow(t, project, stepsOf(page), {
     // npm's own npx sets this variable, which makes messages suggest commands with `npx`.
-    WithDrawMoney: { exitCode: 2, before: () => project.succeed('export npm_command=exec') },
+    WithDrawMoney: { exitCode: 2 },
     'token list': { output: /^billing .*query balance/ms },
   })
 })

@@ -41,8 +41,7 @@ t.test('docs/outside-calls.md, on the shop', async t => {
   const project = await createProject(t)
   project.copy('examples/shop')
   // The shop deletes its data directory only when it exits normally, so it must be inside the project.
-  // npm's own npx sets `npm_command`, which makes messages suggest commands with `npx`.
-  await project.succeed('export npm_command=exec PORT=0 TMPDIR="$PWD" DATABASE_URL=')
+  await project.succeed('export PORT=0 TMPDIR="$PWD" DATABASE_URL=')
   await follow(t, project, stepsOf('examples/shop/README.md', 'Run it'), {
     [quotedIn(page, 'npx node examples/shop/start.ts')]: {
       background: true,

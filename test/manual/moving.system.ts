@@ -21,7 +21,9 @@ t.test('docs/moving.md', async t => {
   const steps = stepsOf('docs/moving.md', 'Export and import', 'Backup and restore')
   await follow(t, project, steps, {
     'glyn-node': { masks: [hash], after: output => hashes.push(...(output.match(hash) ?? [])) },
-    'glyn-node restore': { output: /start it with: glyn-node start --topic bank_events --data-dir restored/ },
+    'glyn-node restore': {
+      output: /start it with: npx glyn-node start --topic bank_events --data-dir restored/,
+    },
   })
   t.ok(hashes.length >= 4)
   t.equal(new Set(hashes).size, 1, 'the export, the import and the backup print the same hash')

@@ -21,8 +21,8 @@ t.test('one command starts a shop that sells a ticket and refunds it', async t =
   project.copy('examples/shop')
   const shop = project.background('PORT=0 exec node examples/shop/start.ts')
   await shop.waitFor(/^status .*\n/m)
-  t.match(shop.output(), /^shop +http:.*\ndashboard +http:.*\nstatus /)
-  const [, url, dataDir] = /^shop +(\S+).*--data-dir (\S+)/s.exec(shop.output())
+  t.match(shop.stdout(), /^shop +http:.*\ndashboard +http:.*\nstatus /m)
+  const [, url, dataDir] = /^shop +(\S+).*--data-dir (\S+)/ms.exec(shop.stdout())
   const get = async (path: string) => await (await fetch(url + path, { headers: { customer: 'ann' } })).json()
   const post = async (path: string, body: object) => {
     const init = {

@@ -24,8 +24,6 @@ export async function createMachines(t: Test): Promise<Cluster> {
   const create = async (name: string): Promise<Machine> =>
     Object.assign(await createProject(t), { name, command: '' })
   const cluster = [await create('node-1'), await create('node-2'), await create('node-3')] as const
-  // npm's npx sets this variable, and the CLI then prints its advice with `npx`.
-  for (const machine of cluster) await machine.succeed('export npm_command=exec')
   transcribe(t, cluster)
   const [first, ...others] = cluster
   for (const machine of others) machine.replace(/(?<![\w.-])\/mnt\//g, first.adapt('/mnt/'))

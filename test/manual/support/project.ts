@@ -137,6 +137,8 @@ function environmentFor(machine: string): NodeJS.ProcessEnv {
   return {
     ...Object.fromEntries(inherited),
     PATH: `${join(machine, 'bin')}${delimiter}${process.env['PATH']}`,
+    // npm sets this variable, and the CLI then prints its advice with `npx`. It must not depend on how the test was started.
+    npm_command: 'run',
     NO_COLOR: '1',
     TZ: 'UTC',
     npm_config_prefer_offline: 'true',
