@@ -175,6 +175,8 @@ async function followFailedEvents(t: Test, machine: Machine): Promise<void> {
   await waitForProblem(machine, /handler mail has parked/)
   await check(t, machine, mentioned(failedEvents, 'handlers drop'), { output: /^1 .*dropped/ })
   await waitUntilHealthy(machine)
+  // The next steps kill nodes, which can redeliver even a dropped event.
+  await machine.succeed('touch /tmp/mailbox-acc-4')
 }
 
 async function followQuorumLoss(t: Test, [first, second, third]: Cluster): Promise<void> {
