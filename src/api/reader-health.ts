@@ -1,5 +1,6 @@
 // The thresholds and texts that the health checks of queries, handlers, process managers and consumers share.
 
+import { counted } from '../core/counted.ts'
 import { formatDuration } from '../core/format.ts'
 import { archiveWaitAdvice, isArchiveWait } from '../core/history-offloaded.ts'
 import type { ClusterSources, Finding } from './health-check.ts'
@@ -11,7 +12,7 @@ export const entriesBehindMax = 10_000
 export const secondsBehindMax = 300
 
 export const describeReaderLag = (lagSeconds: number, lag: number): string =>
-  `${formatDuration(lagSeconds * 1000)} behind in at least one partition, ${lag === 1 ? '1 entry' : `${lag} entries`} in total`
+  `${formatDuration(lagSeconds * 1000)} behind in at least one partition, ${counted(lag, 'entry', 'entries')} in total`
 
 /** A reader keeps its last error after it has recovered. One that still waits has failed more recently than this. */
 const recentErrorMs = 60_000

@@ -4,6 +4,7 @@
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
 import type { AggregateKey } from '../core/command.ts'
+import { counted } from '../core/counted.ts'
 import { HistoryOffloaded } from '../core/history-offloaded.ts'
 import type { StoredEvent } from '../core/record.ts'
 import { isSystemType } from '../core/system-types.ts'
@@ -49,13 +50,13 @@ export function coverageProblems(kinds: readonly UncoveredKind[], aggregates: De
   return [
     ...[...ofTypes].map(
       ([type, events]) =>
-        `the history has ${formatEventCount(events)} of ${type}, but no aggregate of that type is loaded: deploy or fix its file, and restart the node`,
+        `the history has ${counted(events, 'event')} of ${type}, but no aggregate of that type is loaded: deploy or fix its file, and restart the node`,
     ),
     ...kinds.flatMap(kind => {
       const definition = aggregates.get(kind.aggregateType)?.definition
       if (kind.misfit === 'unknown-aggregate' || definition === undefined) return []
       return [
-        `${kind.aggregateType}: the history has ${formatEventCount(kind.events)} ${describeMisfit(definition, { type: kind.eventType, version: kind.version })}${describeFirstOccurrence(kind)}. ` +
+        `${kind.aggregateType}: the history has ${counted(kind.events, 'event')} ${describeMisfit(definition, { type: kind.eventType, version: kind.version })}${describeFirstOccurrence(kind)}. ` +
           `Their aggregates are quarantined when they are loaded; ${remedy(kind)}, and restart the node`,
       ]
     }),
@@ -71,8 +72,6 @@ export const describeFirstOccurrence = ({ first }: UncoveredKind): string =>
   first === null
     ? ''
     : ` (first: ${aggregateName(first.aggregate)}, sequence ${first.sequence}, partition ${first.partition}, index ${first.index})`
-
-const formatEventCount = (events: number): string => `${events} event${events === 1 ? '' : 's'}`
 
 function misfitOfKind(aggregates: Definitions, kind: EventKind): UncoveredKind['misfit'] | null {
   const definition = aggregates.get(kind.aggregateType)?.definition

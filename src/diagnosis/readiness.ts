@@ -116,7 +116,7 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
     const behind = needs.queries().filter(({ state }) => state === 'loading' || state === 'catching-up')
     return behind.length === 0
       ? null
-      : `it is new, and ${behind.length} of its queries have not caught up yet`
+      : `it is new, and ${behind.length} of its queries ${behind.length === 1 ? 'has' : 'have'} not caught up yet`
   }
 
   poll()

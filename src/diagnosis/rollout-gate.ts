@@ -84,7 +84,9 @@ export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolea
       if (queries.length > 0 && !isNeeded && isHalf(otherVoters().length)) {
         maybeSurvey()
         // The endpoint needs no access token, so the reason contains no names.
-        return `${queries.length} of its queries are being built or do not load; see \`glyn-node queries\``
+        const state =
+          queries.length === 1 ? 'is being built or does not load' : 'are being built or do not load'
+        return `${queries.length} of its queries ${state}; see \`glyn-node queries\``
       }
       isOpen = true
       if (queries.length > 0 && isNeeded)

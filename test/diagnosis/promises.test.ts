@@ -6,7 +6,7 @@ import t from 'tap'
 import { healthChecks } from '../../src/diagnosis/health-checks.ts'
 import { problemsOf } from '../../src/diagnosis/problems.ts'
 import { testedGuarantees } from '../../src/diagnosis/tested-guarantees.ts'
-import { archiving, consumer, leads, node, nowMs, query, sources, stateOf } from './some-sources.ts'
+import { archiving, consumer, leads, node, nowMs, query, reaction, sources, stateOf } from './some-sources.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const all = [...healthChecks, ...testedGuarantees]
@@ -144,24 +144,6 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
   },
   history: { historyProblems: ['account: nobody reads Opened v1'] },
   files: { pluginProblems: ['queries/x.ts: oops'] },
-}
-
-function reaction(partial: object) {
-  return {
-    name: 'letters',
-    kind: 'handler' as const,
-    file: null,
-    state: 'running' as const,
-    partitions: 1,
-    lag: 0,
-    lagSeconds: 0,
-    timers: 0,
-    refused: 0,
-    passedOver: 0,
-    lost: [],
-    lastError: null,
-    ...partial,
-  }
 }
 
 t.test('a whole cluster breaks no promise', async t => {

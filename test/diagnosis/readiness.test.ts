@@ -100,7 +100,7 @@ t.test('a new node is ready once it has its replicas and its queries have caught
   facts.unknownHeads = 2
   t.match(readiness(), { isReady: false, reason: /does not know the commit index of 2 of the partitions/ })
   facts.unknownHeads = 0
-  t.match(readiness(), { isReady: false, reason: /1 of its queries have not caught up/ })
+  t.match(readiness(), { isReady: false, reason: /1 of its queries has not caught up/ })
   for (const state of ['running', 'failed', 'retrying', 'stopped', 'paused'] as const) {
     facts.queries = [state]
     t.same(readiness(), { isReady: true, reason: null }, `a query that is ${state} is not waited for`)

@@ -16,6 +16,7 @@ import {
   node,
   nowMs,
   query,
+  reaction,
   sources,
   stateOf,
   status,
@@ -166,6 +167,23 @@ const cases: readonly (readonly [
     /^consumer failing is retrying a failed event: no such table\. Fix the worker; later events of that partition wait$/,
     /^consumer parking has parked a failed event: glyn-node consumers parked parking; then retry or drop them$/,
     /^consumer held is 45 min.* behind in at least one partition, 1 entry in total/,
+  ],
+  [
+    'handlers and process managers with little lag',
+    {
+      reactions: [
+        reaction({ name: 'one', state: 'retrying', lag: 1, lastError }),
+        reaction({ name: 'two', state: 'retrying', lag: 2, lastError }),
+        reaction({ name: 'three', state: 'retrying', lag: 3, lastError }),
+        reaction({ name: 'four', kind: 'process', state: 'retrying', lag: 1, lastError }),
+        reaction({ name: 'five', pausedBy: 'operator', lag: 1 }),
+      ],
+    },
+    /^handler one is failing on an event: no such table/,
+    /^handler two is failing on an event, and an entry waits behind it: no such table/,
+    /^handler three is failing on an event, and 2 entries wait behind it: no such table/,
+    /^process four is stalled, 1 entry behind: no such table/,
+    /^handler five is paused, 1 entry behind: resume it/,
   ],
   [
     'the disk is nearly full',

@@ -182,3 +182,18 @@ export const consumer = (partial: object) => ({
   lastError: null,
   ...partial,
 })
+export const reaction = (partial: object) => ({
+  name: 'letters',
+  kind: 'handler' as const,
+  file: null,
+  state: 'running' as const,
+  partitions: 1,
+  lag: 0,
+  lagSeconds: 0,
+  timers: 0,
+  refused: 0,
+  passedOver: 0,
+  lost: [],
+  lastError: null,
+  ...partial,
+})

@@ -3,6 +3,7 @@ import { Command } from 'commander'
 import type { Deletion } from '../../api/deletion.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { counted } from '../../core/counted.ts'
 import { asCalled } from '../as-called.ts'
 import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
@@ -53,7 +54,7 @@ export function createDeleteCommand({ io, setExitCode }: CommandContext): Comman
       if (flags.yes !== true) {
         requireTerminal(io, deleting)
         const { events } = await suggesting({ UNKNOWN_AGGREGATE_TYPE: type }, client.aggregateStats(type, id))
-        const what = `${events} event${events === 1 ? '' : 's'} of ${aggregateName({ type, id })}`
+        const what = `${counted(events, 'event')} of ${aggregateName({ type, id })}`
         await confirm(io, id, `${showText(what)} will be deleted permanently, on every node.`, deleting)
       }
       const deletion = await client.deleteAggregate(type, id, { timeoutMs })

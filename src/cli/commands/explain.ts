@@ -2,6 +2,7 @@
 import { Command } from 'commander'
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../../api/explanation.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { counted } from '../../core/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { formatLines, showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
@@ -105,8 +106,7 @@ function formatQuarantined(
 
 function formatPending({ commands, reads }: Explanation['pending']): string {
   if (commands + reads === 0) return 'nothing'
-  const count = (number: number, what: string): string => `${number} ${what}${number === 1 ? '' : 's'}`
-  return `${count(commands, 'command')} and ${count(reads, 'read')}`
+  return `${counted(commands, 'command')} and ${counted(reads, 'read')}`
 }
 
 function formatReplicas(io: Io, { replicas, ranking }: Explanation): string {

@@ -1,5 +1,6 @@
 // `publish` sends a transient message, which is not an event, to the queries on all nodes.
 import { Command } from 'commander'
+import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, writeJson, writeLine } from '../io.ts'
 import { readData } from '../parse-arguments.ts'
@@ -40,8 +41,7 @@ export function createPublishCommand({ io }: CommandContext): Command {
         if (flags.json === true) return await writeJson(io.stdout, published)
         const paint = createPaint(io, io.stdout)
         const { peers, id } = published
-        const whom =
-          peers === 0 ? 'this node alone' : `this node and ${peers} ${peers === 1 ? 'other' : 'others'}`
+        const whom = peers === 0 ? 'this node alone' : `this node and ${counted(peers, 'other')}`
         await writeLine(io.stdout, `${paint('green', 'published')} ${type} to ${whom}  ${paint('dim', id)}`)
       })
     },

@@ -6,6 +6,7 @@ import type { ExecuteOptions } from '../../api/node-api.ts'
 import { suggesting } from '../../api/suggest.ts'
 import type { PeerClient } from '../../client/peer-client.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Outcome } from '../../core/outcome.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
@@ -166,7 +167,7 @@ async function printOutcome(io: Io, outcome: Outcome): Promise<void> {
   const { aggregate, sequence, replicas, replayed, token, events, commandId } = outcome
   const again = replayed ? ', replayed from an earlier attempt' : ''
   const head = `${paint('green', 'accepted')} ${aggregateName(aggregate)} is at sequence ${sequence}`
-  await writeLine(io.stdout, `${head}, on ${replicas} ${replicas === 1 ? 'replica' : 'replicas'}${again}`)
+  await writeLine(io.stdout, `${head}, on ${counted(replicas, 'replica')}${again}`)
   for (const event of events) {
     await writeLine(
       io.stdout,

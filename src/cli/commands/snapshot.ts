@@ -4,6 +4,7 @@ import { Command } from 'commander'
 import type { SnapshotRebuildProgress, SnapshotRebuildSummary } from '../../api/inspection.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
@@ -133,7 +134,7 @@ async function printSummary(io: Io, type: string, summary: SnapshotRebuildSummar
     busy > 0 ? `${busy} skipped because they were busy` : '',
   ]
   const parts = [
-    `${rebuilt} snapshot${rebuilt === 1 ? '' : 's'} rebuilt`,
+    `${counted(rebuilt, 'snapshot')} rebuilt`,
     ...left.filter(text => text !== ''),
     differencesTotal === 0 ? 'no differences' : `${differencesTotal} differed and were corrected`,
   ]

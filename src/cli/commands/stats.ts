@@ -116,7 +116,7 @@ function ofAggregate(io: Io, stats: AggregateStats): string {
         ? 'none'
         : `sequence ${snapshot.sequence}, ${inBytes(snapshot.bytes)}, ${snapshot.time}${snapshot.isCurrent ? '' : ', ignored: written by a different version of the code'}`
     }`,
-    `pending    ${pending} command${pending === 1 ? '' : 's'}`,
+    `pending    ${counted(pending, 'command')}`,
     `leader     ${leader.name} ${leader.peerId}, partition ${position.partition}`,
     ...(quarantined === null ? [] : [paint('red', `quarantined: ${quarantined.reason}`)]),
   ]

@@ -1,6 +1,7 @@
 // `subscribers` shows which nodes run which queries.
 import { Command } from 'commander'
 import type { NodeSubscribers } from '../../api/node-api.ts'
+import { counted } from '../../core/counted.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
 import { formatTable } from '../table.ts'
@@ -65,7 +66,7 @@ function formatMessages({
   readonly failed: number
   readonly dropped: number
 }): string {
-  const parts = [`${handled} ${handled === 1 ? 'message' : 'messages'} handled`]
+  const parts = [`${counted(handled, 'message')} handled`]
   if (failed > 0) parts.push(`${failed} failed`)
   if (dropped > 0) parts.push(`${dropped} dropped`)
   return parts.join(', ')

@@ -1,5 +1,7 @@
 // Finds the handlers and activities that are paused, wait for something, or retry their concurrent calls.
+
 import type { Finding } from '../../api/health-check.ts'
+import { counted } from '../../core/counted.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'
 import type { ReactionStatus } from '../../readers/reactions/reaction-status.ts'
@@ -11,7 +13,8 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
   const id = `handler ${name}`
   const who = `${reaction.isActivity === true ? 'activity' : 'handler'} ${name}`
   const resume = `resume it with glyn-node handlers resume ${name}`
-  if (pausedBy === 'operator') return { id, what: `${who} is paused, ${lag} entries behind`, todo: resume }
+  if (pausedBy === 'operator')
+    return { id, what: `${who} is paused, ${counted(lag, 'entry', 'entries')} behind`, todo: resume }
   if (pausedBy === 'restore')
     return {
       id,

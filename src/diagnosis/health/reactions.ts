@@ -1,4 +1,5 @@
 // Health checks for handlers and process managers: they keep up, their timers fire, and all nodes have the same ones.
+
 import {
   clusterCheckIntervalMs,
   type Finding,
@@ -6,10 +7,17 @@ import {
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
 import { archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
+import { counted } from '../../core/counted.ts'
 import { formatIds } from '../../core/format.ts'
 import { abbreviationText } from '../../readers/process/time-zone.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { findCallProblem } from './handler-calls.ts'
+
+/** The lag includes the entry of the failing event. */
+function describeFailingHandler(lag: number): string {
+  if (lag <= 1) return 'is failing on an event'
+  return `is failing on an event, and ${lag === 2 ? 'an entry waits' : `${lag - 1} entries wait`} behind it`
+}
 
 function checkReactionHealth(sources: StatusSources): Finding[] {
   const { reactions } = sources
@@ -35,8 +43,8 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
           ? ['does not load', 'fix its file and restart the node']
           : [
               kind === 'handler'
-                ? `is failing on an event, and ${lag === 2 ? 'an entry waits' : `${Math.max(0, lag - 1)} entries wait`} behind it`
-                : `is stalled, ${lag} entries behind`,
+                ? describeFailingHandler(lag)
+                : `is stalled, ${counted(lag, 'entry', 'entries')} behind`,
               'fix the cause; it is retried automatically',
             ]
     return [{ id: `${kind} ${name}`, what: `${kind} ${name} ${what}`, because: lastError?.message, todo }]

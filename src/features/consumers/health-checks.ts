@@ -8,6 +8,7 @@ import {
   healthCheckIntervalMs,
 } from '../../api/health-check.ts'
 import { archiveWaitOf, describeReaderLag, secondsBehindMax } from '../../api/reader-health.ts'
+import { counted } from '../../core/counted.ts'
 import { formatDuration } from '../../core/format.ts'
 
 export interface ConsumerHealthSources extends Pick<ClusterSources, 'nowMs' | 'running'> {
@@ -25,7 +26,7 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
     else if (lag > 0 && silentSeconds >= silentSecondsMax)
       problems.push({
         id: name,
-        what: `consumer ${name} is ${lag} entries behind, and no worker has polled it for ${formatDuration(silentSeconds * 1000)}`,
+        what: `consumer ${name} is ${counted(lag, 'entry', 'entries')} behind, and no worker has polled it for ${formatDuration(silentSeconds * 1000)}`,
         todo: `start a worker. If the consumer is no longer needed, run glyn-node consumers remove ${name}`,
         sinceMs: nowMs - silentSeconds * 1000,
       })

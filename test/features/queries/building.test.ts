@@ -145,7 +145,7 @@ t.test('a restarted node is not ready until its changed query is built or paused
     const failsAt = new Set(['c-6'])
     const a = await restart('a', counting({ version: 2 }, failsAt))
     await world.advance(20_000)
-    t.match(a.readiness(), { isReady: false, reason: /1 of its queries are being built or do not load/ })
+    t.match(a.readiness(), { isReady: false, reason: /1 of its queries is being built or does not load/ })
     t.match(await add(a, 'c-1'), { type: 'accepted' }, 'it accepts commands meanwhile')
     failsAt.clear()
     await untilReady(world, a)

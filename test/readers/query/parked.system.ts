@@ -328,7 +328,7 @@ t.test('entries that the filter keeps out are not taken for the one that failed'
   t.match(parking.status('count'), { parked: 1, held: 0 })
   t.match(await parking.parked(), { entries: [{ entry: '1:3', attempts: 1 }] })
   const told = parking.lines.filter(({ message }) => /is parked/.test(message)).map(({ message }) => message)
-  t.strictSame(told, ['query count: 1:3 of bank_account bad is parked after 1 attempts: not thirteen'])
+  t.strictSame(told, ['query count: 1:3 of bank_account bad is parked after 1 attempt: not thirteen'])
 })
 
 t.test('what is held in the same batch as it is forgotten is forgotten', async t => {

@@ -1,6 +1,7 @@
 // Runs one query: pulls batches, applies them, and answers questions. The same code runs in a worker thread and on the
 // main thread.
 
+import { counted } from '../../../core/counted.ts'
 import { messageOf } from '../../../core/errors.ts'
 import { cutsPartition, type Reach } from '../../../core/event-order.ts'
 import { nonJsonSchemasOfQuery } from '../../../core/non-json-schemas.ts'
@@ -393,7 +394,7 @@ class Runner {
     const first = events[0]
     const name = nameOf({ partition, index: throughIndex })
     const of = first === undefined ? '' : ` of ${first.aggregate.type} ${first.aggregate.id}`
-    this.#reportParked(`${name}${of} is parked after ${why.attempts} attempts: ${why.message}`)
+    this.#reportParked(`${name}${of} is parked after ${counted(why.attempts, 'attempt')}: ${why.message}`)
   }
 
   #run(model: ReadModel) {
