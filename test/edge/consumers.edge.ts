@@ -4,6 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { copyFileSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import type { ConsumerStatus } from '../../src/api/consumers-api.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { createWorkplace, eventually, repository, settled } from '../e2e/real-node.ts'
 import { freePort } from '../support/postgres-server.ts'
@@ -99,9 +100,14 @@ t.test('two programs in Python share the events, through killed nodes and killed
   }
 
   const total = accounts + rounds * depositsPerRound
+  let consumers: readonly ConsumerStatus[] = []
   // A program acknowledges after its work, and what a killed one had done comes again when its lease has ended.
-  const isDone = async (): Promise<boolean> =>
-    new Set(handled()).size >= total && (await client.consumers.list())[0]?.lag === 0
+  const isDone = async (): Promise<boolean> => {
+    if (new Set(handled()).size < total) return false
+    consumers = await client.consumers.list()
+    // Leaders may still be moving, and the lag omits the partitions whose leader has not reported.
+    return consumers.some(({ lag, unknown }) => lag === 0 && unknown.length === 0)
+  }
   await eventually(isDone, `${total} events are handled and acknowledged`).catch(async (error: unknown) => {
     const ofPrograms = programs.map(({ said, isRunning }) => ({
       isRunning: isRunning(),
@@ -128,5 +134,5 @@ t.test('two programs in Python share the events, through killed nodes and killed
     'both programs are still there',
   )
   t.notMatch(programs.flatMap(({ said }) => said).join(''), /Traceback/)
-  t.match(await client.consumers.list(), [{ name: 'invoices', lag: 0, parked: 0, state: 'running' }])
+  t.match(consumers, [{ name: 'invoices', lag: 0, parked: 0, state: 'running' }])
 })
