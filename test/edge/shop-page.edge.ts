@@ -64,6 +64,13 @@ const scheduled = {
 await operator.execute('show', 'hamlet', { type: 'ScheduleShow', data: scheduled }, { timeoutMs: soonMs })
 const urls = [first.ready.http ?? '', voterUrl]
 const issuer = await operator.tokens.create('shop', { may: ['query seats map', 'query tickets ofCustomer'] })
+// The first node receives the access token and the show asynchronously. A page that asks too early stops with an error.
+const onFirst = createControlClient({ url: first.ready.http ?? '', token: issuer.token })
+t.teardown(() => onFirst.close())
+await eventually(
+  async () => (await onFirst.query('seats', 'map', { show: 'hamlet' })) !== null,
+  'the first node knows the access token and the show',
+)
 shop.on(
   'request',
   createShopListener(createClient({ url: voterUrl, token }), 'secret', { urls, token: issuer.token }),
