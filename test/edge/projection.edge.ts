@@ -142,11 +142,10 @@ t.test('the sums are exact although instances, a node and the database are kille
   await first.kill('SIGKILL')
   await commitOf()
   await first.restart()
-  await eventually(
-    async () =>
-      database.sql("select count(*) from pg_stat_activity where application_name like '%drizzle%'") !== '0',
-    'both run',
-  )
+  // An instance does not retry the creation of its tables, so it must have sent a later statement.
+  const pastSetup = `select count(*) from pg_stat_activity
+    where application_name like '%drizzle%' and query <> '' and query not like '%create table%'`
+  await eventually(async () => database.sql(pastSetup) !== '0', 'both run')
   await database.kill()
   await database.start()
   await commitOf()
