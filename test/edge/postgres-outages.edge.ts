@@ -169,7 +169,7 @@ t.test('outages of connections', async t => {
       again?.type === 'appended' || again?.type === 'duplicate',
       'the same command id tells what became of it',
     )
-    t.strictSame(await store.sequences([{ type: 'bank_account', id: 'still' }]), [1])
+    t.strictSame(await whenAvailable(() => store.sequences([{ type: 'bank_account', id: 'still' }])), [1])
   })
 
   await t.test('a node that freezes in a transaction does not keep its locks', async t => {
