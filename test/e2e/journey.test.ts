@@ -1,8 +1,9 @@
 // The whole product once, as a user meets it: three real processes, the command line, HTTP and kill -9.
 import { join } from 'node:path'
 import t from 'tap'
+import type { NodeStatus } from '../../src/api/node-api.ts'
 import { freePort } from '../support/postgres-server.ts'
-import { ask, createWorkplace, repository, run, settled } from './real-node.ts'
+import { ask, createWorkplace, eventually, repository, run, settled } from './real-node.ts'
 
 t.test(
   'three processes lose no command and count none twice when they are killed',
@@ -32,12 +33,13 @@ t.test(
     const { position, replicas } = JSON.parse(opened.stdout)
     t.ok(replicas >= 2, 'a majority has the command when the command line returns')
 
-    const { partitions } = await ask<{ partitions: { id: number; leader: string }[] }>([
-      'status',
-      '--data-dir',
-      nodes[0].dataDir,
-    ])
-    const leaderId = partitions.find(({ id }) => id === position.partition)?.leader
+    // Leaderships may still be moving, and a partition has no leader during a transfer.
+    let leaderId: string | undefined
+    await eventually(async () => {
+      const { partitions } = await ask<NodeStatus>(['status', '--data-dir', nodes[0].dataDir])
+      leaderId = partitions.find(({ id }) => id === position.partition)?.leader ?? undefined
+      return leaderId !== undefined
+    }, 'the partition has a leader')
     const leader = nodes.find(({ ready }) => ready.peerId === leaderId)
     const survivor = nodes.find(node => node !== leader)
     if (leader === undefined || survivor === undefined) throw new Error(`no node is the leader ${leaderId}`)

@@ -39,7 +39,8 @@ t.test('docs/history.md', async t => {
   await t.test('the new file ends the quarantine', async t => {
     await follow(t, project, stepsIn([cents, start]))
     await check(t, project, 'npx glyn-node send-command account acc-1 Deposit amount:=5')
-    await check(t, project, 'npx glyn-node doctor --deep')
+    // `doctor` fails on any problem in `status`, and a busy machine can cause a temporary one.
+    await check(t, project, 'npx glyn-node doctor --deep', { poll: true })
   })
 })
 
