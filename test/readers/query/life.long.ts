@@ -95,6 +95,10 @@ async function sums(life: Living, sum: number): Promise<void> {
 
 const has = (running: Running, name: string): boolean => running.host.status().some(one => one.name === name)
 
+/** After a restart, the previous version answers with a lag of 0 until the new one has replaced it. */
+const untilDeployed = ({ host, status }: Running): Promise<void> =>
+  until(() => host.undeployed().length === 0 && status('sum').lag === 0, { see: host.status })
+
 t.test(
   'a file dropped into the folder catches up and answers; its change is built beside and swapped',
   async t => {
@@ -450,7 +454,7 @@ t.test('what a file imports from the folder is part of it', async t => {
   await again.host.close()
   life.put('_deep.js', 'export const factor = 4')
   const changed = await withHost(t, { source: life.source, directory: life.directory })
-  await until(() => changed.status('sum').lag === 0)
+  await untilDeployed(changed)
   t.strictSame(await changed.host.ask('sum', 'sum', {}, { timeoutMs: 60_000 }), { sum: 4, events: 1 })
 })
 
@@ -483,7 +487,7 @@ t.test('rules that a file imports by a name count from the first change on', asy
   await again.host.close()
   life.put('_factor.ts', 'export const factor: number = 4')
   const changed = await withHost(t, { source: life.source, directory: life.directory })
-  await until(() => changed.status('sum').lag === 0)
+  await untilDeployed(changed)
   t.strictSame(await changed.host.ask('sum', 'sum', {}, { timeoutMs: 60_000 }), { sum: 4, events: 1 })
 })
 

@@ -259,6 +259,8 @@ t.test('dead letters rest in the read model: a restart keeps them, new code begi
   await again.host.close()
 
   const changed = await withParking(t, { directory, source, settings: 'attempts: 2' })
+  // The previous version answers until the new one has replaced it.
+  await until(() => changed.host.undeployed().length === 0, { see: changed.host.status })
   await isDone(changed)
   t.match(await changed.parked(), { counts: { failed: 1, held: 1 }, entries: [{ attempts: 2 }] })
 })
