@@ -71,7 +71,8 @@ t.test('files: each runs for itself, and none holds up commands or another handl
   )
   await eventually(() => place.notes('patient').length >= 3, 'patient has handled all')
   t.strictSame(place.notes('patient'), ['counter/a/1 1', 'counter/a/2 1', 'counter/a/3 1'])
-  await eventually(() => place.notes('exits').length >= 1, 'exits has handled one')
+  // A file that was created but not yet written has one empty line.
+  await eventually(() => place.notes('exits').some(line => line !== ''), 'exits has handled one')
   t.equal(place.notes('exits')[0], 'counter/a/1 2')
   await eventually(() => place.notes('skips').length >= 7, 'skips has given up the first')
   t.strictSame(
