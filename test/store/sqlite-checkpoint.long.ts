@@ -73,9 +73,10 @@ async function writeOn(t: Test, writes: number, injected: string) {
 }
 
 t.test('a checkpoint that fails ends the store, as a commit does', { skip: noStrace }, async t => {
-  const { path, child } = await writeOn(t, 100, 'error=EIO:when=1+')
+  // Commits wait for the checkpoint only from 128 MB on. With fewer writes, all might finish before it fails.
+  const { path, child } = await writeOn(t, 160, 'error=EIO:when=1+')
   t.equal(await child.ended, 0, child.errors())
-  t.equal(child.lines.length, 100)
+  t.equal(child.lines.length, 160)
   const acknowledged = child.lines.indexOf(child.lines.find(line => line !== 'ok') ?? '')
   t.ok(acknowledged > 50, `${acknowledged} were acknowledged before`)
   t.match(child.lines[acknowledged], /^failed EVENT_STORE_ERROR .*SQLITE_IOERR_FSYNC/)
