@@ -63,9 +63,12 @@ function workplace(t: Test, folder: string) {
   /** Overwrites the root pages of the table and of its indexes. */
   function damage(table: string): number {
     const file = openSync(path, 'r+')
-    read('pragma wal_checkpoint(truncate)')
-    for (const page of read(`select rootpage from sqlite_schema where tbl_name = '${table}'`))
-      writeSync(file, Buffer.alloc(4096, 0xaa), 0, 4096, (Number(page) - 1) * 4096)
+    const pages = read(`select rootpage from sqlite_schema where tbl_name = '${table}'`)
+    withDatabase(database => {
+      // Overwrite directly after the checkpoint. A page that the node caches in between would hide the damage.
+      database.pragma('wal_checkpoint(truncate)')
+      for (const page of pages) writeSync(file, Buffer.alloc(4096, 0xaa), 0, 4096, (Number(page) - 1) * 4096)
+    })
     return file
   }
   return { path, start, withDatabase, read, count, damage }
