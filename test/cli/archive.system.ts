@@ -30,14 +30,18 @@ t.test('sync returns when everything so far can be restored', async t => {
 })
 
 t.test('repair rewrites a damaged object', async t => {
+  // The background verification reads the first object soon after the start, and could repair it before the command does.
+  // So the test damages the second object, once a third one follows it.
+  await note(node, 'cem')
+  await node.archive.sync()
   const series = join(folder, 'archive', node.clusterId, '0001')
-  const path = join(series, readdirSync(series).sort()[0] ?? '')
+  const path = join(series, readdirSync(series).sort()[1] ?? '')
   const bytes = readFileSync(path)
   bytes.writeUInt8(bytes.readUInt8(bytes.length - 10) ^ 1, bytes.length - 10)
   writeFileSync(path, bytes)
   t.match(await cli('archive', 'repair'), {
     code: 0,
-    out: /1 repaired, 0 still damaged\nrepaired .*0000000001/,
+    out: /1 repaired, 0 still damaged\nrepaired .*0000000002/,
   })
   t.match(JSON.parse((await cli('archive', 'repair', '--json')).out), { repaired: [], damaged: [] })
   t.equal((await cli('backup', 'verify', archive)).code, 0)
