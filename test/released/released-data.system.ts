@@ -68,8 +68,12 @@ for (const release of releases) {
         cpSync(join(written, 'node', file), join(folder, 'restored', file))
       const node = await serveNode(t, join(folder, 'restored'), options)
       // The event that has this id in the old cluster is another one. What the backup does not know to be done is done again, under the
-      // keys of the first time.
-      await checkAnswers(t, node, /^(letters:account\/ann\/[1-3]\n)*letters:account\/ann\/4:\d+\n$/)
+      // keys of the first time. The account `odd` is in another partition, so its letters may also follow the new one.
+      await checkAnswers(
+        t,
+        node,
+        /^(letters:account\/(ann\/[1-3]|odd\/[12])\n)*letters:account\/ann\/4:\d+\n(letters:account\/odd\/[12]\n)*$/,
+      )
       await node.close()
     })
 
