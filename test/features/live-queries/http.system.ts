@@ -47,8 +47,9 @@ t.test('the route sends answers, tokens and a final failure as server-sent event
   t.equal(await refusal('totals/of?id=c-1'), '400 INVALID_ARGUMENT')
   t.equal(await refusal('totals/of?parameters={'), '400 INVALID_ARGUMENT')
   t.equal(await refusal('totals/of?parameters=null'), '400 INVALID_ARGUMENT')
+  // The query must answer once before the deadline. Otherwise the error is TIMEOUT.
   t.equal(
-    await refusal('totals/echo?timeoutMs=50&after=now', { 'last-event-id': '1:999' }),
+    await refusal('totals/echo?timeoutMs=3000&after=now', { 'last-event-id': '1:999' }),
     '503 QUERY_LAGGING',
   )
   t.equal((await get('totals/of', { 'last-event-id': 'end' })).status, 204)
