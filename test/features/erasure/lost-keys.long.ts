@@ -44,6 +44,16 @@ t.test('keys that are declared lost hold up nobody any more', async t => {
     async () => (await node.status()).queries[0]?.lastError?.message.includes('--lost-keys') === true,
     'the query waits, and says what to do',
   )
+  // A search for lost keys waits only a second for a member that is not connected.
+  const untilConnected = () =>
+    eventually(
+      async () =>
+        (await node.status()).members.some(
+          ({ peerId, reachable }) => peerId === learner.node.peerId && reachable,
+        ),
+      'the nodes are connected',
+    )
+  await untilConnected()
   // One key, or two: a node that leads before it has the key of the old leader makes its own.
   const lost = { keys: Number, events: 2, aggregates: [{ type: 'customer', id: '1' }] }
   t.match(await node.lostKeys(), { ...lost, notAsked: [] })
@@ -51,6 +61,7 @@ t.test('keys that are declared lost hold up nobody any more', async t => {
   await t.rejects(node.forgetLostKeys(), { code: 'UNAVAILABLE', message: /node-\d cannot be reached/ })
   t.match(await node.lostKeys(), { ...lost, notAsked: [/node-\d/] })
   await learner.reopen()
+  await untilConnected()
 
   t.match(await node.forgetLostKeys(), lost)
   t.match(await node.lostKeys(), { keys: 0 })
