@@ -71,11 +71,11 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
   /** Validates a new watch, and waits until the read model is complete. Returns the positions that `after` stands for. */
   async function prepare(name: string, options: NonNullable<WatchArguments[3]>, timeoutMs: number) {
     const { signal, failover } = options
-    const resolved = await needs.resolveAfter(options.after ?? '', { timeoutMs, signal })
+    const { after, leftMs } = await needs.resolveAfter(options.after ?? '', { timeoutMs, signal })
     closed.throwIfAborted()
     if (host.mayBeIncomplete(name))
-      await host.askJson(name, 'seen', {}, { kind: 'seen', timeoutMs: resolved.timeoutMs, signal, failover })
-    return resolved.after
+      await host.askJson(name, 'seen', {}, { kind: 'seen', timeoutMs, leftMs, signal, failover })
+    return after
   }
 
   async function* follow(...[name, question, parameters, options = {}]: WatchArguments) {

@@ -48,7 +48,7 @@ export function createQueriesApi(needs: QueriesApiNeeds): RunningQueriesApi {
     if (after === undefined) return await queries.ask(name, question, parameters, options)
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
     const resolved = await resolveAfter(after, { timeoutMs, signal: options.signal })
-    return await queries.ask(name, question, parameters, { ...options, ...resolved })
+    return await queries.ask(name, question, parameters, { ...options, ...resolved, timeoutMs })
   }
 
   const queryJson: NodeApi['queryJson'] = async (name, question, parameters, options) =>

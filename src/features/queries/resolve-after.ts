@@ -20,19 +20,19 @@ export interface ResolveAfterNeeds {
 export type ResolveAfter = (
   after: string,
   options: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
-) => Promise<{ readonly after: Positions; readonly timeoutMs: number }>
+) => Promise<{ readonly after: Positions; readonly leftMs: number }>
 
 export function createResolveAfter({ clock, partitions, heads }: ResolveAfterNeeds): ResolveAfter {
   // Concurrent questions share one round of calls to the leaders.
   const sharedHeads = sharingNext(() => heads())
 
   return async (after, { timeoutMs, signal }) => {
-    if (after !== 'now') return { after: parseAfter(after, partitions), timeoutMs }
+    if (after !== 'now') return { after: parseAfter(after, partitions), leftMs: timeoutMs }
     const deadlineMs = clock.now() + timeoutMs
     const text = `after is "now", but the leaders of the partitions did not all confirm their positions within ${timeoutMs} ms. Retry, or leave out after to accept an older answer`
     const late = (): GlynError => new GlynError('UNAVAILABLE', text)
     const token = await withHardDeadline(clock, timeoutMs, () => sharedHeads(), { late, outer: signal })
-    return { after: parseToken(token), timeoutMs: Math.max(1, Math.ceil(deadlineMs - clock.now())) }
+    return { after: parseToken(token), leftMs: Math.max(1, Math.ceil(deadlineMs - clock.now())) }
   }
 }
 

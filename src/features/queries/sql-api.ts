@@ -29,8 +29,8 @@ export function createSqlApi(
       const until = performance.now() + timeoutMs
       await host.catchUp(name)
       if (after !== undefined || (!partial && host.mayBeIncomplete(name))) {
-        const wait = after === undefined ? { timeoutMs } : await resolveAfter(after, { timeoutMs, signal })
-        await host.ask(name, 'seen', {}, { kind: 'seen', ...wait, signal, partial })
+        const wait = after === undefined ? {} : await resolveAfter(after, { timeoutMs, signal })
+        await host.ask(name, 'seen', {}, { kind: 'seen', ...wait, timeoutMs, signal, partial })
       }
       const leftMs = Math.max(1, Math.ceil(until - performance.now()))
       return await run({ name, path, text, parameters, rows, timeoutMs, leftMs, signal })

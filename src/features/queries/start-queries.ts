@@ -35,6 +35,7 @@ export interface NodeQueries {
     parameters: Readonly<Record<string, unknown>>,
     options: {
       readonly timeoutMs?: number | undefined
+      readonly leftMs?: number | undefined
       readonly signal?: AbortSignal | undefined
       readonly after?: ReadonlyMap<number, number>
       readonly partial?: boolean | undefined
@@ -104,9 +105,15 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
       pause: name => host.pause(name),
       resume: async name => host.resume(name),
     },
-    async ask(name, question, parameters, { timeoutMs = askTimeoutMs, signal, after, partial, failover }) {
+    async ask(
+      name,
+      question,
+      parameters,
+      { timeoutMs = askTimeoutMs, leftMs, signal, after, partial, failover },
+    ) {
       const options = {
         timeoutMs: checkPositive('timeoutMs', timeoutMs),
+        leftMs,
         signal,
         after,
         partial: checkPartial(partial),

@@ -15,7 +15,12 @@ t.test('a lagging node waits for all acknowledged commands, and a node that is c
     await b.queries.pause('totals')
     await add(a, 'c-1')
     t.equal(await ask(), 0)
-    await t.rejects(ask({ after: 'now', timeoutMs: 500 }), { code: 'QUERY_LAGGING' })
+    const askedMs = world.clock.now()
+    await t.rejects(ask({ after: 'now', timeoutMs: 500 }), {
+      code: 'QUERY_LAGGING',
+      message: /within 500 ms/,
+    })
+    t.ok(world.clock.now() - askedMs <= 501, 'asking the leaders counts against the timeout')
     const answer = ask({ after: 'now' })
     const update = reader(b.watch('totals', 'of', { id: 'c-1' }, { after: 'now' }))()
     await world.advance(500)

@@ -15,6 +15,8 @@ export interface AskOptions {
   /** Defaults to a question that the plugin answers. For other kinds, `question` is only a label for messages. */
   readonly kind?: AskKind
   readonly timeoutMs: number
+  /** The time that remains of `timeoutMs`, if the caller has already waited. Messages still quote `timeoutMs`. */
+  readonly leftMs?: number | undefined
   readonly signal?: AbortSignal | undefined
   /** The request is answered only after the query has reached these positions. */
   readonly after?: Positions | undefined
@@ -155,7 +157,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     ask(
       question,
       parameters,
-      { timeoutMs, signal, after = noPositions, kind = 'question', partial, failover },
+      { timeoutMs, leftMs = timeoutMs, signal, after = noPositions, kind = 'question', partial, failover },
     ) {
       return new Promise((resolve, reject) => {
         signal?.throwIfAborted()
@@ -192,7 +194,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
           },
         }
         asks.set(id, ask)
-        cancel = init.clock.after(timeoutMs, () => ask.settle({ error: ask.timeoutError(ask, timeoutMs) }))
+        cancel = init.clock.after(leftMs, () => ask.settle({ error: ask.timeoutError(ask, timeoutMs) }))
         signal?.addEventListener('abort', onAbort)
         maybeSend()
         // The check repeats, because the read model may not be open yet.
