@@ -17,12 +17,13 @@ def ask(method, path, body=None):
     while True:
         request = urllib.request.Request(nodes[0] + path, data, typed, method=method)
         try:
-            with urllib.request.urlopen(request, timeout=30) as answer:
-                return json.load(answer)
-        except urllib.error.HTTPError as failure:
-            error = json.load(failure)["error"]
-            if not error["retryable"]:
-                raise Refused(error["code"] + ": " + error["message"])
+            try:
+                with urllib.request.urlopen(request, timeout=30) as answer:
+                    return json.load(answer)
+            except urllib.error.HTTPError as failure:
+                error = json.load(failure)["error"]
+                if not error["retryable"]:
+                    raise Refused(error["code"] + ": " + error["message"])
         except (OSError, http.client.HTTPException):
             pass  # this node is down
         nodes.append(nodes.pop(0))
