@@ -102,7 +102,7 @@ t.test('a member that the others cannot dial is told of on both sides', async t 
     (await ask(node, client => client.status())).problems.some(problem => pattern.test(problem))
   await eventually(says(first, /^node n3 .* is connected, but cannot be dialled at/), 'n1 says so')
   await eventually(says(hidden, /cannot reach this node at .*--announce/), 'n3 says so')
-  t.equal(await says(first, /^node n2 .* does not answer/)(), false)
+  t.equal(await says(first, /^node n2 .* cannot be dialled/)(), false)
   t.match(await deposit(second), { type: 'accepted' })
 })
 

@@ -156,6 +156,8 @@ async function followPoisonEvent(
 
   await deployParking()
   await check(t, machine, `cat /tmp/mailbox-${blocked}`, welcome)
+  // A retry that is repeated on a new leader would count no event.
+  await check(t, machine, curl('placement'), { output: /"asWanted":true/, poll: true })
   await waitForProblem(machine, /handler mail has parked/)
   await follow(t, machine, stepsIn([blockWith(troubleshooting, 'handlers parked mail')]))
   await machine.succeed('touch /tmp/mailbox-acc-1')

@@ -1,6 +1,7 @@
 // Starts a private PostgreSQL server from the installed binaries. It has a temporary data folder, and listens on a free
 // loopback port and a Unix socket.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import {
   appendFileSync,
@@ -256,16 +257,28 @@ let portsTried = 0
 
 /**
  * Returns a free port below the ephemeral range, so that the OS does not assign it while the server is down. Test files
- * run in parallel, so each process starts at a different port. Otherwise two could find the same port free and share
- * one server.
+ * run in parallel, and no other test process gets the port until this one exits.
  */
 export async function freePort(): Promise<number> {
   for (let attempt = 1; attempt <= 100; attempt += 1) {
     const port = 20_000 + ((process.pid * 37 + portsTried) % 10_000)
     portsTried += 1
-    if (await isFree(port)) return port
+    if ((await reserve(port)) && (await isFree(port))) return port
   }
   throw new Error('a hundred ports from 20000 to 29999 are taken')
+}
+
+/** Binds the UDP port of the same number as a lock between processes. The TCP port stays free for the server. */
+function reserve(port: number): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const lock = createSocket('udp4').unref()
+    lock.once('error', (error: NodeJS.ErrnoException) => {
+      lock.close()
+      if (error.code === 'EADDRINUSE') resolve(false)
+      else reject(error)
+    })
+    lock.bind(port, '127.0.0.1', () => resolve(true))
+  })
 }
 
 export function isFree(port: number): Promise<boolean> {

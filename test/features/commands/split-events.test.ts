@@ -285,9 +285,15 @@ t.test('old events wait while the file with their upcast fails to load', { timeo
       )
     }, `${name} says why it waits`)
   await second.consumers.create('mail', { from: 'start', filter })
-  t.same((await second.consumers.pull('mail', { timeoutMs: 500 })).events, [])
-  const consumer = (await second.consumers.list()).find(({ name }) => name === 'mail')
-  t.match(consumer?.lastError?.message, /Opened of order .* is "Pai"/)
+  const early: unknown[] = []
+  let message: string | undefined
+  await eventually(async () => {
+    early.push(...(await second.consumers.pull('mail', { timeoutMs: 500 })).events)
+    message = (await second.consumers.list()).find(({ name }) => name === 'mail')?.lastError?.message
+    return message !== undefined
+  }, 'the consumer says why it waits')
+  t.same(early, [])
+  t.match(message, /Opened of order .* is "Pai"/)
   await second.close()
   const third = await start('Paid')
   await eventually(() => handled.length === 2, 'the handler gets them')

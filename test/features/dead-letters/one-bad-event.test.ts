@@ -259,6 +259,7 @@ t.test('a handler with one bad address sends all other mail', async t => {
   const server = await createControlServer({ node, socketPath, log: silentLog })
   t.teardown(() => server.close())
   const cli = (line: string) => runCli(folder, line.split(' '))
+  await eventually(async () => (await node.status()).reactions[0]?.lag === 0, 'the handler has caught up')
   t.match((await cli('handlers')).out, /^handler +state +behind +parked .*\nmail +running +0 +1 /)
   t.match(
     (await cli('handlers parked')).out,

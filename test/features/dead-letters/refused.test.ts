@@ -194,7 +194,8 @@ t.test('a refused command stays listed across a restart until an operator retrie
   await first.close()
 
   const second = await start(['Put', 'Ptu'])
-  t.equal((await reactionOf(second, 'packing'))?.refused, 2, 'a restart forgets none')
+  const isCounted = async (): Promise<boolean> => (await reactionOf(second, 'packing'))?.refused === 2
+  await t.resolves(eventually(isCounted, 'both are counted again'), 'a restart forgets none')
   t.match(await second.processes.retryRefused('packing', { of: '1.0/o-1' }), {
     sent: 1,
     refused: [],

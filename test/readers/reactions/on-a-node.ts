@@ -60,7 +60,9 @@ export function createPlace(t: TestOfNodes): Place {
     },
     notes(name) {
       const path = join(notes, name)
-      return existsSync(path) ? readFileSync(path, 'utf8').trimEnd().split('\n') : []
+      // A file exists briefly before its first line is written.
+      const text = existsSync(path) ? readFileSync(path, 'utf8') : ''
+      return text === '' ? [] : text.trimEnd().split('\n')
     },
   }
   writeFileSync(join(folder, 'package.json'), '{}')
