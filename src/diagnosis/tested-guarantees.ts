@@ -101,7 +101,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     name: 'unique-values',
     holds: 'A value that an aggregate claims belongs to no other aggregate',
     promisedIn: ['unique.md'],
-    tests: ['test/sim/claims.test.ts', 'test/features/claims/claims.test.ts'],
+    tests: ['test/sim/claims.long.ts', 'test/features/claims/claims.test.ts'],
   },
   {
     name: 'erasure',
@@ -176,7 +176,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
       'test/manual/first-years.system.ts',
       'test/manual/frameworks.system.ts',
       'test/repository/settings-page.test.ts',
-      'test/testing/document.test.ts',
+      'test/testing/document.system.ts',
       'test/edge/prometheus.edge.ts',
     ],
   },

@@ -16,3 +16,13 @@ t.test(`${seeds} seeds of the world activities`, async t => {
   }
   for (const [name, total] of totals) t.ok(total > 0, `${name}: ${total}`)
 })
+
+t.test('each order is charged at most once and gets one result, across an upgrade and a restore', async t => {
+  const { violation, story, activities, restored, plan } = await simulate({
+    ...worlds.activities(16),
+    faults: ['restart', 'slow-link'],
+  })
+  t.equal(violation, null, 'no invariant is violated', { story })
+  t.ok(plan.upgrades && restored > 0, 'the nodes were upgraded, and a backup was restored')
+  t.ok(activities.results > 5 && activities.calls > activities.results, 'calls were repeated', activities)
+})

@@ -1,19 +1,8 @@
-// Activities in a cluster with faults. More seeds are in activities.long.ts.
+// Activities in `simulate`. The runs with faults are in activities.long.ts.
 import t from 'tap'
 import { defineAggregate } from '../../src/index.ts'
 import { simulate } from '../../src/testing/index.ts'
 import { charge, order, record, recordUnknown } from '../readers/activity/orders.ts'
-import { worlds } from './worlds.ts'
-
-t.test('each order is charged at most once and gets one result, across an upgrade and a restore', async t => {
-  const { violation, story, activities, restored, plan } = await simulate({
-    ...worlds.activities(16),
-    faults: ['restart', 'slow-link'],
-  })
-  t.equal(violation, null, 'no invariant is violated', { story })
-  t.ok(plan.upgrades && restored > 0, 'the nodes were upgraded, and a backup was restored')
-  t.ok(activities.results > 5 && activities.calls > activities.results, 'calls were repeated', activities)
-})
 
 const run = (handlers, more = {}) =>
   simulate({

@@ -1,4 +1,4 @@
-// More seeds of the world `archive`, see `archive-world.ts`.
+// The simulator with an archive, a key copy and `--keep-local`. The world is in `archive-world.ts`.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { archiveWorld } from './archive-world.ts'
@@ -30,4 +30,24 @@ t.test('the worlds of the planted bugs pass without those bugs', async t => {
     const { violation, story } = await simulate({ seed: 1, ...world })
     t.equal(violation, null, name, { story })
   }
+})
+
+t.test('the archive keeps its promises while nodes and object stores fail', async t => {
+  const { violation, story, archive, restored } = await simulate({
+    ...archiveWorld(1),
+    seconds: 5,
+    restores: true,
+    faults: ['restart', 'crash', 'partition'],
+    archive: {
+      keepLocal: true,
+      storageFaults: ['flaky', 'damaged-archive', 'damaged-keys'],
+      keyHang: 'none',
+      ending: 'one-replica',
+    },
+  })
+  t.equal(violation, null, 'no invariant is violated', { story })
+  t.not(archive, null)
+  for (const [name, count] of Object.entries(archive ?? {}))
+    t.ok(count > 0, `the run has exercised ${name}: ${count}`)
+  t.ok(restored > 0, `another cluster has started with ${restored} entries from the archive`)
 })

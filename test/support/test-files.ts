@@ -11,16 +11,17 @@ const ownProcess = /^\/\/ Runs in its own process: /m
 
 /**
  * The folders whose files share a process. The first match counts. Each process spends seconds on loading and compiling
- * the source, so there are few.
+ * the source, so there are few. They start in this order, the slowest first, so that no core is idle at the end.
  */
 const groups: Readonly<Record<string, readonly string[]>> = {
   interfaces: ['cli', 'client', 'server'],
   backups: ['features/archive', 'features/backup', 'features/export', 'features/recovery'],
   features: ['features'],
-  readers: ['diagnosis', 'plugin', 'pubsub', 'readers'],
-  simulator: ['sim', 'testing'],
-  cluster: ['cluster', 'mesh', 'node', 'registry'],
   storage: ['aggregates', 'properties', 'raft', 'replication', 'store'],
+  others: [],
+  readers: ['diagnosis', 'plugin', 'pubsub', 'readers'],
+  cluster: ['cluster', 'mesh', 'node', 'registry'],
+  simulator: ['sim', 'testing'],
 }
 
 /** Returns paths relative to the checkout, sorted. */
@@ -39,11 +40,9 @@ export function groupFiles(files: readonly string[]): { alone: string[]; shared:
     Object.entries(groups).find(([, folders]) =>
       folders.some(folder => file.startsWith(`test/${folder}/`)),
     )?.[0] ?? 'others'
-  return {
-    alone: files.filter(isAlone),
-    shared: Map.groupBy(
-      files.filter(file => !isAlone(file)),
-      groupOf,
-    ),
-  }
+  const names = Object.keys(groups)
+  const sharing = files
+    .filter(file => !isAlone(file))
+    .toSorted((a, b) => names.indexOf(groupOf(a)) - names.indexOf(groupOf(b)))
+  return { alone: files.filter(isAlone), shared: Map.groupBy(sharing, groupOf) }
 }
