@@ -166,9 +166,10 @@ t.test('processes retry --all sends every refused command again', async t => {
 t.test('story --json prints the story as one JSON object', async t => {
   await open('told')
   t.match(await cli('story', 'bank_account', 'told'), /AccountOpened/)
-  const story = JSON.parse(await cli('story', 'bank_account', 'told', '--json')) as { boxes: unknown[] }
-  // The process manager may add a step at any moment, so only the event is compared.
-  t.strictSame(story.boxes[0], (await node.story('bank_account/told')).boxes[0])
+  const story = JSON.parse(await cli('story', 'bank_account', 'told', '--json')) as { boxes: object[] }
+  // The process manager may add a step at any moment, which also moves the event to another lane.
+  const [event] = (await node.story('bank_account/told')).boxes
+  t.strictSame({ ...story.boxes[0], lane: 0 }, { ...event, lane: 0 })
   t.match(story.boxes[0], { kind: 'event', title: 'AccountOpened' })
 })
 
