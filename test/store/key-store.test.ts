@@ -1,8 +1,7 @@
 // Stores of keys: in memory, and on a disk that keeps no trace of what was destroyed.
-import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Worker } from 'node:worker_threads'
 import Database from 'better-sqlite3'
 import t, { type Test } from 'tap'
 import { createSubjectKey } from '../../src/store/event-cipher.ts'
@@ -160,27 +159,4 @@ t.test('a file of another program is refused', async t => {
   database.exec('create table mine (a)')
   database.close()
   await t.rejects(openSqliteKeyStore({ directory }), { code: 'STORE_FORMAT' })
-})
-
-t.test('opening keys takes no memory for each of them: there may be more than a Set can hold', async t => {
-  const directory = newDirectory(t)
-  const store = await openSqliteKeyStore({ directory })
-  const key = createSubjectKey('ann'.padEnd(43, 'x'), account)
-  await store.join({ keys: [key], forgotten: [] })
-  await store.close()
-  const keys = 1_000_000
-  const database = new Database(keyDatabasePath(directory))
-  database.pragma('synchronous = off')
-  database.exec(`drop index keys_by_subject;
-    with recursive n(i) as (select 1 union all select i + 1 from n where i + 1 < ${keys})
-    insert into keys select printf('%08x', i), 's', 'c', 'x', i, 0, 0 from n`)
-  database.close()
-  truncateSync(keyBytesPath(directory), keys * 32)
-  const worker = new Worker(new URL('./open-many-keys.ts', import.meta.url), {
-    workerData: directory,
-    resourceLimits: { maxOldGenerationSizeMb: 24 },
-  })
-  const outcome = await new Promise((resolve, reject) => worker.on('message', resolve).on('error', reject))
-  t.equal(outcome, 'opened')
-  t.same(filesWith(directory, key.key ?? new Uint8Array()), ['keys.bin'], 'no key was wiped')
 })

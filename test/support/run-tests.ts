@@ -30,7 +30,9 @@ const [installation] = await Promise.all([
 ])
 
 const testProcess = `--import=${new URL('./test-process.ts', import.meta.url)}`
-const tap = spawn('tap', [...flags, ...writeEntries(files)], {
+// Half of the quick processes often wait for disks and sockets, so more of them run at once than .taprc says.
+const jobs = suite === 'quick' ? ['--jobs=6'] : []
+const tap = spawn('tap', [...jobs, ...flags, ...writeEntries(files)], {
   cwd: checkout,
   stdio: 'inherit',
   shell,
@@ -83,8 +85,9 @@ function writeEntries(chosen: readonly string[]): string[] {
   rmSync(join(checkout, folder), { recursive: true, force: true })
   mkdirSync(join(checkout, folder), { recursive: true })
   const { alone, shared } = groupFiles(chosen)
-  const entries = [...shared].map(([name, group]) => {
-    const entry = `${folder}/${name}.mjs`
+  const entries = [...shared].map(([name, group], index) => {
+    // tap starts files in alphabetical order.
+    const entry = `${folder}/${index + 1}-${name}.mjs`
     const program = `import { runInThisProcess } from '../../test/support/shared-process.ts'\n`
     writeFileSync(join(checkout, entry), `${program}runInThisProcess(${JSON.stringify(group)})\n`)
     return entry
