@@ -1,12 +1,11 @@
 // What only one aggregate may have, in clusters that break: never two holders, and nobody is refused without a reason.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
-import { seedsToRun } from './test-seeds.ts'
 
 t.test('names have one holder, while members take them from each other', async t => {
   let taken = 0
   let refused = 0
-  for (const seed of seedsToRun([4, 1, 2, 3])) {
+  for (const seed of [4, 1, 2, 3]) {
     const onLine = (line: string): void => {
       if (/Name of member.* accepted as/.test(line)) taken += 1
       if (/Name of member.* rejected: claimed/.test(line)) refused += 1

@@ -3,10 +3,9 @@ import t from 'tap'
 import { type Command, defineAggregate, defineProcess, send } from '../../src/index.ts'
 import { simulate } from '../../src/testing/index.ts'
 import { purses } from './purses.ts'
-import { seedsToRun } from './test-seeds.ts'
 
 // In 16, the first node dies while it forms the cluster.
-for (const seed of seedsToRun([16, 4])) {
+for (const seed of [16, 4]) {
   t.test(`money that purses give each other is neither made nor lost: seed ${seed}`, async t => {
     const report = await simulate({ seed, ...purses })
     t.ok(report.ok, [report.violation, ...report.story.slice(-30)].join('\n'))

@@ -5,9 +5,8 @@ import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { counter, totals } from '../../src/testing/default-setup.ts'
 import { simulate } from '../../src/testing/simulate.ts'
 import type { SimulatedClient } from '../../src/testing/simulator/client.ts'
-import { seedsToRun } from './test-seeds.ts'
 
-const seeds = seedsToRun([2, 1, 3, 4, 5, 6])
+const seeds = [2, 1, 3, 4, 5, 6]
 t.setTimeout(300_000)
 
 /** Answers are not asked for: what is parked is missing in them. */

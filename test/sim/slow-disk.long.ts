@@ -1,10 +1,9 @@
 // A disk that dies takes seconds for a commit: others lead instead of its node, and it gets nothing back before its disk is good.
 import t from 'tap'
 import { simulate } from '../../src/testing/simulate.ts'
-import { seedsToRun } from './test-seeds.ts'
 
 t.test('leaderships leave a node whose disk is slow, stay away, and come back', async t => {
-  for (const seed of seedsToRun([3, 4, 5])) {
+  for (const seed of [3, 4, 5]) {
     const report = await simulate({
       seed,
       nodes: 3,

@@ -1,4 +1,4 @@
-// `npm test` runs one seed of each world. worlds.long.ts runs the same test files with all their seeds.
+// `npm test` runs the first seed of each list. worlds.long.ts runs the same test files with all their seeds.
 let usesAll = false
 
 export function useAllSeeds(): void {

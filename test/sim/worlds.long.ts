@@ -1,4 +1,4 @@
-// More seeds of the worlds of which `npm test` runs only one.
+// More seeds of the worlds that other test files run with one seed.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { useAllSeeds } from './test-seeds.ts'
@@ -23,5 +23,6 @@ for (const [world, count] of [
 }
 
 useAllSeeds()
-for (const name of ['claims', 'groups', 'parked', 'parts', 'seeds', 'simulate', 'slow-disk'])
-  await import(`./${name}.test.ts`)
+await import('./parts.test.ts')
+await import('./seeds.test.ts')
+await import('./simulate.test.ts')
