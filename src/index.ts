@@ -114,7 +114,14 @@ export type {
   StoryTimer,
 } from './api/story-api.ts'
 export type { NewToken, TokenStatus, TokensApi } from './api/tokens-api.ts'
-export type { JsonUpdate, WatchApi, WatchJsonApi, WatchOptions, WatchUpdate } from './api/watch-api.ts'
+export type {
+  JsonUpdate,
+  WatchApi,
+  WatchHistory,
+  WatchJsonApi,
+  WatchOptions,
+  WatchUpdate,
+} from './api/watch-api.ts'
 export { type Client, type ConnectOptions, connect } from './client/connect.ts'
 export { createPeerClient } from './client/create-peer-client.ts'
 export type { ClientTls } from './client/http-calls.ts'

@@ -77,10 +77,12 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
   deleteAggregate: [null, null, read],
   query: [null, null, null, question],
   queryJson: [null, null, null, question],
-  watch: [null, null, null, { after: true, ...read }],
-  watchJson: [null, null, null, { after: true, failover: true, ...read }],
+  watch: [null, null, null, { after: true, history: true, ...read }],
+  watchJson: [null, null, null, { after: true, history: true, failover: true, ...read }],
   publish: [{ type: true, data: true, aggregate }],
-  subscribe: [{ from: true, until: true, order: true, upcast: true, filter: true, signal: true }],
+  subscribe: [
+    { from: true, history: true, until: true, order: true, upcast: true, filter: true, signal: true },
+  ],
   subscribers: [read],
   consume: [
     null,

@@ -120,6 +120,11 @@ export interface NodeStatus {
   readonly disk: DiskStatus | null
   readonly cluster: {
     readonly id: string
+    /**
+     * Identifies the history to which position tokens refer. A restore and a recovery change it. It is absent with a shared
+     * store, and in releases before 0.6.0.
+     */
+    readonly history?: string | undefined
     readonly topic: string
     readonly scope: string
     readonly partitions: number

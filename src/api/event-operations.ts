@@ -8,7 +8,13 @@ import { confirmedNames, streamParameters } from './subscribe-options.ts'
 
 const streamReady = named(
   'StreamReady',
-  z.object(Object.fromEntries(confirmedNames.map(name => [name, z.literal(true).optional()]))),
+  z.object({
+    ...Object.fromEntries(confirmedNames.map(name => [name, z.literal(true).optional()])),
+    history: z
+      .string()
+      .optional()
+      .describe('Identifies the history of the ids in this stream. Send it as `history` when you resume.'),
+  }),
 )
 const noData = named('NoData', z.object({}))
 

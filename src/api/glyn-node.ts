@@ -257,7 +257,7 @@ const optionsOf: {
   loadAggregate: { at: true, ...reading },
   loadEvents: { fromSequence: true, limit: true, ...reading },
   query: { after: true, partial: true, ...reading },
-  watch: { after: true, ...reading },
+  watch: { after: true, history: true, ...reading },
   subscribe: { ...subscribeOptions, filter: true, signal: true },
 }
 

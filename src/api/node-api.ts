@@ -133,6 +133,11 @@ export interface SubscribeOptions {
   /** `start`, `now` (the moment of the call), or a position token. */
   readonly from: 'start' | 'now' | (string & {})
   /**
+   * The `history` that was stored with the token in `from`. If a restore or a recovery has lost entries before that token,
+   * the subscription fails with HISTORY_TRUNCATED. If omitted, the token is trusted.
+   */
+  readonly history?: string | undefined
+  /**
    * `now` ends the subscription after the events that the node knew to be committed at the call. A token ends it at
    * that position. If omitted, it continues until `signal`, `break` or shutdown.
    */
@@ -160,6 +165,11 @@ export interface Subscription<Envelope extends EventEnvelope = EventEnvelope>
    * the same transaction. To count each event once in a database, use `project`.
    */
   token(): string
+  /**
+   * Identifies the history to which `token()` refers. Store the two together, and pass both when you resume. A client knows
+   * it once it has connected. It is undefined with a shared store, and with nodes before 0.6.0.
+   */
+  readonly history?: string | undefined
   /**
    * Iterates in batches, for servers that fan events out to many clients. It is available on nodes only. `token` then
    * returns the starting position.

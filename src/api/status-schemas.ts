@@ -86,6 +86,12 @@ export const nodeStatus = schemaOf<NodeStatus>()(
     cluster: z.object({
       id: z.string(),
       topic: z.string(),
+      history: z
+        .string()
+        .optional()
+        .describe(
+          'Identifies the history to which position tokens refer. A restore and a recovery change it. It is absent with a shared store.',
+        ),
       scope: z.string(),
       partitions: count(),
       replicas: count(),

@@ -21,6 +21,15 @@ export const subscribeOptions: {
       'Where the stream starts: `start`, `now`, a position token, or the id of a message of the stream.',
     schema: { type: 'string', default: 'start' },
   },
+  history: {
+    description:
+      'The `history` that was reported with the position in `from`. If a restore or a recovery has lost entries before that position, the request fails with `HISTORY_TRUNCATED`.',
+    schema: { type: 'string' },
+    flag: [
+      '--history <identity>',
+      'the history of the --from token; fail if a restore has lost entries before it',
+    ],
+  },
   until: {
     description: 'Where the stream ends: `now` or a position token. If omitted, it continues indefinitely.',
     schema: { type: 'string' },

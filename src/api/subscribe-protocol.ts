@@ -13,6 +13,7 @@ export type SentName = keyof SentOptions
 /** The name of each option in the URL of `GET /v1/events`. */
 export const parameterNames: Readonly<Record<SentName, string>> = {
   from: 'from',
+  history: 'history',
   until: 'until',
   order: 'order',
   upcast: 'upcast',
@@ -31,10 +32,12 @@ export const toSent = ({ filter, ...options }: NodeOptions): SentOptions =>
 
 /**
  * Release 0.1.0 supports these options, or the client emulates them. A node ignores options newer than itself, at least
- * over the mesh, so it must confirm all others.
+ * over the mesh, so it must confirm all others. `history` is optional for a node: an older one trusts the token.
  */
 const firstNames = ['from', 'until', 'aggregateTypes', 'eventTypes', 'aggregateId', 'fromSequence']
-export const confirmedNames = Object.keys(parameterNames).filter(name => !firstNames.includes(name))
+export const confirmedNames = Object.keys(parameterNames).filter(
+  name => !firstNames.includes(name) && name !== 'history',
+)
 
 /** Returns the confirmation that a node sends before the events of a stream. */
 export function confirm(options: NodeOptions): Readonly<Record<string, true>> {

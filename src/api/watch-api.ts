@@ -8,14 +8,30 @@ export interface WatchOptions {
    * the effects of those commands.
    */
   readonly after?: string
+  /**
+   * The `history` of the update that had the token in `after`. If a restore or a recovery has lost entries before that token,
+   * the watch starts afresh, and its first update has `isReset`. If omitted, the token is trusted.
+   */
+  readonly history?: string | undefined
   /** How long to wait for the first answer. Defaults to 10,000. */
   readonly timeoutMs?: number
   /** Ends the watch without an error. */
   readonly signal?: AbortSignal
 }
 
+/** How an update of a live query relates to restores and recoveries. */
+export interface WatchHistory {
+  /** Identifies the history to which the token refers. It is absent with a shared store, and with nodes before 0.6.0. */
+  readonly history?: string | undefined
+  /**
+   * True for the first update after a restore or a recovery has lost entries that an earlier update included. The answer
+   * and the token may then be older than before, and earlier tokens must not be compared with later ones.
+   */
+  readonly isReset?: boolean | undefined
+}
+
 /** One state of a watched answer. */
-export interface WatchUpdate<Answer = unknown> {
+export interface WatchUpdate<Answer = unknown> extends WatchHistory {
   /** The whole answer. */
   readonly answer: Answer
   /** The position token of the read model that gave the answer. See `coversToken`. */
@@ -25,7 +41,7 @@ export interface WatchUpdate<Answer = unknown> {
 }
 
 /** A {@link WatchUpdate} whose answer is still JSON text. */
-export interface JsonUpdate {
+export interface JsonUpdate extends WatchHistory {
   /** The whole answer as JSON. */
   readonly json: string
   /** The position token of the read model that gave the answer. */
@@ -88,9 +104,9 @@ export function encodeWatchParameters(parameters: unknown): string {
 /** Parses each answer once, and reuses it while only the token moves. */
 export async function* parseUpdates(updates: AsyncIterable<JsonUpdate>): AsyncGenerator<WatchUpdate> {
   let answer: unknown
-  for await (const { json, token, isChanged } of updates) {
-    if (isChanged) answer = JSON.parse(json)
-    yield { answer, token, isChanged }
+  for await (const { json, ...update } of updates) {
+    if (update.isChanged) answer = JSON.parse(json)
+    yield { answer, ...update }
   }
 }
 
@@ -106,10 +122,23 @@ export class LatestAnswer {
   #delivered: TimedAnswer | undefined
   #failure: { readonly error: unknown } | undefined
   #isClosed = false
+  #history: string | undefined
+  #isReset = false
   #wake = (): void => {}
 
   get newest(): TimedAnswer | undefined {
     return this.#newest
+  }
+
+  /** The identity of the history to which the newest answer belongs. */
+  get history(): string | undefined {
+    return this.#history
+  }
+
+  /** Sets the history of the answers from the next `put` on. The reader sees a reset, even if it skips that answer. */
+  enter({ history, isReset }: WatchHistory): void {
+    this.#history = history ?? this.#history
+    this.#isReset ||= isReset === true
   }
 
   put(answer: TimedAnswer): void {
@@ -132,10 +161,14 @@ export class LatestAnswer {
   async *read(): AsyncGenerator<JsonUpdate> {
     while (!this.#isClosed) {
       const newest = this.#newest
-      const isChanged = newest?.json !== this.#delivered?.json
+      const history = this.#history
+      const isReset = this.#isReset
+      const isChanged = isReset || newest?.json !== this.#delivered?.json
       if (newest !== undefined && (isChanged || newest.token !== this.#delivered?.token)) {
         this.#delivered = newest
-        yield { json: newest.json, token: newest.token, isChanged }
+        this.#isReset = false
+        const { json, token } = newest
+        yield { json, token, isChanged, ...(history && { history }), ...(isReset && { isReset }) }
         continue
       }
       if (this.#failure !== undefined) throw this.#failure.error

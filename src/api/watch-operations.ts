@@ -7,6 +7,19 @@ import { named } from './schema-of.ts'
 
 export const watchRoute = '/v1/watch/:name/:question'
 
+const history = named(
+  'WatchedHistory',
+  z.object({
+    history: z.string().optional().describe('Identifies the history of the ids in this stream.'),
+    isReset: z
+      .boolean()
+      .optional()
+      .describe(
+        'True if a restore or a recovery has lost entries before `after`, so the watch starts afresh.',
+      ),
+  }),
+)
+
 export const watchOperations = {
   'GET /v1/watch/:name/:question': {
     id: 'watchQuery',
@@ -26,6 +39,12 @@ export const watchOperations = {
         description: 'A position token, or `now`. The first answer includes the commands up to there.',
         schema: { type: 'string' },
       },
+      {
+        name: 'history',
+        description:
+          'The `history` that was reported with the token in `after`, or an empty string if there is none yet. With this parameter, `event: history` precedes the first answer.',
+        schema: { type: 'string' },
+      },
       { ...timeoutMs, description: 'How many milliseconds to wait for the first answer.' },
       {
         name: 'ticket',
@@ -43,7 +62,7 @@ export const watchOperations = {
     answers: {
       200: {
         messages: named('WatchedAnswer', z.unknown().describe('The whole answer to the question.')),
-        named: { token: named('WatchedToken', z.object({})), failure },
+        named: { token: named('WatchedToken', z.object({})), history, failure },
       },
       204: { isEmpty: true, description: 'An `EventSource` has reconnected after a permanent failure.' },
     },

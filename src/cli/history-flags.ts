@@ -14,6 +14,7 @@ export interface HistoryFlags extends StoreFlags {
   readonly upcast?: boolean
   readonly order?: 'cluster'
   readonly from?: string
+  readonly history?: string
   readonly since?: string
   readonly until?: string
 }
@@ -28,7 +29,7 @@ export function addHistoryOptions(command: Command, timeNote = ''): void {
     .option('--until <time>', `only events before this time${timeNote}`)
     .option('--from <token>', 'only events after this position token')
     .option('--upcast', 'upcast events to their current names and versions')
-  addFlags(command, { order: subscribeOptions.order })
+  addFlags(command, { history: subscribeOptions.history, order: subscribeOptions.order })
 }
 
 /** Throws INVALID_ARGUMENT for an invalid position token or time. */

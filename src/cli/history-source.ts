@@ -5,6 +5,8 @@ import { controlSocketName } from '../api/control-socket.ts'
 import { subscribeOptions } from '../api/subscribe-options.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { noOrder } from '../core/event-order.ts'
+import { findLoss, historyLost } from '../core/history-identity.ts'
+import { parseToken } from '../core/token.ts'
 import { type EventSource, runningSource } from '../features/export/index.ts'
 import { openStoppedSource } from '../features/export/stopped-source.ts'
 import { withDirectStore } from './direct-store.ts'
@@ -13,12 +15,23 @@ import { type Io, writeLine } from './io.ts'
 import { readFlags } from './option-flags.ts'
 import { openControlClient } from './target.ts'
 
-/** Reads from a shared store, from the selected node, or from its data directory if the node is not running. */
+/**
+ * Reads from a shared store, from the selected node, or from its data directory if the node is not running. Throws
+ * HISTORY_TRUNCATED if the source lacks entries before `--from` that `--history` had.
+ */
 export async function withEventSource(
   io: Io,
   flags: HistoryFlags,
-  call: (source: EventSource) => Promise<void>,
+  use: (source: EventSource) => Promise<void>,
 ): Promise<void> {
+  const call = async (source: EventSource): Promise<void> => {
+    const loss = findLoss(
+      { history: flags.history, positions: parseToken(flags.from ?? '') },
+      source.identity,
+    )
+    if (loss !== null) throw historyLost('the earlier export', loss)
+    await use(source)
+  }
   const { upcast = false } = flags
   const { order } = readFlags({ order: subscribeOptions.order }, flags) as Pick<HistoryFlags, 'order'>
   const isShared = await withDirectStore(flags, async opened => {

@@ -98,6 +98,8 @@ export interface EventsPage {
   readonly events: readonly EventEnvelope[]
   /** The requested start, with `start` and `now` resolved to a token. */
   readonly from: string
+  /** The identity of the history to which the cursors refer. Members before 0.6.0 omit it. */
+  readonly history?: string | undefined
   /** Where the next page begins. */
   readonly next: string
   /** The end, with `now` resolved to what was committed at the first request. Null for an unbounded subscription. */
@@ -255,6 +257,7 @@ async function readPage(
   return {
     events,
     from: begin,
+    history: subscription.history,
     next: next === '' ? 'start' : toListed(next),
     until,
     isEnd: !isFull && !leaving.signal.aborted,

@@ -65,6 +65,9 @@ export function createLazyClient(open: () => Promise<PeerClient>): PeerClient {
       const { from, signal } = options
       return {
         token: () => subscription?.token() ?? (from === 'start' || from === 'now' ? '' : from),
+        get history() {
+          return subscription === undefined ? options.history : subscription.history
+        },
         async *[Symbol.asyncIterator]() {
           const client = await joined({
             timeoutMs: subscribeMsMax,

@@ -32,6 +32,7 @@ interface OpenRequest extends SessionId {
   readonly question: string
   readonly parameters: Readonly<Record<string, unknown>>
   readonly after?: string | undefined
+  readonly history?: string | undefined
   readonly timeoutMs: number
 }
 
@@ -73,7 +74,8 @@ export function serveWatches(
       session.cancelExpiry = clock.after(sessionMs, () => end(key))
       if (result === undefined) return encodeJson(null)
       session.next = undefined
-      const { json, token, isChanged } = result.value
+      const { json, token, isChanged, history, isReset } = result.value
+      if (waitMs === null) return encodeJson({ token, json, history, isReset })
       return encodeJson(isChanged ? { token, json } : { token })
     } catch (error) {
       end(key)
@@ -82,13 +84,14 @@ export function serveWatches(
   }
 
   rpc.serve(openMethod, (from, body) => {
-    const { name, question, parameters, after, timeoutMs, ...id } = decodeJson<OpenRequest>(body)
+    const { name, question, parameters, after, history, timeoutMs, ...id } = decodeJson<OpenRequest>(body)
     const key = keyOf(from, id)
     const served = node()
     end(key)
     const stop = new AbortController()
     const options = {
       ...(after === undefined ? {} : { after }),
+      history,
       timeoutMs,
       failover: true,
       signal: stop.signal,
@@ -131,7 +134,7 @@ export function createMeshWatch({ rpc, clock, members, reach, closed }: MeshWatc
         nodes: members().length,
         clock,
         closed,
-        async *open({ after, timeoutMs, attempt, signal }) {
+        async *open({ after, history, timeoutMs, attempt, signal }) {
           encodeWatchParameters(parameters)
           const known = members()
           const peerId = known[attempt % known.length] ?? ''
@@ -141,7 +144,7 @@ export function createMeshWatch({ rpc, clock, members, reach, closed }: MeshWatc
             decodeJson(
               await rpc.request(peerId, method, encodeJson(body), { timeoutMs: waitMs + graceMs, signal }),
             )
-          const request: OpenRequest = { ...id, name, question, parameters, after, timeoutMs }
+          const request: OpenRequest = { ...id, name, question, parameters, after, history, timeoutMs }
           await reach(peerId)
           try {
             let message = await ask(openMethod, request, timeoutMs)

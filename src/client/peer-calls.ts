@@ -99,6 +99,7 @@ export function createPeerCalls(init: {
     let until: string | null = options.until ?? null
 
     function* read(page: EventsPage): Generator<StreamMessage> {
+      yield { history: page.history }
       // Track delivered events, so that the cursor is correct in the middle of a page.
       const tracker = createEventCursor(page.from, { isPast: true })
       for (const event of page.events) {
@@ -112,8 +113,8 @@ export function createPeerCalls(init: {
     return {
       openMsMax: askTimeoutMs,
       isClosed: init.isClosed,
-      async open(from, signal) {
-        const call = { ...others, from, until, filter, waitMs: pageWaitMs }
+      async open(from, signal, history) {
+        const call = { ...others, from, history, until, filter, waitMs: pageWaitMs }
         const timeoutMs = pageWaitMs + askTimeoutMs
         const page = await ask(peerId => calls.events(peerId, call, { timeoutMs, signal }), {
           timeoutMs,

@@ -16,9 +16,11 @@ export function createHttpSource(calls: HttpTransport, options: SubscribeOptions
   async function* read(body: AsyncIterable<Uint8Array>): AsyncGenerator<StreamMessage> {
     try {
       for await (const { event, data, id } of readServerSentEvents(body)) {
-        if (event === 'ready') checkConfirmed(options, JSON.parse(data) as object, calls.name)
+        const ready = event === 'ready' ? (JSON.parse(data) as { readonly history?: string }) : undefined
+        if (ready !== undefined) checkConfirmed(options, ready, calls.name)
         if (event === 'error') throw fromErrorBody((JSON.parse(data) as { error: ErrorBody }).error)
         yield {
+          history: ready?.history,
           // Until there is a cursor, a reconnect starts from the original position.
           ...(id !== '' && { cursor: id }),
           ...(event === 'message' && { event: parseEnvelope(data) }),
@@ -34,8 +36,8 @@ export function createHttpSource(calls: HttpTransport, options: SubscribeOptions
   return {
     openMsMax: 0,
     isClosed: calls.isClosed,
-    async open(from, signal) {
-      const sent = toSent({ ...options, from })
+    async open(from, signal, history) {
+      const sent = toSent({ ...options, from, history })
       const parameters = new URLSearchParams()
       for (const [option, name] of Object.entries(parameterNames))
         for (const value of [sent[option as SentName] ?? []].flat())

@@ -18,6 +18,8 @@ export interface StreamMessage {
   readonly event?: EventEnvelope
   /** The cursor to resume from after this message. Absent if it is unchanged. */
   readonly cursor?: string
+  /** The identity of the history to which the cursors of this connection refer. Absent if it is unchanged or unknown. */
+  readonly history?: string | undefined
   /** `until` is reached. */
   readonly isEnd?: true
 }
@@ -25,9 +27,13 @@ export interface StreamMessage {
 export interface StreamSource {
   /**
    * Opens a connection after `from`: `start`, `now`, a token, or a message's cursor. The connection may end or fail at
-   * any time.
+   * any time. `history` is the identity that belongs to `from`.
    */
-  open(from: string, signal: AbortSignal): Promise<AsyncIterable<StreamMessage> | Iterable<StreamMessage>>
+  open(
+    from: string,
+    signal: AbortSignal,
+    history?: string,
+  ): Promise<AsyncIterable<StreamMessage> | Iterable<StreamMessage>>
   /** How long to retry the first connection. At least one attempt is made. */
   readonly openMsMax: number
   /** How long to retry after a connection was lost. */
@@ -53,7 +59,7 @@ export function subscribeResuming(
       error.retryable && !hasCode(error, 'KEY_UNAVAILABLE') && !isArchiveFailure(error) && !source.isClosed()
     let timeoutMs = source.openMsMax
     while (!signal.aborted) {
-      const messages = await retryCall(clock, () => source.open(cursor, signal), {
+      const messages = await retryCall(clock, () => source.open(cursor, signal, subscription.history), {
         timeoutMs,
         signal,
         mayRetry,
@@ -63,6 +69,7 @@ export function subscribeResuming(
         for await (const message of messages) {
           if (message.isEnd === true || signal.aborted) return
           cursor = message.cursor ?? cursor
+          subscription.history = message.history ?? subscription.history
           const { event } = message
           // Filter again, because nodes of 0.1.0 filter only by type.
           if (event !== undefined && isOfAggregate(filter, toSequence(event))) yield event
@@ -82,10 +89,12 @@ export function subscribeResuming(
     }
   }
 
-  return Object.assign(quietly(), {
+  const subscription = Object.assign(quietly(), {
+    history: options.history,
     // Drop the part of the cursor that describes a partly delivered entry.
     token: () => (cursor === 'start' ? '' : (cursor.split('+')[0] ?? '')),
   })
+  return subscription
 }
 
 const toSequence = ({ aggregate, sequence }: EventEnvelope) => ({ aggregateId: aggregate.id, sequence })

@@ -4,6 +4,7 @@ import {
   encodeWatchParameters,
   LatestAnswer,
   parseUpdates,
+  type WatchHistory,
   type WatchOptions,
   type WatchUpdate,
   watchTimeoutMs,
@@ -21,7 +22,8 @@ const realClock: WatchClock = { now: () => performance.now(), after: startTimer 
 
 type WatchClock = Pick<Clock, 'now' | 'after'>
 
-export interface WatchMessage {
+/** The first message of a connection also reports its history. */
+export interface WatchMessage extends WatchHistory {
   readonly token: string
   /** The whole answer. It is omitted if only the token has moved, but never in the first message of a connection. */
   readonly json?: string
@@ -30,6 +32,8 @@ export interface WatchMessage {
 export interface WatchConnection {
   /** The last token that the watch has received, or else the caller's `after`. */
   readonly after: string | undefined
+  /** The identity of the history that belongs to `after`. */
+  readonly history?: string | undefined
   /** How long the node should try to give its first answer. */
   readonly timeoutMs: number
   /** Counts the connections of this watch from 0, so that the source can take the nodes in turn. */
@@ -79,7 +83,7 @@ export async function* watchResuming(
 
 async function receive(
   source: WatchSource,
-  { after, signal, timeoutMs = watchTimeoutMs }: WatchOptions & { readonly signal: AbortSignal },
+  { after, history, signal, timeoutMs = watchTimeoutMs }: WatchOptions & { readonly signal: AbortSignal },
   mailbox: LatestAnswer,
 ): Promise<void> {
   const { clock = realClock, random = Math.random, reconnectMsMax = reconnectMsDefault } = source
@@ -97,9 +101,12 @@ async function receive(
     let error: unknown = new GlynError('UNAVAILABLE', 'the node closed the connection of the watch')
     try {
       // Passing the last token as `after` is what prevents an older answer from another node.
-      const connection = { after: before?.token ?? after, timeoutMs: leftMs, attempt, signal }
-      for await (const { token, json = mailbox.newest?.json } of source.open(connection))
+      const from = { after: before?.token ?? after, history: mailbox.history ?? history }
+      for await (const message of source.open({ ...from, timeoutMs: leftMs, attempt, signal })) {
+        const { token, json = mailbox.newest?.json } = message
+        mailbox.enter(message)
         if (json !== undefined) mailbox.put({ json, token })
+      }
     } catch (thrown) {
       error = thrown
     }
@@ -137,11 +144,12 @@ export function watchPath(
   name: string,
   question: string,
   parameters: unknown,
-  { after, timeoutMs }: Pick<WatchConnection, 'after' | 'timeoutMs'>,
+  { after, history, timeoutMs }: Pick<WatchConnection, 'after' | 'history' | 'timeoutMs'>,
 ): string {
   const query = new URLSearchParams({
     parameters: encodeWatchParameters(parameters),
     timeoutMs: String(timeoutMs),
+    history: history ?? '',
     ...(after === undefined ? {} : { after }),
   })
   return `/v1/watch/${encodeURIComponent(name)}/${encodeURIComponent(question)}?${query}`
@@ -157,9 +165,14 @@ export const explainUnsupported = (error: unknown, node: string): unknown =>
 export async function* toWatchMessages(
   events: AsyncIterable<{ readonly event: string; readonly data: string; readonly id: string }>,
 ): AsyncGenerator<WatchMessage> {
+  let history: WatchHistory = {}
   for await (const { event, data, id } of events) {
     if (event === 'failure') throw fromErrorBody((JSON.parse(data) as { readonly error: ErrorBody }).error)
-    if (event === 'message') yield { token: id, json: data }
+    if (event === 'history') history = JSON.parse(data) as WatchHistory
     else if (event === 'token') yield { token: id }
+    else if (event === 'message') {
+      yield { ...history, token: id, json: data }
+      history = {}
+    }
   }
 }

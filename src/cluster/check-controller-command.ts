@@ -45,6 +45,7 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
   }),
   'group-type': z.looseObject({ aggregateType: name, isGrouped: z.boolean() }),
   'begin-cuts': z.looseObject({ list: name, replaces: name.optional() }),
+  'fork-history': z.looseObject({ history: name }),
   'mark-node': z.looseObject({
     peerId: name,
     isMissing: z.boolean().optional(),

@@ -39,6 +39,8 @@ export interface ClusterSettings {
     readonly takenAt: string
     readonly restoredAt: string
   }
+  /** The identity of the history after a restore or a recovery. Read it with `identifyHistory`. */
+  readonly history?: string
 }
 
 export interface ClusterNode {
@@ -105,6 +107,8 @@ export type ControllerCommand =
   | { readonly type: 'group-type'; readonly aggregateType: string; readonly isGrouped: boolean }
   /** Switches to this list of cuts, provided that the current list equals `replaces`, or both are absent. */
   | { readonly type: 'begin-cuts'; readonly list: string; readonly replaces?: string }
+  /** Records that a recovery has forked the history. An older release ignores this command, and reports no identity. */
+  | { readonly type: 'fork-history'; readonly history: string }
   /**
    * Records the leader's findings about a member. `replaces: null` means that it is an additional node and not a
    * replacement.
@@ -145,6 +149,7 @@ export const commandLevels: Readonly<Record<ControllerCommand['type'], number>> 
   'drain-node': 1,
   place: 1,
   'note-backup': 1,
+  'fork-history': 1,
   'raise-level': 1,
   'change-settings': 3,
   'group-type': 3,
@@ -249,6 +254,10 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
     case 'begin-cuts': {
       if (state.settings === undefined || state.settings.cuts !== command.replaces) return state
       return { ...state, settings: { ...state.settings, cuts: command.list } }
+    }
+    case 'fork-history': {
+      if (state.settings === undefined) return state
+      return { ...state, settings: { ...state.settings, history: command.history } }
     }
     case 'mark-node': {
       const node = state.nodes.get(command.peerId)

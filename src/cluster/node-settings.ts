@@ -1,6 +1,8 @@
 // What a node stores about itself and its cluster outside the log, as settings of the local store.
 
 import type { Log } from '../core/log.ts'
+import type { Positions } from '../core/position.ts'
+import { formatToken, parseToken } from '../core/token.ts'
 import { archiveSetting } from '../store/check-write.ts'
 import type { ReadEntry } from '../store/shared-log.ts'
 import type { LocalStore } from '../store/store.ts'
@@ -17,6 +19,7 @@ const promiseSetting = 'promise'
 const formedAloneSetting = 'formedAlone'
 const secondClusterSetting = 'secondCluster'
 const newestReadSetting = 'newestRead'
+const committedSetting = 'committed'
 const readySetting = 'ready'
 const recoverySetting = 'recovery'
 const verificationSetting = 'archiveVerification'
@@ -101,6 +104,21 @@ export async function rememberNewestRead(
   await store.write({ partitions: [], snapshots: [], settings })
 }
 
+/**
+ * Returns the commit indexes of this node's replicas at its last graceful stop. The index in a replica's hard state is
+ * written only along with later entries, so it never covers the last ones.
+ */
+export const readCommitted = (store: Pick<LocalStore, 'settings'>): Positions =>
+  parseToken(store.settings().get(committedSetting) ?? '')
+
+export async function rememberCommitted(store: LocalStore, committed: Positions): Promise<void> {
+  await store.write({
+    partitions: [],
+    snapshots: [],
+    settings: { [committedSetting]: formatToken(committed) },
+  })
+}
+
 /** Returns the members at the time when this node joined. */
 export function readContacts(store: LocalStore): readonly ClusterNode[] {
   const text = store.settings().get(contactsSetting)
@@ -180,6 +198,7 @@ export const recoveredHistoryRow = (
   [recoverySetting]: JSON.stringify({ caller, time: new Date(timeMs).toISOString() }),
   [historySetting]: `${clusterId}, recovered ${new Date(timeMs).toISOString()}`,
   [contactsSetting]: null,
+  [committedSetting]: null,
   // After a recovery, a cluster of one node is intended.
   [formedAloneSetting]: null,
   [secondClusterSetting]: null,

@@ -3,6 +3,7 @@
 import type { MemberStatus, NodeStatus, PartitionStatus, PlacementStatus } from '../api/node-api.ts'
 import { replaceAfterMsDefault } from '../cluster/cluster-state.ts'
 import type { MissingReplicas } from '../cluster/missing-replicas.ts'
+import { identifyHistory } from '../core/history-identity.ts'
 import { levelOf } from '../core/level.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
@@ -174,6 +175,7 @@ export function nodeStatus(
     disk: sources.disk,
     cluster: {
       id: settings?.clusterId ?? '',
+      history: settings && identifyHistory(settings),
       topic: settings?.topic ?? '',
       scope: settings?.scope ?? '',
       partitions: settings?.partitions ?? 0,

@@ -2,12 +2,14 @@
 // reverse order of opening.
 
 import { waitUntil } from '../cluster/enter-cluster.ts'
+import { rememberCommitted } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import type { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import { closeInReverse } from '../platform/close-in-reverse.ts'
-import { pause } from '../time/waiting.ts'
+import type { LocalStore } from '../store/store.ts'
+import { pause, within } from '../time/waiting.ts'
 import type { NodeParts } from './node-parts.ts'
 
 export interface NodeShutdown {
@@ -133,4 +135,29 @@ export async function finishWork(
     await pause(clock, lingerMs)
   }
   await reactions.finishCalls(leftMs())
+}
+
+/** How long a graceful stop waits for its last write. */
+const lastWriteMsMax = 1000
+
+/**
+ * The last step of a graceful stop. If the other members never return, `recover` needs these indexes to tell which readers
+ * can continue. Without them, it takes the lower indexes of the hard states.
+ */
+export async function storeCommitIndexes(
+  node: Pick<NodeParts, 'state' | 'feed' | 'dataPartitions'> & {
+    readonly store: LocalStore
+    readonly isShared: boolean
+    readonly clock: Clock
+    readonly log: Log
+  },
+): Promise<void> {
+  if (node.isShared || node.state().nodes.size === 1) return
+  const committed = new Map(
+    node.dataPartitions().map(partition => [partition, node.feed.readableThrough(partition)]),
+  )
+  const written = rememberCommitted(node.store, committed).catch((error: unknown) =>
+    node.log.warn({ error: String(error) }, 'node: the commit indexes could not be stored'),
+  )
+  await within(node.clock, lastWriteMsMax, written)
 }

@@ -7,6 +7,7 @@ import type { NodeApi } from '../api/node-api.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { Clock, Random } from '../core/clock.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
+import { identifyHistory } from '../core/history-identity.ts'
 import type { Log } from '../core/log.ts'
 import { createCallCounts } from '../diagnosis/call-counts.ts'
 import { startDiagnosis } from '../diagnosis/index.ts'
@@ -102,9 +103,11 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
   const counts = createCallCounts()
   const followed = new Set<SubscriptionFilter>()
 
+  const history = (): string | undefined => identifyHistory(node.state().settings ?? node.settings)
+
   const commands = createAggregateApi({ ...node, counts })
   const copies = createRunningCopies(node)
-  const subscriptions = createSubscriptionsApi({ ...node, followed, copies })
+  const subscriptions = createSubscriptionsApi({ ...node, followed, copies, history })
   const backup = createBackupApi({ ...node, copies })
   const consumers = startConsumers({ ...node, commands, heads: backup.heads })
   // The view covers consumers, so it exists only for the features that start after them.
@@ -169,7 +172,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       readiness: inputs.readiness,
       ...commands,
       ...queries.api,
-      ...startLiveQueries({ ...context, resolveAfter: queries.resolveAfter }),
+      ...startLiveQueries({ ...context, history, resolveAfter: queries.resolveAfter }),
       ...subscriptions,
       ...backup,
       ...consumers.api,

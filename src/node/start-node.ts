@@ -49,7 +49,7 @@ import { type ApplicationCode, loadApplicationCode } from './application-code.ts
 import { assembleNode } from './assemble-node.ts'
 import type { NodeParts } from './node-parts.ts'
 import { type NodePorts, systemPorts } from './node-ports.ts'
-import { createNodeShutdown, finishWork, type NodeShutdown } from './node-shutdown.ts'
+import { createNodeShutdown, finishWork, type NodeShutdown, storeCommitIndexes } from './node-shutdown.ts'
 import type { NodeTuning } from './node-tuning.ts'
 import { type BaseContext, startFeatures } from './start-features.ts'
 import { chooseStore } from './store-choice.ts'
@@ -362,6 +362,7 @@ function serve(
       const deadline = clock.now() + finishMsMax
       await finishWork({ ...context, waitingQuestions: queries.waiting }, deadline)
       await finalCopy?.(Math.max(finalCopyMsMin, deadline - clock.now()))
+      await storeCommitIndexes(context)
     },
     retryProcess,
   }

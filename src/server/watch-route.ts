@@ -24,6 +24,7 @@ interface WatchRequest {
 
 interface SentOptions {
   readonly after?: string
+  readonly history?: string
   readonly timeoutMs?: number
   readonly failover?: boolean
   readonly 'Last-Event-ID'?: string
@@ -46,7 +47,7 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
   app.get<WatchRequest>(watchRoute, async (request, reply) => {
     const { name, question } = request.params
     const sent: SentOptions = readParameters(request, known)
-    const { 'Last-Event-ID': after = sent.after ?? '', timeoutMs, failover = false } = sent
+    const { 'Last-Event-ID': after = sent.after ?? '', history, timeoutMs, failover = false } = sent
     if (after === endId) return reply.code(204).send()
     context.closing.throwIfAborted()
     const node = context.node()
@@ -56,6 +57,7 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
     call.addEventListener('abort', () => stop.abort(call.reason))
     const options = {
       after,
+      history,
       failover,
       signal: stop.signal,
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
@@ -69,6 +71,7 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
       if (request.method === 'HEAD') return reply.headers(streamHeaders(eventStream)).send()
       await stream(beginStream(reply, streamHeaders(eventStream)), {
         first,
+        reportsHistory: history !== undefined,
         updates,
         stop,
         log: context.log,
@@ -84,6 +87,8 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
 
 interface Stream {
   readonly first: IteratorResult<JsonUpdate>
+  /** False for a client that has not asked for `event: history`, and may take any message for an answer. */
+  readonly reportsHistory: boolean
   readonly updates: AsyncIterator<JsonUpdate>
   /** Ends the watch. The client gets the reason as its error. */
   readonly stop: AbortController
@@ -105,6 +110,10 @@ async function stream(response: ServerResponse, from: Stream): Promise<void> {
     }
   }, streamHeartbeatMs)
   try {
+    if (from.reportsHistory && from.first.done !== true) {
+      const { history, isReset } = from.first.value
+      response.write(`event: history\ndata: ${JSON.stringify({ history, isReset })}\n\n`)
+    }
     for (let next = from.first; next.done !== true; next = await updates.next()) {
       from.checkAccess()
       const { json, token, isChanged } = next.value

@@ -32,8 +32,8 @@ Examples:
   # Read PostgreSQL directly, even while nodes use it
   $ glyn-node export events.ndjson --store postgres://db/bank
 
-  # Continue after the position token that an earlier export printed
-  $ glyn-node export later.ndjson --from 3:17,5:2
+  # Continue after the token and the history that an earlier export printed
+  $ glyn-node export later.ndjson --from 3:17,5:2 --history 01a2b445-…
 
   # Write one table, for SQL and BI tools
   $ glyn-node export events.db --format sqlite --since 2026-01-01
@@ -73,7 +73,9 @@ export function createExportCommand({ io }: CommandContext): Command {
       const bar = createProgressBar(io, 'exporting')
       try {
         let summary: ExportSummary | undefined
+        let history: string | undefined
         await withEventSource(io, flags, async source => {
+          history = source.identity
           const options = { ...selection, signal, onProgress: showProgressOn(bar) }
           const path = resolve(io.cwd, file)
           if (format === 'sqlite') summary = await exportToSqlite(source, path, options)
@@ -82,7 +84,7 @@ export function createExportCommand({ io }: CommandContext): Command {
             summary = await exportToStream(source, text => writeData(io.stdout, text), { ...options, format })
         })
         bar.stop()
-        if (summary !== undefined) await printSummary(io, file, flags, summary)
+        if (summary !== undefined) await printSummary(io, file, flags, { ...summary, history })
       } finally {
         bar.stop()
       }
@@ -100,10 +102,15 @@ function checkFormat(file: string, { format, since, until }: ExportFlags): void 
     )
 }
 
-async function printSummary(io: Io, file: string, flags: ExportFlags, summary: ExportSummary): Promise<void> {
+async function printSummary(
+  io: Io,
+  file: string,
+  flags: ExportFlags,
+  summary: ExportSummary & { readonly history: string | undefined },
+): Promise<void> {
   const output = file === '-' ? io.stderr : io.stdout
   if (flags.json === true) return await writeJson(output, { file, ...summary })
-  const { events, commands, hash, token, resumedAfter, remarks } = summary
+  const { events, commands, hash, token, history, resumedAfter, remarks } = summary
   const paint = createPaint(io, io.stderr)
   for (const remark of remarks) await writeLine(io.stderr, `${paint('yellow', 'not exported:')} ${remark}`)
   const resumed = resumedAfter === 0 ? '' : `, ${resumedAfter} of them before the interruption`
@@ -111,6 +118,7 @@ async function printSummary(io: Io, file: string, flags: ExportFlags, summary: E
     `${counted(events, 'event')} of ${counted(commands, 'command')} in ${file === '-' ? 'this export' : file}${resumed}`,
     `hash   ${hash}`,
     `token  ${token === '' ? 'none' : token}`,
+    ...(history === undefined ? [] : [`history ${history}`]),
   ]
   await writeLine(output, lines.join('\n'))
 }

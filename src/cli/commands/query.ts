@@ -26,6 +26,9 @@ Examples:
   # Print the answer again whenever it changes
   $ glyn-node query balance top limit:=10 --watch`
 
+const resetNotice =
+  'The cluster was restored or recovered, and has lost events that earlier answers included. The watch starts afresh.'
+
 interface QueryFlags extends TargetFlags {
   readonly after?: string
   readonly partial?: boolean
@@ -49,7 +52,7 @@ export function createQueryCommand({ io }: CommandContext): Command {
     .option('--timeout <duration>', 'how long to wait; with --watch, for the first answer', '10s')
     .option(
       '--json',
-      'print the answer as JSON; with --watch, one line of {answer, token, isChanged} per update',
+      'print the answer as JSON; with --watch, one line of {answer, token, isChanged, history} per update',
     )
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
@@ -103,6 +106,7 @@ async function printUpdates(
   let gap = ''
   try {
     for await (const update of open(stop.signal)) {
+      if (update.isReset === true) await writeLine(io.stderr, resetNotice)
       if (flags.json === true) await writeJson(io.stdout, update)
       else if (update.isChanged) {
         await writeLine(io.stdout, `${gap}${paint('dim', new Date().toISOString())}`)

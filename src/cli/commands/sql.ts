@@ -95,6 +95,7 @@ const historyOnly = [
   'since',
   'until',
   'from',
+  'history',
   'upcast',
   'order',
   'store',

@@ -167,7 +167,7 @@ export function createClient(options: FetchClientOptions): FetchClient {
     },
 
     watch(definition: Query, question: string, parameters: Parameters, own: WatchOptions = {}) {
-      checkNames('watch', own, 'after, timeoutMs, signal')
+      checkNames('watch', own, 'after, history, timeoutMs, signal')
       const query = nameOf(definition)
       const scope = { type: 'answer', query, question, parameters } as const
       const calls = transport(scope)
@@ -210,7 +210,7 @@ export function createClient(options: FetchClientOptions): FetchClient {
     subscribe(
       supplied: SubscribeOptions & { readonly filter?: { readonly aggregates?: readonly Aggregate[] } },
     ) {
-      checkNames('subscribe', supplied, 'from, until, order, upcast, filter, signal')
+      checkNames('subscribe', supplied, 'from, history, until, order, upcast, filter, signal')
       const { aggregates, ...named } = supplied.filter ?? {}
       const filter: SubscriptionFilter = {
         ...named,

@@ -5,7 +5,7 @@
  */
 // Everything that this file imports, except types, must run in a browser and fit into 10 KB.
 export type { Ticket, TicketScope } from '../../api/ticket-api.ts'
-export type { WatchOptions, WatchUpdate } from '../../api/watch-api.ts'
+export type { WatchHistory, WatchOptions, WatchUpdate } from '../../api/watch-api.ts'
 export { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
 export { coversToken } from '../../core/token.ts'
 export type { AnswerOf, ParametersOf } from '../../readers/query/query-types.ts'

@@ -8,10 +8,12 @@ import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { clusterSettingsRow } from '../../cluster/node-settings.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
+import { forkHistory, identifyHistory } from '../../core/history-identity.ts'
 import type { Log } from '../../core/log.ts'
 import { levelForLosses } from '../../core/lost-events.ts'
 import { controllerPartition, partitionOf } from '../../core/partition-of.ts'
 import { replicaId } from '../../core/replica-id.ts'
+import { parseToken } from '../../core/token.ts'
 import { openDataDirectory } from '../../platform/data-directory.ts'
 import { restoringName } from '../../platform/restoring.ts'
 import { bootstrapEntry } from '../../raft/bootstrap-entry.ts'
@@ -195,7 +197,7 @@ export async function fillStore(
       filler.checkEnd(summary)
       await writer.flush()
       const voter = replicaId({ peerId, storageId: store.storageId })
-      const cluster = restoredSettings(summary, timeMs)
+      const cluster = restoredSettings(summary, { clusterId, timeMs })
       const locate = (aggregate: AggregateKey) => {
         const partition = partitionOf(aggregate, cluster.partitions, cluster.groupedTypes?.[aggregate.type])
         return { partition, throughIndex: filler.last(partition)?.index ?? 0 }
@@ -224,7 +226,7 @@ export async function fillStore(
         partitions,
         snapshots: [],
         settings: {
-          ...clusterSettingsRow({ ...cluster, clusterId }),
+          ...clusterSettingsRow(cluster),
           ...(summary.lostRanges === undefined ? {} : { [levelSetting]: String(levelForLosses) }),
         },
       })
@@ -249,11 +251,19 @@ export async function fillStore(
  * made, so the backup has every entry that its barriers refer to. Without a restore point, or if barriers may be lost,
  * a new list of barriers starts when the order is first requested.
  */
-function restoredSettings(summary: BackupSummary, timeMs: number): ClusterSettings {
+function restoredSettings(
+  summary: BackupSummary,
+  { clusterId, timeMs }: { readonly clusterId: string; readonly timeMs: number },
+): ClusterSettings {
   const { cluster, restorePoint, takenAt, lostRanges } = summary
   const { cuts, ...rest } = cluster
   const restoredFrom = { clusterId: cluster.clusterId, takenAt, restoredAt: new Date(timeMs).toISOString() }
-  const settings = { ...rest, restoredFrom }
+  const history = forkHistory(
+    identifyHistory(cluster) ?? cluster.clusterId,
+    clusterId,
+    parseToken(summary.token),
+  )
+  const settings = { ...rest, clusterId, restoredFrom, history }
   const keepsOrder = cuts !== undefined && restorePoint?.isMade === true && lostRanges === undefined
   return keepsOrder ? { ...settings, cuts } : settings
 }

@@ -7,6 +7,8 @@ import { parseToken } from '../../core/token.ts'
 export interface EventSource {
   /** Identifies the history that the positions refer to. */
   readonly history: string
+  /** The identity of the history, which unlike `history` changes with a recovery. Undefined if the source has none. */
+  readonly identity?: string | undefined
   /** The id of the cluster that the events belong to. */
   readonly cluster: string
   readonly scope: string
@@ -41,6 +43,7 @@ export async function runningSource(
   const inOrder = order === undefined ? {} : { order }
   return {
     history: cluster.id,
+    identity: cluster.history,
     cluster: cluster.id,
     scope: cluster.scope,
     partitions: cluster.partitions,
@@ -50,6 +53,7 @@ export async function runningSource(
     events: ({ from, types, signal }) =>
       node.subscribe({
         from: from === '' ? 'start' : from,
+        history: cluster.history,
         until,
         upcast,
         ...inOrder,

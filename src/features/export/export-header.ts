@@ -9,6 +9,8 @@ export interface ExportHeader {
   readonly format: ExportFormatName
   /** Identifies the history that the positions refer to. For a cluster, this is its id. */
   readonly history: string
+  /** The identity of the history. Present only if the cluster was restored or recovered. */
+  readonly identity?: string
   readonly scope: string
   readonly partitions: number
   /** The position token after which the export starts. Empty for the whole history. */
@@ -37,6 +39,7 @@ export function parseHeader(fields: Fields): ExportHeader {
     version,
     partitions,
     types,
+    ...(typeof fields['identity'] === 'string' ? { identity: fields['identity'] } : {}),
     ...(upcast === true ? { upcast } : {}),
     ...(order === 'cluster' ? { order } : {}),
   } as ExportHeader
@@ -50,6 +53,7 @@ export function differenceOf(found: ExportHeader, wanted: ExportHeader): string 
   for (const field of ['format', 'history', 'scope', 'partitions', 'types'] as const)
     if (shown(found[field]) !== shown(wanted[field]))
       return `its ${field} is ${shown(found[field])}, not ${shown(wanted[field])}`
+  if (found.identity !== wanted.identity) return 'the cluster was recovered after it began'
   if ((found.upcast ?? false) !== (wanted.upcast ?? false))
     return `its events are ${found.upcast === true ? 'upcast' : 'as they were stored'}`
   if (found.order !== wanted.order)

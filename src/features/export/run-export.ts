@@ -116,6 +116,9 @@ const headerOf = (source: EventSource, { format, from, types }: ExportOptions): 
   version: exportVersion,
   format,
   history: source.history,
+  ...(source.identity === undefined || source.identity === source.history
+    ? {}
+    : { identity: source.identity }),
   scope: source.scope,
   partitions: source.partitions,
   from: formatToken(parseKnown(from, source)),

@@ -1,9 +1,12 @@
 // Reads events from the data directory of a stopped node. The directory shows entries as committed only up to its
 // commit index; only the cluster knows about later ones.
 import { join } from 'node:path'
+import { foldController } from '../../cluster/fold-controller.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
+import { identifyHistory } from '../../core/history-identity.ts'
+import { controllerPartition } from '../../core/partition-of.ts'
 import { type StoredEvent, toStoredEvents } from '../../core/record.ts'
 import { replicaId } from '../../core/replica-id.ts'
 import { isSystemType } from '../../core/system-types.ts'
@@ -60,8 +63,11 @@ export function openStoppedSource(directory: string): EventSource & { close(): v
     const uncertain = partitions.filter(
       partition => (replicas.get(partition)?.lastIndex ?? 0) > (ends.get(partition) ?? 0),
     )
+    const controllerIndex = replicas.get(controllerPartition)?.lastIndex ?? 0
+    const controller = foldController(store.log(controllerPartition), controllerIndex).state
     return {
       history: settings.clusterId,
+      identity: identifyHistory(controller.settings ?? settings),
       cluster: settings.clusterId,
       scope: settings.scope,
       partitions: settings.partitions,

@@ -7,13 +7,15 @@ import {
   parseUpdates,
   type WatchApi,
   type WatchJsonApi,
+  type WatchOptions,
   watchTimeoutMs,
 } from '../../api/watch-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
+import { findLoss } from '../../core/history-identity.ts'
 import type { Positions } from '../../core/position.ts'
-import { formatToken, packedLevel, packToken } from '../../core/token.ts'
+import { formatToken, packedLevel, packToken, parseToken } from '../../core/token.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import type { ResolveAfter } from '../queries/index.ts'
 import { QueryWatches } from './query-watches.ts'
@@ -26,6 +28,8 @@ export interface LiveQueriesNeeds {
     readonly host: Pick<QueryHost, 'askJson' | 'revisionOf' | 'onChange' | 'mayBeIncomplete'>
   }
   readonly resolveAfter: ResolveAfter
+  /** Returns the identity of the cluster's history. */
+  readonly history: () => string | undefined
   readonly state: () => Pick<ClusterState, 'level'>
   /** Aborted when the node closes, which ends all watches. */
   readonly closed: AbortSignal
@@ -83,11 +87,16 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? watchTimeoutMs)
     const deadlineMs = clock.now() + timeoutMs
     const encoded = encodeWatchParameters(parameters)
+    const history = needs.history()
+    const isReset = hasSeenLostEntries(options, history)
     preparing += 1
-    const after = await prepare(name, options, timeoutMs).finally(() => {
-      preparing -= 1
-    })
+    const after = await prepare(name, isReset ? { ...options, after: '' } : options, timeoutMs).finally(
+      () => {
+        preparing -= 1
+      },
+    )
     const watcher = new Watcher(clock, after)
+    watcher.mailbox.enter({ history, isReset })
     signal?.throwIfAborted()
     closed.throwIfAborted()
     if (watchers.size >= watchLimits.watchesMax)
@@ -129,6 +138,12 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
   }
 
   return { watchJson, watch: (...input) => parseUpdates(watchJson(...input)) }
+}
+
+function hasSeenLostEntries({ after, history }: WatchOptions, current: string | undefined): boolean {
+  // `resolveAfter` reports a value that is not a string.
+  if (typeof after !== 'string' || after === 'now') return false
+  return findLoss({ history, positions: parseToken(after) }, current) !== null
 }
 
 function lateError(name: string, question: string, timeoutMs: number, watcher: Watcher): GlynError {

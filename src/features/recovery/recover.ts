@@ -1,7 +1,8 @@
-import type { ControllerCommand } from '../../cluster/cluster-state.ts'
+import type { ClusterSettings, ControllerCommand } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
 import { recoveredHistoryRow } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
+import { forkHistory, identifyHistory } from '../../core/history-identity.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { replicaId } from '../../core/replica-id.ts'
 import { bootstrapEntry } from '../../raft/bootstrap-entry.ts'
@@ -149,7 +150,7 @@ function writeOf(
 
 /**
  * Removes the lost nodes permanently, because as a former majority they could continue a divergent history. It also
- * restarts the global order, because earlier ordering barriers may refer to lost entries.
+ * restarts the global order, because earlier ordering barriers may refer to lost entries, and forks the history.
  */
 function recoveryCommands(
   { lastIndex, nextTerm }: GroupPlan,
@@ -164,6 +165,7 @@ function recoveryCommands(
   const commands: readonly ControllerCommand[] = [
     ...plan.lost.map(({ peerId }) => ({ type: 'remove-node', peerId }) as const),
     ...(replaces === undefined ? [] : [{ type: 'begin-cuts', list: `${timeMs}`, replaces } as const]),
+    ...forkCommands(state.settings, plan, timeMs),
   ]
   return commands.map((command, offset) => {
     const firstSequence = sequence + 1 + offset
@@ -176,4 +178,20 @@ function recoveryCommands(
       events: [{ type: command.type, version: 1, data: JSON.stringify(command) }],
     })
   })
+}
+
+function forkCommands(
+  settings: ClusterSettings | undefined,
+  { clusterId, groups }: RecoveryPlan,
+  timeMs: number,
+): readonly ControllerCommand[] {
+  const parent = settings && identifyHistory(settings)
+  if (parent === undefined) return []
+  const forkPoint = new Map(
+    groups
+      .filter(({ partition }) => partition !== controllerPartition)
+      .map(group => [group.partition, group.sharedIndex]),
+  )
+  const id = `${clusterId}.${Math.floor(timeMs).toString(36)}`
+  return [{ type: 'fork-history', history: forkHistory(parent, id, forkPoint) }]
 }

@@ -7,7 +7,7 @@
 // because it has forgotten votes and entries.
 import { type ClusterNode, type ClusterState, replicaIdOfNode } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
-import { readClusterSettings } from '../../cluster/node-settings.ts'
+import { readClusterSettings, readCommitted } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { peerIdOf, replicaId } from '../../core/replica-id.ts'
@@ -29,7 +29,7 @@ export interface GroupPlan {
    * What to do with the group.
    * - `keep`: its quorum survived.
    * - `recover`: one replica continues as the only voter. If any group needs recovery, this also applies to the
-   *   controller when nodes are lost or the global order is in use, and to all groups when a data directory is stale.
+   *   controller, and to all groups when a data directory is stale.
    * - `begin-anew`: no replica survived.
    */
   readonly action: 'keep' | 'recover' | 'begin-anew'
@@ -44,6 +44,11 @@ export interface GroupPlan {
   readonly lastTerm: number
   /** The commit index of that replica. Later entries may or may not have been acknowledged, and are kept. */
   readonly commitIndex: number
+  /**
+   * Up to this index, every entry that a reader has seen is still in the log. Without a quorum, that is only `commitIndex`,
+   * because the lost majority may have replaced the later entries.
+   */
+  readonly sharedIndex: number
   /** The term in which the group continues. */
   readonly nextTerm: number
   /** The survivors with a shorter log, which become followers. */
@@ -89,9 +94,8 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   const groups = planGroups(state, partitions, { replicas, survivors, olderCopies })
   checkMembers(state, survivors)
   const named = ({ peerId, path }: Survivor) => ({ peerId, name: nameOf(state, peerId), path })
-  const isControllerWritten = lost.length > 0 || state.settings?.cuts !== undefined
   const isRecoveredToo = ({ partition }: GroupPlan): boolean =>
-    olderCopies.length > 0 || (isControllerWritten && partition === controllerPartition)
+    olderCopies.length > 0 || partition === controllerPartition
   return {
     clusterId,
     survivors: survivors.map(named),
@@ -102,8 +106,8 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
 }
 
 /**
- * Extends a recovery to groups that still have a quorum. The controller is included because lost nodes must be removed
- * before any node starts, and because the global order must restart if its barriers may refer to lost entries. Stale
+ * Extends a recovery to groups that still have a quorum. The controller is included because it records the fork of the
+ * history, the removal of the lost nodes and the restart of the global order before any node starts. Stale
  * data directories are accepted again after a recovery, so they must not remain voters in any group. A group with a
  * quorum loses nothing, because its most advanced replica has every committed entry.
  */
@@ -199,22 +203,26 @@ function planGroup(
   if (best === undefined) {
     const holder = survivors[partition % survivors.length]?.peerId ?? null
     const nothing = { voters: 0, votersLeft: 0, lastIndex: 0, lastTerm: 0, commitIndex: 0, shorter: [] }
-    return { partition, action: 'begin-anew', holder, nextTerm, ...nothing }
+    return { partition, action: 'begin-anew', holder, nextTerm, sharedIndex: 0, ...nothing }
   }
   const { voters } = best.recovered.configurations.at(-1)?.configuration ?? emptyConfiguration
   const upToDate = survivors.filter(survivor => !olderCopies.includes(survivor))
   const here = new Set(upToDate.map(({ peerId, store: { storageId } }) => replicaId({ peerId, storageId })))
   const votersLeft = voters.filter(id => here.has(id)).length
   const isAlive = isSeated && voters.length > 0 && votersLeft >= majorityOf(voters.length)
+  const { lastIndex, hardState } = best.recovered
+  const committedAtStop = readCommitted(best.survivor.store).get(partition) ?? 0
+  const commitIndex = Math.max(hardState.commit, Math.min(committedAtStop, lastIndex))
   return {
     partition,
     action: isAlive ? 'keep' : 'recover',
     holder: isAlive ? null : best.survivor.peerId,
     voters: voters.length,
     votersLeft,
-    lastIndex: best.recovered.lastIndex,
+    lastIndex,
     lastTerm: best.lastTerm,
-    commitIndex: best.recovered.hardState.commit,
+    commitIndex,
+    sharedIndex: isAlive ? lastIndex : commitIndex,
     nextTerm,
     shorter: others
       .filter(({ recovered }) => recovered.lastIndex < best.recovered.lastIndex)

@@ -1,6 +1,7 @@
 // Resolves and checks where a subscription starts and ends.
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { type PositionInEntry, parseCursor } from '../../core/event-cursor.ts'
+import { findLoss, historyLost } from '../../core/history-identity.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken, parseToken } from '../../core/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
@@ -10,6 +11,10 @@ import { describeTruncation, type Truncation } from '../../store/shared-log.ts'
 export interface RangeRequest {
   /** `start`, `now`, a position token, or a position within an entry as batches report it. */
   readonly from: string
+  /** The identity of the history in which the subscriber has reached `from`. */
+  readonly history?: string | undefined
+  /** The identity of this cluster's history. */
+  readonly currentHistory?: string | undefined
   /**
    * With `now`, the feed ends after the events that this node knew to be committed at the time of the call. With a
    * token, it ends exactly there, so that another subscription can continue from that token.
@@ -28,12 +33,14 @@ export interface FeedRange {
   readonly ends: Positions | null
 }
 
-/** `heads` are the positions that `now` stands for. Throws INVALID_ARGUMENT for a bad token. */
+/** `heads` are the positions that `now` stands for. Throws INVALID_ARGUMENT for a bad token, and HISTORY_TRUNCATED. */
 export function resolveRange(
-  { from, until, partitions }: RangeRequest,
+  request: RangeRequest,
   heads: Positions,
   followed: FollowedAggregate | undefined,
 ): FeedRange {
+  const { from, until, partitions } = request
+  checkHistory(request, followed)
   const resolve = (position: string): Positions =>
     restrictTo(followed, position === 'now' ? heads : parseKnownToken(position, partitions))
   const cursor = from === 'start' || from === 'now' ? undefined : parseCursor(from)
@@ -46,6 +53,25 @@ export function resolveRange(
     open,
     ends: until === undefined ? null : resolve(until),
   }
+}
+
+/** Throws HISTORY_TRUNCATED if the subscriber has seen an entry, or a part of one, that this cluster does not have. */
+function checkHistory(
+  { from, history, currentHistory }: RangeRequest,
+  followed: FollowedAggregate | undefined,
+): void {
+  if (from === 'start' || from === 'now' || history === currentHistory) return
+  const { token, open } = parseCursor(from)
+  const seen = new Map(parseToken(token))
+  for (const [partition, { index }] of open) seen.set(partition, Math.max(index, seen.get(partition) ?? 0))
+  const loss = findLoss({ history, positions: restrictTo(followed, seen) }, currentHistory)
+  if (loss === null) return
+  // The subscriber must still receive the rest of a partly delivered entry.
+  const whole = parseToken(token)
+  const kept = new Map(
+    [...loss.kept].map(([partition, index]) => [partition, Math.min(index, whole.get(partition) ?? 0)]),
+  )
+  throw historyLost('this subscription', { ...loss, kept })
 }
 
 /** A subscription to one aggregate reads only the partition of that aggregate. */

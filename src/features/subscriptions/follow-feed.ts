@@ -58,6 +58,8 @@ export interface FollowInit extends RangeRequest {
 export interface FollowedFeed extends AsyncGenerator<FeedBatch, void, undefined> {
   /** The starting token. `now` refers to the time of the call, not to the start of the iteration. */
   readonly start: string
+  /** The identity of the history to which the reader's position refers. */
+  history(): string | undefined
 }
 
 /** Ends without an error when the signal is aborted. Slow readers get backpressure: at most one page is read ahead. */
@@ -70,10 +72,16 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
   // Capture the heads now, not when the iteration starts.
   const heads = restrictTo(followed, new Map(feed.heads()))
   const left = new AbortController()
-  const batches = iterate(feed, init, { followed, heads, left: left.signal })
+  // A token belongs to this cluster's history only once it has been checked.
+  let history = from === 'start' || from === 'now' ? init.currentHistory : init.history
+  const onResolved = (): void => {
+    history = init.currentHistory
+  }
+  const batches = iterate(feed, init, { followed, heads, left: left.signal, onResolved })
   const leave = batches.return.bind(batches)
   return Object.assign(batches, {
     start: from === 'start' ? '' : from === 'now' ? formatToken(heads) : (from.split('+')[0] ?? ''),
+    history: () => history,
     /** Without the abort, a waiting generator would notice the return only at the next event. */
     return() {
       left.abort()
@@ -87,18 +95,21 @@ interface Scope {
   readonly heads: Positions
   /** Aborted when the reader stops iterating. */
   readonly left: AbortSignal
+  /** Called when the start and the end have been found valid. */
+  onResolved(): void
 }
 
 async function* iterate(
   feed: Feed,
   init: FollowInit,
-  { followed, heads, left }: Scope,
+  { followed, heads, left, onResolved }: Scope,
 ): AsyncGenerator<FeedBatch, void, undefined> {
   const { filter, renamed, signal, closed, clock } = init
   const { turns = createTurns(clock), isPacked = () => false, hasParts = () => false } = init
   if (filter !== undefined) checkEventFilter(filter)
   const storedFilter = filter && toStoredFilter(filter, renamed ?? new Map())
   const range = resolveRange(init, heads, followed)
+  onResolved()
   const { ends } = range
   // The events of a single aggregate are already totally ordered.
   const order = followed === undefined ? init.inOrder : undefined

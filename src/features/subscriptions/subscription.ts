@@ -8,9 +8,10 @@ import { createTurns } from '../../pubsub/turns.ts'
 import { copyEnvelope } from '../../store/event-envelope.ts'
 import { type FollowInit, followFeed } from './follow-feed.ts'
 
-/** `token` behaves as in `Subscription`. */
+/** `token` and `history` behave as in `Subscription`. */
 export type FeedSubscription = AsyncGenerator<EventEnvelope, void, undefined> & {
   token(): string
+  readonly history: string | undefined
   batches(): AsyncIterable<FeedBatch>
 }
 
@@ -81,6 +82,9 @@ export function subscribeToFeed(feed: Feed, init: FollowInit): FeedSubscription 
       await subscription.return()
     },
     batches: () => batches,
+    get history() {
+      return batches.history()
+    },
     token() {
       if (batch === undefined) return batches.start
       if (isPassed) return `${formatToken(batch.after)}${batch.order}`

@@ -31,6 +31,8 @@ export interface SubscriptionsNeeds extends ExportGuardNeeds {
   /** Undefined with a shared store, which has no global order. */
   readonly order: Pick<OrderSource, 'name' | 'readCuts' | 'findPassed'> | undefined
   readonly state: () => Pick<ClusterState, 'level'>
+  /** Returns the identity of the cluster's history. */
+  readonly history: () => string | undefined
   readonly dataPartitions: () => readonly number[]
   readonly partitionOf: (aggregate: AggregateKey) => number
   /** Receives the filters of the active subscriptions. */
@@ -101,6 +103,7 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
         ...options,
         ...shared,
         paging,
+        currentHistory: needs.history(),
         inOrder: orderFor(order, ordered),
         closed,
         followed: needs.followed,
