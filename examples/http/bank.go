@@ -84,6 +84,9 @@ func events(node string, options url.Values, lastID string, handle func(id strin
 				return response.Body.Close()
 			}
 			lastID = message["id"]
+			if ready := (struct{ History string }{}); message["event"] == "ready" && json.Unmarshal([]byte(message["data"]), &ready) == nil {
+				options.Set("history", ready.History) // with it, a stream is refused if a restore has lost its events
+			}
 			if message["event"] == "" && json.Unmarshal([]byte(message["data"]), &event) == nil {
 				handle(lastID, event)
 			}

@@ -61,6 +61,8 @@ class Node:
                         message[name] = value
                         continue
                     last_id = message.get("id", last_id)
+                    if message.get("event") == "ready":  # with its history, a stream is refused if a restore has lost its events
+                        options["history"] = json.loads(message["data"]).get("history", "")
                     if message.get("event") == "end":
                         return
                     if "data" in message and "event" not in message:

@@ -166,8 +166,8 @@ export interface Subscription<Envelope extends EventEnvelope = EventEnvelope>
    */
   token(): string
   /**
-   * Identifies the history to which `token()` refers. Store the two together, and pass both when you resume. A client knows
-   * it once it has connected. It is undefined with a shared store, and with nodes before 0.6.0.
+   * Identifies the history to which `token()` refers. Store the two together, and pass both when you resume. It is known
+   * once the iteration has started. It is undefined with a shared store, and with nodes before 0.6.0.
    */
   readonly history?: string | undefined
   /**

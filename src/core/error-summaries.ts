@@ -140,10 +140,10 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   },
   HISTORY_TRUNCATED: {
     meaning:
-      'Events that were read earlier are gone, because the cluster was restored or the shared store lost them.',
+      'Events that were read earlier are gone, because the cluster was restored or recovered, or the shared store lost them.',
     action:
       'Rebuild what you derived from these events, and subscribe again from a position that still exists.',
-    see: '[Restore a cluster](restore.md#what-a-restored-cluster-does)',
+    see: '[After a restore or a recovery](pubsub.md#after-a-restore-or-a-recovery)',
   },
   STORE_OUTDATED: {
     meaning: 'The data directory is stale: it was reset to an earlier state.',

@@ -38,6 +38,10 @@ export function forkHistory(parent: string, id: string, forkPoint: Positions): s
   return parts.join(separator)
 }
 
+/** Returns the ids of the clusters in an identity. The id of a recovered history is `<cluster id>.<time>`. */
+export const clustersOf = (identity: string): readonly string[] =>
+  parseIdentity(identity).ids.map(id => id.split('.')[0] ?? id)
+
 /** A position, and the history in which it was reached. */
 export interface ReaderPosition {
   /** Undefined or empty if the reader does not know its history. Its position is then trusted. */

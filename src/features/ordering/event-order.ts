@@ -18,9 +18,9 @@ const notifyTimeoutMs = 5000
 export interface EventOrder extends CutWaits, CutReader {
   /**
    * Returns the suffix of this order's tokens (see `orderOf`), which changes after a restore or a recovery. Throws like
-   * `readCuts`.
+   * `readCuts`. With `clusterId`, returns the suffix that the same order had in that cluster before a restore.
    */
-  name(): Promise<string>
+  name(clusterId?: string): Promise<string>
 }
 
 export interface EventOrderNeeds extends Omit<CutWriterInit, 'list' | 'isOn'> {
@@ -69,9 +69,9 @@ export function createEventOrder(needs: EventOrderNeeds): EventOrder {
   return {
     ...waits,
     ...reader,
-    async name() {
+    async name(clusterId = controller.state().settings?.clusterId) {
       const id = list() ?? (await orderSwitch.enable())
-      return `@${hash32(`${controller.state().settings?.clusterId} ${id}`).toString(36)}`
+      return `@${hash32(`${clusterId} ${id}`).toString(36)}`
     },
     stop() {
       stopListening?.()

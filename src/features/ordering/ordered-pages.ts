@@ -45,6 +45,8 @@ export function createOrderedPages(
   init: {
     /** The starting token. It is empty for the start of the log. */
     readonly from: string
+    /** Earlier clusters whose token is known to be valid here, provided that the restore has kept their order. */
+    readonly formerClusters: readonly string[]
     readonly signal: AbortSignal
     readonly read: (
       partition: number,
@@ -67,7 +69,8 @@ export function createOrderedPages(
 
   /** Returns undefined if the reader has to wait. */
   async function begin(positions: Positions, name: string): Promise<Positions | undefined> {
-    checkTokenOrder(from, name)
+    const formerNames = await Promise.all(init.formerClusters.map(clusterId => order.name(clusterId)))
+    if (!formerNames.includes(orderOf(from))) checkTokenOrder(from, name)
     const passed = await unlessTransient(() => order.findPassed(positions, { signal }), options)
     if (passed !== undefined) reader.move(positions, passed)
     return passed === undefined ? undefined : positions

@@ -84,6 +84,7 @@ export class CatchUpReader {
       order &&
       createOrderedPages(order, {
         from: range.token,
+        formerClusters: range.formerClusters,
         signal,
         yieldTurn: () => this.#yieldTurn(),
         onFailure: this.#onFailure,

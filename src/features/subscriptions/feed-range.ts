@@ -1,7 +1,7 @@
 // Resolves and checks where a subscription starts and ends.
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { type PositionInEntry, parseCursor } from '../../core/event-cursor.ts'
-import { findLoss, historyLost } from '../../core/history-identity.ts'
+import { clustersOf, findLoss, historyLost } from '../../core/history-identity.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken, parseToken } from '../../core/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
@@ -27,6 +27,8 @@ export interface FeedRange {
   readonly start: Positions
   /** The token that the subscription resumes from. It is empty for `start` and `now`. */
   readonly token: string
+  /** The clusters from which `token` may stem, if it was checked against its history. Otherwise it is empty. */
+  readonly formerClusters: readonly string[]
   /** The entries after `start` that the subscriber has received in part, by partition. */
   readonly open: ReadonlyMap<number, PositionInEntry>
   /** Null for an unbounded subscription. */
@@ -39,7 +41,7 @@ export function resolveRange(
   heads: Positions,
   followed: FollowedAggregate | undefined,
 ): FeedRange {
-  const { from, until, partitions } = request
+  const { from, until, partitions, history, currentHistory } = request
   checkHistory(request, followed)
   const resolve = (position: string): Positions =>
     restrictTo(followed, position === 'now' ? heads : parseKnownToken(position, partitions))
@@ -50,6 +52,7 @@ export function resolveRange(
   return {
     start: from === 'start' ? restrictTo(followed, new Map()) : resolve(cursor?.token ?? from),
     token: cursor?.token ?? '',
+    formerClusters: cursor && history && currentHistory ? clustersOf(currentHistory).slice(1) : [],
     open,
     ends: until === undefined ? null : resolve(until),
   }

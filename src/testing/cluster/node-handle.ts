@@ -57,7 +57,7 @@ export function createNodeHandle({ current, call, next }: NodeHandleInit): GlynN
   }
 
   function wrapStream(stream: AsyncIterable<unknown>): AsyncIterable<unknown> {
-    return {
+    const handle: AsyncIterable<unknown> = {
       ...wrap(() => stream as unknown as Members, call),
       [Symbol.asyncIterator]() {
         const iterator = stream[Symbol.asyncIterator]()
@@ -68,6 +68,10 @@ export function createNodeHandle({ current, call, next }: NodeHandleInit): GlynN
         }
       },
     }
+    // A subscription learns its history while it runs, so a copy of the value would be stale.
+    return 'history' in stream
+      ? Object.defineProperty(handle, 'history', { get: () => stream.history })
+      : handle
   }
 
   return wrap(() => current() as unknown as Members, call) as unknown as GlynNode
