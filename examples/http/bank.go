@@ -66,6 +66,7 @@ func execute(node, aggregate, command string, data object) (outcome object, err 
 
 // events handles each event, for ever or until the end. Store the id when it is handled, and go on from there.
 func events(node string, options url.Values, lastID string, handle func(id string, event object)) error {
+	options.Set("history", options.Get("history"))
 	for ; ; time.Sleep(time.Second) { // the connection was lost: nothing is missed, and nothing comes twice
 		response, err := ask("GET", node+"/v1/events?"+options.Encode(), nil, lastID)
 		if errors.Is(err, errAgain) {

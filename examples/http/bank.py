@@ -51,6 +51,7 @@ class Node:
 
     def events(self, last_id=None, **options):
         """Yields (id, event), for ever or until the end. Store the id when you have handled the event, and go on from there."""
+        options.setdefault("history", "")
         while True:
             try:
                 place = {} if last_id is None else {"last-event-id": last_id}

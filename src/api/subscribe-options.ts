@@ -23,7 +23,7 @@ export const subscribeOptions: {
   },
   history: {
     description:
-      'The `history` that was reported with the position in `from`. If a restore or a recovery has lost entries before that position, the request fails with `HISTORY_TRUNCATED`.',
+      'The `history` that was reported with the position in `from`. If a restore or a recovery has lost entries before that position, the request fails with `HISTORY_TRUNCATED`. Send an empty string if there is none yet, so that `event: ready` reports it.',
     schema: { type: 'string' },
     flag: [
       '--history <identity>',

@@ -3,7 +3,7 @@ import { streamHeartbeatMs } from '../api/media-types.ts'
 import type { WatchApi } from '../api/watch-api.ts'
 import { graceMs } from './call-client.ts'
 import { createHttpCalls, type HttpTarget } from './http-calls.ts'
-import { readServerSentEvents } from './server-sent-events.ts'
+import { openStream, readServerSentEvents } from './server-sent-events.ts'
 import {
   explainUnsupported,
   toWatchMessages,
@@ -31,7 +31,7 @@ export function createHttpWatch(
           const url = urls[(first + connection.attempt) % urls.length]
           const calls = createHttpCalls(url === undefined ? target : { ...target, url })
           try {
-            const body = await calls.stream({
+            const body = await openStream(calls, {
               method: 'GET',
               path: watchPath(name, question, parameters, connection),
               headers: watchHeaders,

@@ -37,7 +37,7 @@ export function createHttpSource(calls: HttpTransport, options: SubscribeOptions
     openMsMax: 0,
     isClosed: calls.isClosed,
     async open(from, signal, history) {
-      const sent = toSent({ ...options, from, history })
+      const sent = toSent({ ...options, from, history: history ?? '' })
       const parameters = new URLSearchParams()
       for (const [option, name] of Object.entries(parameterNames))
         for (const value of [sent[option as SentName] ?? []].flat())
@@ -50,15 +50,25 @@ export function createHttpSource(calls: HttpTransport, options: SubscribeOptions
         beginMsMax,
         signal,
       } as const
-      const body = await calls.stream(call).catch((error: unknown) => {
+      const body = await openStream(calls, call).catch((error: unknown) => {
         // The connection may have led to a dead machine. The retry uses a new one.
-        if (hasCode(error, 'TIMEOUT')) return calls.stream(call)
+        if (hasCode(error, 'TIMEOUT')) return openStream(calls, call)
         throw error
       })
       return read(body)
     },
   }
 }
+
+/** Opens a subscription or a watch. A node before 0.6.0 refuses the parameter `history`, and is asked again without it. */
+export const openStream = (
+  calls: Pick<HttpTransport, 'stream'>,
+  call: Parameters<HttpTransport['stream']>[0],
+): ReturnType<HttpTransport['stream']> =>
+  calls.stream(call).catch((error: unknown) => {
+    if (!hasCode(error, 'INVALID_ARGUMENT') || !error.message.includes('no parameter "history"')) throw error
+    return calls.stream({ ...call, path: call.path.replace(/&history=[^&]*/, '') })
+  })
 
 export interface ServerSentEvent {
   readonly event: string

@@ -54,7 +54,7 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
       batches.return?.().catch(() => {})
       return reply.headers(streamHeaders(eventStream)).send()
     }
-    const ready = { ...confirm(options), history: events.history }
+    const ready = { ...confirm(options), history: options.history === undefined ? undefined : events.history }
     const response = beginStream(reply, streamHeaders(eventStream))
     await stream(response, { batches, first, begin, maySee, ready, isForBrowser, signal, context })
   })

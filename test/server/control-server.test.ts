@@ -299,7 +299,8 @@ t.test('a parameter with a typing error is refused, and does not let everything 
   t.match(await ask('/v1/events?until=now&aggregateTypo=counter'), {
     error: {
       code: 'INVALID_ARGUMENT',
-      message: /no parameter "aggregateTypo"; allowed: from, until, order, upcast, aggregateType, eventType/,
+      message:
+        /no parameter "aggregateTypo"; allowed: from, history, until, order, upcast, aggregateType, eventType/,
     },
   })
   t.match(await ask('/v1/cluster?verbose=1'), { error: { message: /allowed: brief/ } })

@@ -15,7 +15,7 @@ import type { ParametersOf, QuestionOf } from '../../readers/query/query-types.t
 import { aggregatePath, requestEvents, sendCommand } from '../aggregate-calls.ts'
 import type { HttpCall, HttpTransport } from '../http-calls.ts'
 import { retryCommands, retryRead } from '../retry-policy.ts'
-import { createHttpSource, readServerSentEvents } from '../server-sent-events.ts'
+import { createHttpSource, openStream, readServerSentEvents } from '../server-sent-events.ts'
 import { type SubscribeOptions, subscribeResuming } from '../subscribe-resuming.ts'
 import {
   explainUnsupported,
@@ -179,7 +179,7 @@ export function createClient(options: FetchClientOptions): FetchClient {
             const beganMs = clock.now()
             let isOpen = false
             try {
-              const body = await calls.stream({
+              const body = await openStream(calls, {
                 method: 'GET',
                 path: watchPath(query, question, parameters, connection),
                 headers: watchHeaders,
