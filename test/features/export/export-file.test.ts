@@ -313,6 +313,8 @@ t.test(
     ] as const)
       await t.rejects(exportToFile(sourceOf(events), file, other), { code: 'INVALID_ARGUMENT', message: why })
     await t.rejects(exportToFile(sourceOf(events, { history: 'cluster-2' }), file, options), /its history is/)
+    const recovered = { ...sourceOf(events), identity: 'cluster-1.recovered~1:5~cluster-1' }
+    await t.rejects(exportToFile(recovered, file, options), /the cluster was recovered after it began/)
     const summary = await exportToFile(sourceOf(events), file, options)
     t.ok(summary.resumedAfter > 0 && summary.resumedAfter < 2500, String(summary.resumedAfter))
     t.match((await read(readFileSync(file))).at(-1), { type: 'end', progress: { events: events.length } })
