@@ -3,7 +3,13 @@
 export type { QuarantinedAggregate, QuarantineStatus } from './aggregates/quarantine.ts'
 export type { Refusal } from './aggregates/refusals.ts'
 export type { ClusterActivity, Flow, FlowBox, FlowLine, Speed, SpeedItem } from './api/activity.ts'
-export type { ArchiveApi, ArchiveRepair, ArchiveSync } from './api/archive-api.ts'
+export type {
+  ArchiveApi,
+  ArchiveRepair,
+  ArchiveSync,
+  ConfirmedOff,
+  SkippedErasures,
+} from './api/archive-api.ts'
 export type {
   ArchiveRepairProgress,
   ArchiveRepairReport,

@@ -3,8 +3,11 @@ import { z } from 'zod'
 import {
   type ArchiveRepair,
   type ArchiveSync,
+  archiveChangeMsDefault,
   archiveRepairMsDefault,
   archiveSyncMsDefault,
+  type ConfirmedOff,
+  type SkippedErasures,
 } from './archive-api.ts'
 import { type Operation, timeoutMs } from './operation.ts'
 import { count, schemaOf, time } from './schema-of.ts'
@@ -45,6 +48,22 @@ const archiveRepair = schemaOf<ArchiveRepair>()(
   ]),
 )
 
+const confirmedOff = schemaOf<ConfirmedOff>()(
+  'ConfirmedOff',
+  z.object({
+    location: z.string().nullable().describe('The URL of the former archive, or null if none was missing.'),
+    keyLocation: z
+      .string()
+      .nullable()
+      .describe('The URL of the former key copy, or null if none was missing.'),
+  }),
+)
+
+const skippedErasures = schemaOf<SkippedErasures>()(
+  'SkippedErasures',
+  z.object({ wasWaiting: z.boolean().describe('False if no recovery was waiting for the key copy.') }),
+)
+
 export const archiveOperations = {
   'POST /v1/archive/sync': {
     id: 'syncArchive',
@@ -67,5 +86,26 @@ export const archiveOperations = {
     answers: { 200: { json: archiveRepair } },
     errors: ['TIMEOUT'],
     call: { method: 'archive.repair', timeoutMs: archiveRepairMsDefault },
+  },
+  'POST /v1/archive/confirm-off': {
+    id: 'confirmArchiveOff',
+    group: 'cluster',
+    right: 'operate',
+    summary: 'Confirms that the cluster is meant to run without its former archive or key copy',
+    parameters: [timeoutMs],
+    answers: { 200: { json: confirmedOff } },
+    errors: ['TIMEOUT'],
+    call: { method: 'archive.confirmOff', timeoutMs: archiveChangeMsDefault },
+  },
+  'POST /v1/archive/skip-erasures': {
+    id: 'skipErasures',
+    group: 'cluster',
+    right: 'operate',
+    summary: 'After a recovery, lets the members decrypt although they cannot read the key copy',
+    description: 'Subjects whose erasure the survivors have missed are readable until the copy returns.',
+    parameters: [timeoutMs],
+    answers: { 200: { json: skippedErasures } },
+    errors: ['TIMEOUT'],
+    call: { method: 'archive.skipErasures', timeoutMs: archiveChangeMsDefault },
   },
 } satisfies Readonly<Record<string, Operation>>

@@ -165,7 +165,7 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
     allow: [null, null, read],
     revoke: [null, read],
   },
-  archive: { sync: [read], repair: [read] },
+  archive: { sync: [read], repair: [read], confirmOff: [read], skipErasures: [read] },
 }
 
 /** `withDefinitions` refuses a misspelt option of these calls, so that option is not ignored. */

@@ -63,6 +63,11 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
   'note-backup': z.looseObject({
     backup: z.looseObject({ takenAt: z.iso.datetime(), isRepeated: z.boolean() }),
   }),
+  'note-locations': z.looseObject({
+    locations: z.looseObject({ archive: name.nullish(), keys: name.nullish() }),
+  }),
+  'await-erasures': z.looseObject({ recovery: name, isCopyExpected: z.boolean() }),
+  'settle-erasures': z.looseObject({ recovery: name, outcome: name }),
   'revoke-token': z.looseObject({ name }),
   place: z.looseObject({
     wanted: z.record(z.string().regex(/^\d+$/), z.looseObject({ voters: peers, learners: peers })),

@@ -125,6 +125,12 @@ export type ControllerCommand =
    * backup.
    */
   | { readonly type: 'note-backup'; readonly backup: BackupNote }
+  /** Replaces the locations that are present. An older release ignores this command and the next two, and acts on none of them. */
+  | { readonly type: 'note-locations'; readonly locations: KnownLocations }
+  /** Written by `recover`. It replaces the record of an earlier recovery. */
+  | { readonly type: 'await-erasures'; readonly recovery: string; readonly isCopyExpected: boolean }
+  /** Has no effect unless `recovery` is the pending one. */
+  | { readonly type: 'settle-erasures'; readonly recovery: string; readonly outcome: 'applied' | 'skipped' }
   /**
    * Allows the features of this level to be written. It has no effect while any member understands only a lower level.
    */
@@ -145,6 +151,9 @@ export const commandLevels: Readonly<Record<ControllerCommand['type'], number>> 
   'drain-node': 1,
   place: 1,
   'note-backup': 1,
+  'note-locations': 1,
+  'await-erasures': 1,
+  'settle-erasures': 1,
   'raise-level': 1,
   'change-settings': 3,
   'group-type': 3,
@@ -178,6 +187,22 @@ export interface BackupNote {
   readonly isRepeated: boolean
 }
 
+/** Where the cluster last wrote its archive and its key copy. Null means that an operator has confirmed that it has none. */
+export interface KnownLocations {
+  readonly archive?: string | null
+  readonly keys?: string | null
+}
+
+/** After a recovery, the key copy may record erasures that no survivor knows. */
+export interface PendingErasures {
+  /** Identifies the recovery. */
+  readonly recovery: string
+  /** Whether the cluster may have had a key copy. If so, an empty key location is the wrong one, or is not mounted. */
+  readonly isCopyExpected: boolean
+  /** An operator has allowed the members to decrypt before they have read the copy. */
+  readonly isSkipped: boolean
+}
+
 /** The number of backups to remember. The interval between them predicts when the next one is due. */
 const backupsMax = 2
 
@@ -191,6 +216,9 @@ export interface ClusterState {
   readonly tokens: ReadonlyMap<string, AccessToken>
   /** The most recent backups, newest first. */
   readonly backups: readonly BackupNote[]
+  readonly locations: KnownLocations
+  /** Null once every member has the erasures of the key copy, and if the cluster was never recovered. */
+  readonly pendingErasures: PendingErasures | null
   /** The feature level that every member understands, and that may therefore be written. It never decreases. */
   readonly level: number
 }
@@ -201,6 +229,8 @@ export const emptyClusterState: ClusterState = {
   wanted: new Map(),
   tokens: new Map(),
   backups: [],
+  locations: {},
+  pendingErasures: null,
   level: firstLevel,
 }
 
@@ -266,6 +296,20 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
       const others = state.backups.filter(({ takenAt }) => takenAt !== backup.takenAt)
       const all = [...others, backup].sort((one, other) => (one.takenAt < other.takenAt ? 1 : -1))
       return { ...state, backups: all.slice(0, backupsMax) }
+    }
+    case 'note-locations':
+      return { ...state, locations: { ...state.locations, ...command.locations } }
+    case 'await-erasures': {
+      const { recovery, isCopyExpected } = command
+      return { ...state, pendingErasures: { recovery, isCopyExpected, isSkipped: false } }
+    }
+    case 'settle-erasures': {
+      const pending = state.pendingErasures
+      if (pending?.recovery !== command.recovery) return state
+      return {
+        ...state,
+        pendingErasures: command.outcome === 'applied' ? null : { ...pending, isSkipped: true },
+      }
     }
     case 'create-token': {
       const known = state.tokens.get(command.token.name)

@@ -78,6 +78,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly heldUp: () => NonNullable<StatusSources['blockedRemovals']>
   /** Returns null if this node has no archive. */
   readonly archive: () => ArchiveState | null
+  readonly archiveHealth: () => Pick<StatusSources, 'missingLocations' | 'unappliedErasures'>
   readonly ownCode: () => MemberCode | null
   /** Problems with the files that were loaded at startup. */
   readonly pluginProblems: readonly string[]
@@ -178,6 +179,7 @@ export function createSourceCollector(
       .filter(id => store.archivable?.lastArchived(id) !== undefined),
     offloadsOf,
     hasKeys: !needs.keys.isEmpty(),
+    ...needs.archiveHealth(),
     retentionBlockingQueries: findRetentionBlockingQueries(queries.host.reads(), aggregates, () =>
       store.eventKinds(),
     ),

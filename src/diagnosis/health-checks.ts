@@ -4,7 +4,9 @@
 import type { HealthCheck } from '../api/health-check.ts'
 import {
   archiveCheck,
+  archiveConfiguredCheck,
   archiveRestorableCheck,
+  erasuresAppliedCheck,
   fullCopyCheck,
   oldEventsCheck,
   sameArchiveCheck,
@@ -67,7 +69,9 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   schemasCheck,
   claimedOnceCheck,
   backupsCheck,
+  erasuresAppliedCheck,
   archiveCheck,
+  archiveConfiguredCheck,
   archiveRestorableCheck,
   sameArchiveCheck,
   oldEventsCheck,

@@ -154,6 +154,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
     unknownOptions: options.unknownOptions ?? (() => []),
     certificateEnds: options.certificateEnds ?? (() => null),
     archive: archive.state,
+    archiveHealth: archive.health,
     refusedCounts: deadLetters.refusedCounts,
     heldUp: retention.blocked,
     consumers: listConsumers,

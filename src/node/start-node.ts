@@ -31,6 +31,7 @@ import {
   openArchive,
   openKeyLocation,
 } from '../features/archive/index.ts'
+import { claimsSubject } from '../features/claims/index.ts'
 import { attachStore } from '../features/glyn-store/index.ts'
 import { startQueries } from '../features/queries/index.ts'
 import { checkStoreMode, type SharedStart, startShared } from '../features/shared-store/index.ts'
@@ -171,7 +172,7 @@ async function openStorage(start: Start, shared: SharedStore | undefined): Promi
 /** Listens on the mesh, and starts the parts that run before the node belongs to a cluster. */
 async function startParts(
   start: Start,
-  { directory, sharing: { gate } }: Storage,
+  { directory, keysTo, sharing: { gate } }: Storage,
 ): Promise<{
   readonly mesh: Mesh
   readonly parts: NodeParts
@@ -241,6 +242,7 @@ async function startParts(
     },
   })
   shutdown.onClose(() => parts.stop())
+  if (keysTo !== undefined) parts.erasure.recoveryGate.enable({ permanentSubject: claimsSubject })
   ports.onAssembled?.(parts)
   parts.reactions.setUnloadedProcesses(code.unloadedProcesses)
   // Reactions start before this node can lead, so that a new handler begins at what was committed earlier.

@@ -17,6 +17,8 @@ export function decryptingFeed(feed: Feed, cipher: SubjectCipher): Feed {
   }
   return {
     ...feed,
+    // A query's thread that reads the log directly also reads the keys directly.
+    readableThrough: partition => (cipher.isWithholding() ? 0 : feed.readableThrough(partition)),
     async read(partition, range, options) {
       const page = await feed.read(partition, range, options)
       if (options.signal.aborted)

@@ -15,6 +15,8 @@ export interface SubjectCipher {
   open(row: StoredEvent): StoredEvent
   /** Resolves when the key is available locally. Throws KEY_UNAVAILABLE if no node that answers in time has it. */
   fetch(key: string): Promise<void>
+  /** True while keys that are on this node's disk must not be used, so nothing may decrypt without this cipher. */
+  isWithholding(): boolean
   /**
    * Encrypts a record, with one subject per event. Returns undefined if a key does not exist yet or is not known to be
    * durable on the partition's replicas. The caller must then wait for `prepare` and decide again. Throws
@@ -42,6 +44,7 @@ export interface SubjectCipher {
 export const noCipher: SubjectCipher = {
   open: row => row,
   fetch: () => Promise.resolve(),
+  isWithholding: () => false,
   seal(_partition, record, subjects) {
     invariant(
       subjects.every(subject => subject === undefined),

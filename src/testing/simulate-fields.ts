@@ -33,6 +33,7 @@ export const simulateFields = {
   growth,
   slowDisk: true,
   restores: true,
+  recovers: true,
   ordered: true,
   ends: true,
   consumers: true,

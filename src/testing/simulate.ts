@@ -93,6 +93,12 @@ export interface SimulateOptions {
    * commands that a client sent in sequence. If omitted, the seed decides.
    */
   readonly restores?: boolean
+  /**
+   * At the end, all nodes but one are lost, and the survivor is recovered as by `glyn-node recover`. With `archive`, the
+   * survivor has missed a `forget`, which must still hold. Your invariants are not checked after the recovery, because it
+   * loses commands. It needs at least three voters, and defaults to false.
+   */
+  readonly recovers?: boolean
   /** Also runs a query that reads events in global order (`order: 'cluster'`). If omitted, the seed decides. */
   readonly ordered?: boolean
   /**
@@ -252,6 +258,7 @@ async function runRestored(
       upgrades: false,
       standstill: false,
       restores: false,
+      recovers: false,
       archive: plan.archive && { ...plan.archive, keyHang: 'none', ending: 'none' },
       faultsMs: restoredSeconds * 1000,
     },
@@ -356,6 +363,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     consumers: options.consumers ?? (hasOnlySeed(options) && dice.apart('consumers').chance(0.25)),
     projections: options.projections ?? false,
     watches: options.watches ?? false,
+    recovers: options.recovers ?? false,
     forgets:
       options.aggregates === undefined &&
       (options.forgets ?? (hasOnlySeed(options) && dice.apart('forgetting').chance(0.25))),

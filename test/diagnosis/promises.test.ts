@@ -71,6 +71,8 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
     },
   },
   archive: { running: [archiving('a', { completeUntil: null, problem: 'the disk is full' })] },
+  'archive-configured': { missingLocations: { archive: 'file:///mnt/archive', keys: null } },
+  'erasures-applied': { unappliedErasures: { isSkipped: false, problem: 'it is down' } },
   'archive-restorable': { running: [archiving('a', { failedCheck: '0000000001-0000000008 is missing' })] },
   'same-archive': {
     state: stateOf([node('a'), node('b')], []),

@@ -112,6 +112,8 @@ export function sources(
     silent: [],
     running: [],
     hasKeys: false,
+    missingLocations: { archive: null, keys: null },
+    unappliedErasures: null,
     certificateExpiresMs: null,
     filterNameIssues: [],
     unknownFields: [],

@@ -24,5 +24,6 @@ export function archiveWorld(seed: number): SimulateOptions {
     ordered: dice.chance(0.15),
     restores: dice.chance(0.3),
     ends: dice.chance(0.15),
+    recovers: dice.chance(0.4),
   }
 }

@@ -22,6 +22,32 @@ function calmWorld(
 
 export const plantedArchiveBugs: readonly PlantedBug[] = [
   {
+    name: 'recovery-ignores-key-copy',
+    what: 'a recovered node trusts its own keys, although it has missed an erasure that the key copy records',
+    seedsMax: 1,
+    world: { ...calmWorld(), seconds: 1, recovers: true },
+    changes: [
+      {
+        file: 'src/features/archive/keys/recovered-erasures.ts',
+        find: 'await applyCopy(needs, store, pending)',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'decrypts-before-erasures-are-applied',
+    what: 'a recovered node decrypts while it cannot read the key copy yet',
+    seedsMax: 5,
+    world: { ...calmWorld(), seconds: 1, recovers: true },
+    changes: [
+      {
+        file: 'src/features/erasure/subject-keys.ts',
+        find: 'exchange.isReady() && findUsable(id) !== undefined',
+        replace: 'exchange.isReady() && store.find(id) !== undefined',
+      },
+    ],
+  },
+  {
     name: 'keys-copied-only-when-idle',
     what: 'keys are copied only in a round without new events, and completeUntil does not wait for them',
     seedsMax: 3,

@@ -30,6 +30,7 @@ export interface PlantedBug {
     | 'claims'
     | 'growth'
     | 'restores'
+    | 'recovers'
     | 'ordered'
     | 'ends'
     | 'consumers'

@@ -1,10 +1,11 @@
-// `archive`: waits for the archive, repairs it, and deletes the key copy of a retired cluster.
+// `archive`: the operator's commands for the archive and the key copy.
 
 import { Command } from 'commander'
 import type { ArchiveApi } from '../../api/archive-api.ts'
 import type { ArchiveRepairReport } from '../../api/archive-repair.ts'
 import { counted } from '../../core/counted.ts'
 import { asCalled } from '../as-called.ts'
+import { confirm } from '../confirm.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
 import { createProgressBar } from '../progress-bar.ts'
@@ -24,6 +25,9 @@ Examples:
   # Check every object now, and rewrite the damaged ones
   $ glyn-node archive repair
 
+  # Confirm that --archive or --keys-to was removed on purpose
+  $ glyn-node archive confirm-off
+
   # Delete the key copy of a retired cluster
   $ glyn-node archive delete-keys file:///mnt/keys --cluster 0199f0c1-…
 
@@ -34,11 +38,59 @@ type Flags = TargetFlags & { readonly json?: boolean }
 
 export function createArchiveCommand(context: CommandContext): Command {
   return new Command('archive')
-    .description('Waits for the archive, repairs it, or deletes the key copy of a retired cluster.')
+    .description('Operates the archive and the key copy.')
     .addHelpText('after', examples)
     .addCommand(createSyncCommand(context))
     .addCommand(createRepairCommand(context))
+    .addCommand(createConfirmOffCommand(context))
+    .addCommand(createSkipErasuresCommand(context))
     .addCommand(createDeleteKeysCommand(context))
+}
+
+function createConfirmOffCommand({ io }: CommandContext): Command {
+  const command = new Command('confirm-off')
+    .description('Confirms that the cluster is meant to run without its former archive or key copy.')
+    .option('--json', 'print the result as JSON')
+  return addTargetOptions(command).action(async (flags: Flags) => {
+    await withControlClient(io, flags, async client => {
+      const confirmed = await client.archive.confirmOff()
+      if (flags.json === true) return await writeJson(io.stdout, confirmed)
+      const { location, keyLocation } = confirmed
+      const lines = [
+        ...(location === null ? [] : [`The cluster no longer expects the archive ${location}.`]),
+        ...(keyLocation === null
+          ? []
+          : [
+              `The cluster no longer expects the key copy ${keyLocation}.`,
+              'The keys there can still decrypt subjects that you forget. Delete them with glyn-node archive delete-keys.',
+            ]),
+      ]
+      const text = lines.join('\n') || 'Nothing was changed: no archive or key copy is missing.'
+      await writeLine(io.stdout, asCalled(io, text))
+    })
+  })
+}
+
+function createSkipErasuresCommand({ io }: CommandContext): Command {
+  const risk = 'Subjects whose erasure the survivors have missed become readable.'
+  const command = new Command('skip-erasures')
+    .description('After recover, lets the members decrypt although they cannot read the key copy.')
+    .option('--yes', 'skip the confirmation prompt')
+    .option('--json', 'print the result as JSON')
+    .addHelpText('after', `\nWARNING: ${risk}\nSee docs/quorum-loss.md.`)
+  return addTargetOptions(command).action(async (flags: Flags & { readonly yes?: boolean }) => {
+    if (flags.yes !== true) await confirm(io, 'skip', risk, { what: 'skipping erasures', done: 'skipped' })
+    await withControlClient(io, flags, async client => {
+      const skipped = await client.archive.skipErasures()
+      if (flags.json === true) return await writeJson(io.stdout, skipped)
+      await writeLine(
+        io.stdout,
+        skipped.wasWaiting
+          ? 'Encrypted data is available. Forget every subject again that was forgotten while a survivor was down.'
+          : 'Nothing was changed: no recovery waits for the key copy.',
+      )
+    })
+  })
 }
 
 function createSyncCommand({ io }: CommandContext): Command {

@@ -3,6 +3,7 @@ import {
   type ArchiveApi,
   type ArchiveRepair,
   type ArchiveSync,
+  archiveChangeMsDefault,
   archiveRepairMsDefault,
   archiveSyncMsDefault,
 } from '../../api/archive-api.ts'
@@ -13,10 +14,13 @@ import type {
 } from '../../api/archive-repair.ts'
 import type { ArchiveState } from '../../api/archive-status.ts'
 import { checkPositive } from '../../api/check-arguments.ts'
+import type { ControllerLog } from '../../cluster/controller-log.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { within } from '../../time/waiting.ts'
 import type { KeyCopier } from './keys/key-copier.ts'
+import { skipRecoveredErasures } from './keys/recovered-erasures.ts'
+import { confirmOff, type MissingLocations } from './known-locations.ts'
 import { defineWriterCall, type WriterCallsInit, withinCall } from './writer/writer-calls.ts'
 
 /** A repair that ends between two calls keeps its result this long for the next call. */
@@ -31,7 +35,11 @@ export interface RunningArchive {
   readonly keyCopier: KeyCopier | undefined
 }
 
-export function createArchiveApi(init: WriterCallsInit, running: RunningArchive | undefined): ArchiveApi {
+export function createArchiveApi(
+  init: WriterCallsInit & { readonly controller: Pick<ControllerLog, 'isLeader' | 'submit'> },
+  running: RunningArchive | undefined,
+  missingLocations: () => MissingLocations,
+): ArchiveApi {
   const { clock } = init
 
   function own(): RunningArchive {
@@ -57,8 +65,18 @@ export function createArchiveApi(init: WriterCallsInit, running: RunningArchive 
 
   const awaitRepair = shareRepair(clock, onProgress => own().repair({ signal: init.closed, onProgress }))
   const repair = defineWriterCall(init, 'archive.repair', (_: null, { timeoutMs }) => awaitRepair(timeoutMs))
+  const confirm = defineWriterCall(init, 'archive.confirm-off', (_: null, options) =>
+    confirmOff(init, missingLocations(), options),
+  )
+  const skip = defineWriterCall(init, 'archive.skip-erasures', async (_: null, options) => ({
+    wasWaiting: await skipRecoveredErasures(init, options),
+  }))
 
   return {
+    confirmOff: async ({ timeoutMs = archiveChangeMsDefault, signal } = {}) =>
+      await confirm(null, { timeoutMs: checkPositive('timeoutMs', timeoutMs), signal }),
+    skipErasures: async ({ timeoutMs = archiveChangeMsDefault, signal } = {}) =>
+      await skip(null, { timeoutMs: checkPositive('timeoutMs', timeoutMs), signal }),
     sync: async ({ timeoutMs = archiveSyncMsDefault, signal } = {}) =>
       await sync(null, { timeoutMs: checkPositive('timeoutMs', timeoutMs), signal }),
     repair: async ({ timeoutMs = archiveRepairMsDefault, signal } = {}) =>

@@ -3,7 +3,8 @@ import { clusterCheckIntervalMs, type HealthCheck, healthCheckIntervalMs } from 
 import { checkArchiveLag, checkArchiveLocations, checkArchiveRestorable } from './health/archive-copy.ts'
 import { checkFullCopies } from './health/full-copy.ts'
 import type { ArchiveHealthSources } from './health/health-sources.ts'
-import { checkKeyCopyHealth, checkKeyLocations } from './health/key-copies.ts'
+import { checkKeyCopyHealth, checkKeyLocations, checkRecoveredErasures } from './health/key-copies.ts'
+import { checkMissingLocations } from './health/missing-locations.ts'
 import { checkOffloadedEvents } from './health/offloaded-events.ts'
 
 export const archiveCheck: HealthCheck<ArchiveHealthSources> = {
@@ -16,6 +17,28 @@ export const archiveCheck: HealthCheck<ArchiveHealthSources> = {
   gracePeriodAdvice: 'this is retried automatically',
   reportedWithinMs: 130_000,
   find: sources => [...checkArchiveLag(sources), ...checkKeyCopyHealth(sources)],
+}
+
+export const archiveConfiguredCheck: HealthCheck<ArchiveHealthSources> = {
+  name: 'archive-configured',
+  holds: 'A cluster that had an archive or a key copy still writes it',
+  promisedIn: ['archive.md', 'key-copies.md'],
+  kind: 'backup',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkMissingLocations,
+}
+
+export const erasuresAppliedCheck: HealthCheck<ArchiveHealthSources> = {
+  name: 'erasures-applied',
+  holds: 'After a recovery, the erasures of the key copy are applied, and encrypted data is available',
+  promisedIn: ['quorum-loss.md'],
+  kind: 'backup',
+  severity: 'critical',
+  gracePeriodMs: 10_000,
+  gracePeriodAdvice: 'this is retried automatically; glyn-node archive skip-erasures ends the wait',
+  reportedWithinMs: 10_000 + 2 * healthCheckIntervalMs,
+  find: checkRecoveredErasures,
 }
 
 export const archiveRestorableCheck: HealthCheck<ArchiveHealthSources> = {

@@ -4,7 +4,9 @@ export { oldEventsOf } from './health/full-copy.ts'
 export type { ArchiveHealthSources } from './health/health-sources.ts'
 export {
   archiveCheck,
+  archiveConfiguredCheck,
   archiveRestorableCheck,
+  erasuresAppliedCheck,
   fullCopyCheck,
   oldEventsCheck,
   sameArchiveCheck,

@@ -5,9 +5,12 @@ import type { ArchiveState } from '../../api/archive-status.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { createArchiveApi, type RunningArchive } from './archive-api.ts'
+import type { ArchiveHealthSources } from './health/health-sources.ts'
 import { type AddKeyCopy, createForgetInCopy } from './keys/forget-in-copy.ts'
 import { type KeyCopierInit, startKeyCopier } from './keys/key-copier.ts'
 import { withKeyCopy } from './keys/node-key-copy.ts'
+import { applyRecoveredErasures, type RecoveredErasuresNeeds } from './keys/recovered-erasures.ts'
+import { type KnownLocationsNeeds, recordLocations, watchMissingLocations } from './known-locations.ts'
 import type { ObjectStore } from './locations/object-store.ts'
 import {
   type OffloadedHistory,
@@ -21,7 +24,9 @@ import { type ArchiverNeeds, startArchiver } from './writer/start-archiver.ts'
 /** Everything that the archive needs from its node. */
 export type ArchiveNeeds = ArchiverNeeds &
   OffloadedHistoryNeeds &
-  FinalCopyNeeds & {
+  FinalCopyNeeds &
+  KnownLocationsNeeds &
+  RecoveredErasuresNeeds & {
     /** Undefined without `--archive`, as is `offloadedHistory`. */
     readonly archive: ObjectStore | undefined
     readonly offloadedHistory: OffloadedHistory | undefined
@@ -36,6 +41,7 @@ export type ArchiveNeeds = ArchiverNeeds &
 export interface ArchiveServices {
   /** Null without `--archive`. */
   state(): ArchiveState | null
+  health(): Pick<ArchiveHealthSources, 'missingLocations' | 'unappliedErasures'>
   readonly api: ArchiveApi
   readonly addKeyCopy: AddKeyCopy
   /** Undefined without `--archive`. */
@@ -45,9 +51,20 @@ export interface ArchiveServices {
 /** Runs until `closed` is aborted. */
 export function startArchiveServices(init: ArchiveNeeds): ArchiveServices {
   const running = startRunningArchive(init)
+  const missingLocations = watchMissingLocations(init)
+  recordLocations(init)
+  applyRecoveredErasures(init)
   return {
     state: () => running?.state() ?? null,
-    api: createArchiveApi(init, running),
+    health() {
+      const gate = init.erasure.recoveryGate
+      const pending = gate.unapplied()
+      return {
+        missingLocations: missingLocations(),
+        unappliedErasures: pending && { isSkipped: pending.isSkipped, problem: gate.problem() },
+      }
+    },
+    api: createArchiveApi(init, running, missingLocations),
     addKeyCopy: createForgetInCopy(init, running?.keyCopier),
     finalCopy: running?.finalCopy,
   }
@@ -80,6 +97,7 @@ function startRunningArchive(
       archive: archiver.state,
       gatherKeys: erasure.gatherKeys,
       onNewKeys: erasure.onNewKeys,
+      awaitsErasures: erasure.recoveryGate.isClosed,
     })
   return {
     state: () => withKeyCopy(history.state(), keyCopier),

@@ -57,6 +57,7 @@ export function assembleErasure(init: ErasureNeeds): Erasure {
     partitionOf: init.partitionOf,
     partitions: init.dataPartitions,
     history: init.logCopy,
+    pendingErasures: () => state().pendingErasures,
     leads(partition) {
       const status = engine.status(partition)
       return status?.role === 'leader' && status.canServe

@@ -1,4 +1,5 @@
 // Wires together the parts that encrypt the data of subjects and erase it by destroying keys.
+import type { PendingErasures } from '../../cluster/cluster-state.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../../core/command.ts'
 import type { Log } from '../../core/log.ts'
@@ -7,10 +8,11 @@ import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { createForgetting, type Forgetting } from './forgetting.ts'
 import { type GatherKeysInit, gatherKeys } from './gather-keys.ts'
-import { createKeyExchange } from './key-exchange.ts'
+import { createKeyExchange, type KeyExchange } from './key-exchange.ts'
 import { createKeyGate, type KeyGate } from './key-gate.ts'
 import { createLostKeySearch, type LostKeySearch, type LostKeySearchInit } from './lost-keys.ts'
 import type { MemberMethodNeeds } from './member-methods.ts'
+import { createRecoveryGate, type RecoveryGate } from './recovery-gate.ts'
 import { createSubjectKeys } from './subject-keys.ts'
 import { createTombstones } from './tombstones.ts'
 
@@ -36,6 +38,7 @@ export interface ErasureInit extends MemberMethodNeeds {
   readonly hasSubjects: boolean
   readonly partitions: LostKeySearchInit['partitions']
   readonly history: LostKeySearchInit['history']
+  readonly pendingErasures: () => PendingErasures | null
 }
 
 export interface Erasure extends Forgetting {
@@ -44,6 +47,11 @@ export interface Erasure extends Forgetting {
   /** Returns the aggregates for which the subject with this reference has, or had, keys. */
   aggregatesOf(reference: string): readonly AggregateKey[]
   readonly gate: KeyGate
+  readonly recoveryGate: RecoveryGate
+  /** Merges keys and erasures from outside the cluster. They then spread to the other members. */
+  readonly join: KeyExchange['join']
+  /** Whether every other member has had the same keys and erasures as this node since that time. If not, comparisons are scheduled. */
+  haveAllAgreedSince(sinceMs: number): boolean
   /** Calls the listener whenever keys are destroyed. Data decrypted with them must no longer be shown. */
   onForgotten(listener: () => void): void
   /** Calls the listener with the keys that this node has generated or received. */
@@ -76,9 +84,22 @@ export function createErasure(init: ErasureInit): Erasure {
   const isUsed = (): boolean => init.hasSubjects || !store.isEmpty()
   const gate = createKeyGate({ self, exchange, clock, isUsed })
   const forgetting = createForgetting({ ...init, exchange, tombstones })
+  const recoveryGate = createRecoveryGate({ scope, clock, pendingErasures: init.pendingErasures })
   return {
     ...forgetting,
-    cipher: createSubjectKeys({ scope, store, exchange, clock, createKey: init.createSubjectKey }),
+    cipher: createSubjectKeys({
+      scope,
+      store,
+      exchange,
+      recoveryGate,
+      clock,
+      createKey: init.createSubjectKey,
+    }),
+    recoveryGate,
+    join: exchange.join,
+    haveAllAgreedSince: sinceMs =>
+      init.listMembers().filter(({ peerId }) => peerId !== self && !exchange.hasAgreedSince(peerId, sinceMs))
+        .length === 0,
     aggregatesOf: reference => store.keysOf(reference).map(({ aggregate }) => aggregate),
     gate,
     onForgotten: listener => void listeners.push(listener),

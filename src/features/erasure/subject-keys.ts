@@ -19,6 +19,7 @@ import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import { pause } from '../../time/waiting.ts'
 import type { KeyExchange } from './key-exchange.ts'
+import type { RecoveryGate } from './recovery-gate.ts'
 
 /** The minimum interval between requests for a key that no member has. */
 const fetchRetryMs = 250
@@ -27,13 +28,20 @@ export function createSubjectKeys(init: {
   readonly scope: string
   readonly store: KeyStore
   readonly exchange: KeyExchange
+  readonly recoveryGate: Pick<RecoveryGate, 'isClosed' | 'withholds' | 'pass'>
   readonly clock: Clock
   readonly createKey?: CreateSubjectKey | undefined
 }): SubjectCipher {
-  const { scope, store, exchange, clock, createKey = createSubjectKey } = init
+  const { scope, store, exchange, recoveryGate, clock, createKey = createSubjectKey } = init
   /** The keys being created, by subject and aggregate, so that concurrent commands share one key. */
   const making = new Map<string, Promise<SubjectKey | undefined>>()
   const fetching = new Map<string, Promise<void>>()
+
+  /** Hides the keys that a recovery may have brought back. Destroyed keys stay visible, because they decrypt nothing. */
+  function findUsable(id: string): SubjectKey | undefined {
+    const found = store.find(id)
+    return found?.key != null && recoveryGate.withholds(found.subject) ? undefined : found
+  }
 
   async function makeKey(subject: string, aggregate: AggregateKey): Promise<SubjectKey | undefined> {
     const key = createKey(subject, aggregate)
@@ -55,6 +63,7 @@ export function createSubjectKeys(init: {
 
   async function prepare(partition: number, aggregate: AggregateKey, subject: string): Promise<void> {
     const reference = referenceOf(scope, subject)
+    if (recoveryGate.withholds(reference)) await recoveryGate.pass()
     if (store.isForgotten(reference)) return
     const key = await keyFor(reference, aggregate)
     if (key !== undefined) await exchange.makeDurable(key, partition)
@@ -70,7 +79,10 @@ export function createSubjectKeys(init: {
 
   async function fetchNow(key: string): Promise<void> {
     await exchange.whenReady()
-    if (store.find(key) !== undefined || (await exchange.fetch(key))) return
+    if (store.find(key) === undefined) await exchange.fetch(key)
+    // The key copy may also have a key that no survivor has.
+    if (findUsable(key) === undefined) await recoveryGate.pass({ key })
+    if (store.find(key) !== undefined) return
     await pause(clock, fetchRetryMs)
     throw new GlynError(
       'KEY_UNAVAILABLE',
@@ -86,7 +98,7 @@ export function createSubjectKeys(init: {
     const id = parseSealed(row.data)?.keys[0]
     if (id === undefined) return row
     // Nothing is decrypted until this node knows the erasures that it missed while it was down.
-    if (exchange.isReady() && store.find(id) !== undefined) return openRow(store, row)
+    if (exchange.isReady() && findUsable(id) !== undefined) return openRow(store, row)
     // The key is fetched in the background, for the caller's retry.
     fetch(id).catch(() => undefined)
     const name = `${aggregateNameOfRow(row)}/${row.sequence}`
@@ -98,6 +110,7 @@ export function createSubjectKeys(init: {
   return {
     open,
     fetch,
+    isWithholding: recoveryGate.isClosed,
     seal(partition, record, subjects) {
       const keys: (SubjectKey | undefined)[] = []
       for (const subject of subjects) {
@@ -107,6 +120,7 @@ export function createSubjectKeys(init: {
         }
         const reference = referenceOf(scope, subject)
         if (store.isForgotten(reference)) throw forgotten(record.aggregate)
+        if (recoveryGate.withholds(reference)) return undefined
         const key = store
           .keysFor(reference, record.aggregate)
           .find(({ id }) => exchange.isDurable(id, partition))
@@ -120,7 +134,7 @@ export function createSubjectKeys(init: {
     },
     sealState: (state, place) => sealState(store, state, place),
     openState: (state, place) =>
-      isLikeSealed(state) && !exchange.isReady() ? undefined : openState(store, state, place),
+      isLikeSealed(state) && !exchange.isReady() ? undefined : openState({ find: findUsable }, state, place),
   }
 }
 

@@ -1,6 +1,6 @@
-import type { ControllerCommand } from '../../cluster/cluster-state.ts'
+import type { ClusterState, ControllerCommand } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
-import { recoveredHistoryRow } from '../../cluster/node-settings.ts'
+import { readSeenArchive, recoveredHistoryRow } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { replicaId } from '../../core/replica-id.ts'
@@ -39,7 +39,7 @@ export async function recover(
     const { store, peerId } = survivor
     const partitions = written
       .filter(({ holder }) => holder === peerId)
-      .map(group => writeOf(group, { plan, store, peerId, timeMs: now.timeMs, mayMark }))
+      .map(group => writeOf(group, { plan, survivors, store, peerId, timeMs: now.timeMs, mayMark }))
     if (controller !== undefined && !isFirst(survivor))
       partitions.push(copyOfController(storeOf(survivors, controller), store))
     // Queries may have received lost events from other replicas, so their read models are rebuilt.
@@ -115,6 +115,7 @@ function writeOf(
   group: GroupPlan,
   context: {
     readonly plan: RecoveryPlan
+    readonly survivors: readonly Survivor[]
     readonly store: LocalStore
     readonly peerId: string
     readonly timeMs: number
@@ -149,21 +150,33 @@ function writeOf(
 
 /**
  * Removes the lost nodes permanently, because as a former majority they could continue a divergent history. It also
- * restarts the global order, because earlier ordering barriers may refer to lost entries.
+ * restarts the global order, because earlier ordering barriers may refer to lost entries, and makes the members read
+ * the key copy, because only the lost nodes may have known of an erasure.
  */
 function recoveryCommands(
   { lastIndex, nextTerm }: GroupPlan,
   {
     plan,
+    survivors,
     store,
     timeMs,
-  }: { readonly plan: RecoveryPlan; readonly store: LocalStore; readonly timeMs: number },
+  }: {
+    readonly plan: RecoveryPlan
+    readonly survivors: readonly Survivor[]
+    readonly store: LocalStore
+    readonly timeMs: number
+  },
 ): Uint8Array[] {
   const { sequence, state } = foldController(store.log(controllerPartition), lastIndex)
   const replaces = state.settings?.cuts
   const commands: readonly ControllerCommand[] = [
     ...plan.lost.map(({ peerId }) => ({ type: 'remove-node', peerId }) as const),
     ...(replaces === undefined ? [] : [{ type: 'begin-cuts', list: `${timeMs}`, replaces } as const]),
+    {
+      type: 'await-erasures',
+      recovery: `${nextTerm}-${timeMs}`,
+      isCopyExpected: mayHaveKeyCopy(state, survivors),
+    },
   ]
   return commands.map((command, offset) => {
     const firstSequence = sequence + 1 + offset
@@ -177,3 +190,9 @@ function recoveryCommands(
     })
   })
 }
+
+/** Releases up to 0.5.0 record no key location, so any cluster of theirs that had an archive may have had a key copy. */
+const mayHaveKeyCopy = ({ locations }: ClusterState, survivors: readonly Survivor[]): boolean =>
+  locations.archive === undefined
+    ? survivors.some(({ store }) => readSeenArchive(store) !== undefined)
+    : locations.keys != null

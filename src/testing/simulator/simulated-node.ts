@@ -47,7 +47,7 @@ export interface SimulatedWorld {
   readonly dice: Dice
   readonly trace: Trace
   readonly network: MemoryNetwork
-  readonly watch: RaftWatch
+  readonly watch: Pick<RaftWatch, 'hardening' | 'durable' | 'sent' | 'listener'>
   readonly violated: (text: string) => void
   readonly aggregates: readonly AnyAggregate[]
   readonly queriesOf: (peerId: string) => readonly AnyQuery[]
@@ -140,12 +140,15 @@ export function createSimulatedNode(
     role,
     name = peerId,
     olderCopy,
+    content = olderCopy?.content,
   }: {
     readonly peerId: string
     readonly role: 'full' | 'query'
     readonly name?: string
     /** A stale copy of this node's disk to start from, and the peers that can detect it. */
     readonly olderCopy?: { readonly content: LocalStore; readonly knownTo: ReadonlySet<string> }
+    /** The initial content of the disk. Defaults to the stale copy, or else to an empty disk. */
+    readonly content?: LocalStore | undefined
   },
 ): SimulatedNode {
   const { time, trace } = world
@@ -155,7 +158,7 @@ export function createSimulatedNode(
     time,
     dice: dice.apart('disk'),
     storageId,
-    content: olderCopy?.content,
+    content,
     onHardening: batch => world.watch.hardening(replica, batch),
     onDurable(batch) {
       world.watch.durable(replica, batch)

@@ -78,6 +78,8 @@ export interface SimulationPlan {
    * Whether backups are taken. The last usable one is restored into a new cluster, in which all checks must still hold.
    */
   readonly restores: boolean
+  /** Whether the run ends with a loss of quorum, and `recover` on one survivor. */
+  readonly recovers: boolean
 }
 
 export interface SimulationInit {

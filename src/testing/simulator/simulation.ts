@@ -45,6 +45,7 @@ import { clocksApartMs, convergenceMsMax, createPhases, type Phases } from './ph
 import { startProber } from './prober.ts'
 import { RaftWatch } from './raft-watch.ts'
 import { ReactionWatch } from './reaction-watch.ts'
+import { runRecovery } from './recovery.ts'
 import { runRemovalPhases } from './removal-phases.ts'
 import { createRemovalWatch } from './removal-watch.ts'
 import { createSimulatedConsumers, type SimulatedConsumers } from './simulated-consumers.ts'
@@ -519,6 +520,25 @@ export async function runSimulation(
       if (differs !== null) violated(differs.text, differs.about)
       isOver = true
       checkInvariants(null)
+    }
+    if (plan.recovers && !isViolated()) {
+      // The clients' commands of this phase come after the end that the invariants describe.
+      isOver = false
+      const client = clientOf(2 * plan.clients + visitors + 1)
+      await runRecovery({
+        world: {
+          ...world,
+          aggregates: init.aggregates,
+          queriesOf: () => init.queries,
+          handlersOf: () => [],
+          activitiesOf: () => [],
+          processes: [],
+        },
+        fleet,
+        dice: dice.apart('recovery'),
+        runUntil: phases.runUntil,
+        scenarios: archive === null ? [] : [archive.recoveryScenario(client)],
+      })
     }
   } finally {
     for (const node of [...fleet.nodes, ...fleet.copies]) node.crash()

@@ -1,6 +1,7 @@
 // The data that the health checks of the archive read.
 import type { ClusterSources } from '../../../api/health-check.ts'
 import type { RaftStatus } from '../../../raft/raft.ts'
+import type { MissingLocations } from '../known-locations.ts'
 
 export interface ArchiveHealthSources extends ClusterSources {
   /** Returns the state of this node's replica, or undefined if it has none. */
@@ -11,4 +12,7 @@ export interface ArchiveHealthSources extends ClusterSources {
   readonly offloadsOf?: (peerId: string) => boolean | undefined
   /** Whether some data is encrypted with keys that are stored only on the nodes. */
   readonly hasKeys: boolean
+  readonly missingLocations: MissingLocations
+  /** Set while this node has not applied the erasures of the key copy after a recovery. `problem` is null during the first attempt. */
+  readonly unappliedErasures: { readonly isSkipped: boolean; readonly problem: string | null } | null
 }

@@ -46,6 +46,21 @@ function checkCleanup({ location, cleanupProblem }: KeyCopyState): Finding[] {
   ]
 }
 
+/** Reported by each member that has not read the copy since a recovery. */
+export function checkRecoveredErasures({ unappliedErasures }: ArchiveHealthSources): Finding[] {
+  if (unappliedErasures === null) return []
+  const because = unappliedErasures.problem ?? undefined
+  if (unappliedErasures.isSkipped) {
+    const what =
+      'the erasures of the key copy were skipped after the recovery, so forgotten subjects may be readable'
+    const todo = 'forget those subjects again; the erasures are also applied as soon as the copy can be read'
+    return [{ id: 'skipped', what, because, todo, tone: 'note' }]
+  }
+  const what = 'encrypted data waits until the erasures of the key copy are applied after the recovery'
+  const todo = 'make the key copy readable, or end the wait with glyn-node archive skip-erasures'
+  return [{ id: 'waiting', what, because, todo }]
+}
+
 /** Any full member can become the writer, so all of them need the same key location. */
 export function checkKeyLocations({ running, state }: ArchiveHealthSources): Finding[] {
   const writer = running.find(({ archive }) => archive?.isWriter === true)

@@ -20,6 +20,8 @@ export interface KeyCopierInit extends KeyCopyWriterInit {
   /** Resolves when this node has the key of every event that was committed before the call. Rejects with the reason otherwise. */
   readonly gatherKeys: (signal: AbortSignal) => Promise<void>
   readonly onNewKeys: (listener: (keys: readonly SubjectKey[]) => void) => void
+  /** True while this node waits for the copy's erasures after a recovery. */
+  readonly awaitsErasures: () => boolean
 }
 
 export interface KeyCopier {
@@ -80,6 +82,8 @@ export function startKeyCopier(init: KeyCopierInit): KeyCopier {
 
   const update = sharingNext(async (): Promise<string | null> => {
     if (keys.isEmpty()) return null
+    // If the location is empty because it is not mounted, a new copy there would pass for one without erasures.
+    if (init.awaitsErasures()) throw notCopied('its erasures have not been applied since the recovery')
     const own = currentTerm()
     const options = { mustList }
     mustList = false

@@ -1,6 +1,6 @@
 // Reads a key location from outside of a cluster: for `restore`, `backup verify` and `archive delete-keys`.
 import { GlynError } from '../../../core/errors.ts'
-import type { KeyStore } from '../../../store/key-store.ts'
+import type { KnownKeys } from '../../../store/key-store.ts'
 import type { ObjectStore } from '../locations/object-store.ts'
 import { type KeyObject, listKeyObjects, readKeyObject } from './key-objects.ts'
 
@@ -45,7 +45,11 @@ export async function loadKeyCopy(
     cluster,
     into,
     signal,
-  }: { readonly cluster: string; readonly into: Pick<KeyStore, 'join'>; readonly signal: AbortSignal },
+  }: {
+    readonly cluster: string
+    readonly into: { join(known: KnownKeys): Promise<unknown> }
+    readonly signal: AbortSignal
+  },
 ): Promise<LoadedKeyCopy> {
   const loaded = new Set<string>()
   const damaged: string[] = []

@@ -3,9 +3,11 @@ import { invariant } from '../../../core/assert.ts'
 import type { Clock } from '../../../core/clock.ts'
 import type { AggregateKey } from '../../../core/command.ts'
 import type { Position } from '../../../core/position.ts'
+import type { SimulatedClient } from '../client.ts'
 import type { CommitOracle } from '../commit-oracle.ts'
 import type { Fleet } from '../fleet.ts'
 import type { Ledger } from '../ledger.ts'
+import type { RecoveryScenario } from '../recovery.ts'
 import type { Dice } from '../seeded-random.ts'
 import type { SimulatedDisk } from '../simulated-disk.ts'
 import { exportKeys } from '../simulated-keys.ts'
@@ -21,6 +23,7 @@ import type { ArchivePlan } from './archive-plan.ts'
 import { customer } from './customers.ts'
 import { createFaultyBucket } from './faulty-bucket.ts'
 import { createForgetWatch } from './forget-watch.ts'
+import { missedErasure } from './missed-erasure.ts'
 import { exposedPartitions, type OffloadWatchInit } from './offload-watch.ts'
 import { createOffloadingDisk, type OffloadingDisk } from './offloading-disk.ts'
 import { createRestoreWatch } from './restore-watch.ts'
@@ -55,6 +58,8 @@ export interface ArchiveWorld {
   finish(): Promise<void>
   /** Replaces a backup with the archive and the key copy as they were shortly before it. Null if there was no restore point yet. */
   restoreInsteadOf(backup: TakenBackup | null): TakenBackup | null
+  /** What must hold for the key copy across a recovery. */
+  recoveryScenario(client: SimulatedClient): RecoveryScenario
   counts(): ArchiveCounts
 }
 
@@ -196,6 +201,16 @@ export function createArchiveWorld(archivePlan: ArchivePlan, init: ArchiveWorldI
       const entries = oracle.committedThrough(positions)
       return { ...backup, bytes, positions, entries, keys: [exportKeys(restore.keys)], orderToken: null }
     },
+    recoveryScenario: client =>
+      missedErasure({
+        dice: dice.apart('missed erasure'),
+        scope: init.scope,
+        client,
+        keys,
+        forgets,
+        nodes: () => fleet().ready(),
+        violated,
+      }),
     counts: () => ({
       ...restores.counts,
       forgotten: forgets.confirmedCount(),

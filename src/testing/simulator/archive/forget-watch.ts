@@ -1,5 +1,6 @@
 // An operator forgets customers. Once `forget` has reported that it is complete, the key copy must not hold a key of that subject.
 
+import type { SubjectReport } from '../../../api/erasure-reports.ts'
 import type { Clock } from '../../../core/clock.ts'
 import { isGlynError } from '../../../core/errors.ts'
 import { decodeKeyObject } from '../../../features/archive/index.ts'
@@ -18,6 +19,8 @@ const pauseMsMax = 2000
 export interface ForgetWatch {
   start(): void
   stop(): void
+  /** Forgets one subject, and checks the key copy if the report is complete. */
+  forget(node: SimulatedNode, subject: string, timeoutMs: number): Promise<SubjectReport>
   wasAsked(subject: string): boolean
   /** Reports a violation if the key copy holds a key of a subject whose `forget` was complete. */
   check(): void
@@ -67,14 +70,19 @@ export function createForgetWatch(init: {
   async function forgetOne(): Promise<void> {
     const [nodes, subjects] = [init.nodes(), candidates()]
     if (nodes.length === 0 || subjects.length === 0) return
-    const [node, subject, timeoutMs] = [dice.pick(nodes), dice.pick(subjects), dice.pick([500, 3000])]
+    await forget(dice.pick(nodes), dice.pick(subjects), dice.pick([500, 3000]))
+  }
+
+  async function forget(node: SimulatedNode, subject: string, timeoutMs: number): Promise<SubjectReport> {
     const reference = referenceOf(init.scope, subject)
     asked.add(subject)
-    const { complete } = await node.call(({ api }) => api.forget(subject, { timeoutMs }))
+    const report = await node.call(({ api }) => api.forget(subject, { timeoutMs }))
+    const { complete } = report
     trace.record(`forget of ${subject} through ${node.peerId} is ${complete ? 'complete' : 'pending'}`)
-    if (!complete) return
+    if (!complete) return report
     confirmed.set(reference, subject)
     check()
+    return report
   }
 
   async function keepForgetting(): Promise<void> {
@@ -91,6 +99,7 @@ export function createForgetWatch(init: {
     stop() {
       isOver = true
     },
+    forget,
     wasAsked: subject => asked.has(subject),
     check,
     confirmedCount: () => confirmed.size,
