@@ -1,6 +1,6 @@
-import type { ClusterSettings, ControllerCommand } from '../../cluster/cluster-state.ts'
+import type { ClusterSettings, ClusterState, ControllerCommand } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
-import { recoveredHistoryRow } from '../../cluster/node-settings.ts'
+import { readSeenArchive, recoveredHistoryRow } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import { forkHistory, identifyHistory } from '../../core/history-identity.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
@@ -40,7 +40,7 @@ export async function recover(
     const { store, peerId } = survivor
     const partitions = written
       .filter(({ holder }) => holder === peerId)
-      .map(group => writeOf(group, { plan, store, peerId, timeMs: now.timeMs, mayMark }))
+      .map(group => writeOf(group, { plan, survivors, store, peerId, timeMs: now.timeMs, mayMark }))
     if (controller !== undefined && !isFirst(survivor))
       partitions.push(copyOfController(storeOf(survivors, controller), store))
     // Queries may have received lost events from other replicas, so their read models are rebuilt.
@@ -116,6 +116,7 @@ function writeOf(
   group: GroupPlan,
   context: {
     readonly plan: RecoveryPlan
+    readonly survivors: readonly Survivor[]
     readonly store: LocalStore
     readonly peerId: string
     readonly timeMs: number
@@ -150,15 +151,22 @@ function writeOf(
 
 /**
  * Removes the lost nodes permanently, because as a former majority they could continue a divergent history. It also
- * restarts the global order, because earlier ordering barriers may refer to lost entries, and forks the history.
+ * restarts the global order, because earlier ordering barriers may refer to lost entries, forks the history, and makes
+ * the members read the key copy, because only the lost nodes may have known of an erasure.
  */
 function recoveryCommands(
   { lastIndex, nextTerm }: GroupPlan,
   {
     plan,
+    survivors,
     store,
     timeMs,
-  }: { readonly plan: RecoveryPlan; readonly store: LocalStore; readonly timeMs: number },
+  }: {
+    readonly plan: RecoveryPlan
+    readonly survivors: readonly Survivor[]
+    readonly store: LocalStore
+    readonly timeMs: number
+  },
 ): Uint8Array[] {
   const { sequence, state } = foldController(store.log(controllerPartition), lastIndex)
   const replaces = state.settings?.cuts
@@ -166,6 +174,11 @@ function recoveryCommands(
     ...plan.lost.map(({ peerId }) => ({ type: 'remove-node', peerId }) as const),
     ...(replaces === undefined ? [] : [{ type: 'begin-cuts', list: `${timeMs}`, replaces } as const]),
     ...forkCommands(state.settings, plan, timeMs),
+    {
+      type: 'await-erasures',
+      recovery: `${nextTerm}-${timeMs}`,
+      isCopyExpected: mayHaveKeyCopy(state, survivors),
+    },
   ]
   return commands.map((command, offset) => {
     const firstSequence = sequence + 1 + offset
@@ -195,3 +208,9 @@ function forkCommands(
   const id = `${clusterId}.${Math.floor(timeMs).toString(36)}`
   return [{ type: 'fork-history', history: forkHistory(parent, id, forkPoint) }]
 }
+
+/** Releases up to 0.5.0 record no key location, so any cluster of theirs that had an archive may have had a key copy. */
+const mayHaveKeyCopy = ({ locations }: ClusterState, survivors: readonly Survivor[]): boolean =>
+  locations.archive === undefined
+    ? survivors.some(({ store }) => readSeenArchive(store) !== undefined)
+    : locations.keys != null
