@@ -29,6 +29,7 @@ import { addActivityCounts } from './simulator/activities/activity-counts.ts'
 import { type ArchiveOptions, drawArchivePlan } from './simulator/archive/archive-plan.ts'
 import { customer, withCustomers } from './simulator/archive/customers.ts'
 import type { SimulatedClient } from './simulator/client.ts'
+import { hasForkedReaders, marker } from './simulator/forked-readers.ts'
 import type { GrowthStep } from './simulator/growth.ts'
 import type { Invariant } from './simulator/invariant.ts'
 import { type FaultKind, faultKinds } from './simulator/nemesis.ts'
@@ -95,7 +96,8 @@ export interface SimulateOptions {
   readonly restores?: boolean
   /**
    * At the end, all nodes but one are lost, and the survivor is recovered as by `glyn-node recover`. With `archive`, the
-   * survivor has missed a `forget`, which must still hold. Your invariants are not checked after the recovery, because it
+   * survivor has missed a `forget`, which must still hold. With `watches`, subscriptions and a watch stay connected through
+   * the recovery and a later restore. Your invariants are not checked after the recovery, because it
    * loses commands. It needs at least three voters, and defaults to false.
    */
   readonly recovers?: boolean
@@ -183,12 +185,15 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   const init: SimulationInit = {
     plan,
     dice: createDice(seed),
-    aggregates: options.aggregates ?? [
-      counter,
-      ...(plan.reacts ? [tally] : []),
-      ...(plan.claims ? [member] : []),
-      ...(plan.ends ? [ticket, book, daybook] : []),
-      ...(plan.forgets ? [person] : []),
+    aggregates: [
+      ...(options.aggregates ?? [
+        counter,
+        ...(plan.reacts ? [tally] : []),
+        ...(plan.claims ? [member] : []),
+        ...(plan.ends ? [ticket, book, daybook] : []),
+        ...(plan.forgets ? [person] : []),
+      ]),
+      ...(hasForkedReaders(plan) ? [marker] : []),
     ],
     queries: options.queries ?? (options.aggregates === undefined ? queriesOf(plan) : []),
     agreeing: plan.ends && options.queries === undefined ? [current.name] : [],

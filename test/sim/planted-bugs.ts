@@ -4,6 +4,7 @@ import type { SimulateOptions } from '../../src/testing/index.ts'
 import { activityBugs } from './planted-activity-bugs.ts'
 import { plantedArchiveBugs } from './planted-archive-bugs.ts'
 import { featureBugs } from './planted-bugs-of-features.ts'
+import { plantedForkBugs } from './planted-fork-bugs.ts'
 import type { WorldName } from './worlds.ts'
 
 export interface PlantedBug {
@@ -140,6 +141,7 @@ const restoredOrderWorld: PlantedBug['world'] = { ...orderedWorld, seconds: 2, r
 export const plantedBugs: readonly PlantedBug[] = [
   ...plantedArchiveBugs,
   ...featureBugs,
+  ...plantedForkBugs,
   ...activityBugs,
   {
     name: 'cut-of-the-uncommitted',

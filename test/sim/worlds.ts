@@ -94,6 +94,10 @@ export const worlds = {
   watches(seed: number): SimulateOptions {
     return { ...smallCluster(seed), watches: true, ordered: createDice(seed).apart('world').chance(0.3) }
   },
+  /** Subscriptions and a watch stay connected while the cluster is recovered, and then restored. */
+  forks(seed: number): SimulateOptions {
+    return { ...smallCluster(seed), seconds: 1, watches: true, recovers: true, growth: [], ordered: false }
+  },
   /** Personal data is encrypted, and subjects are forgotten while members are down, join or leave. */
   erasure(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')

@@ -130,7 +130,7 @@ function backupWithoutPoint({ parts, clock }: RunningNode, dice: Dice): AsyncIte
 /** Restores the backup onto the empty disk of this node, which becomes the only member of a new cluster. */
 export async function restoreTo(
   { peerId, disk }: SimulatedNode,
-  { bytes, keys = [], timeMs }: TakenBackup,
+  { bytes, keys = [], timeMs }: Pick<TakenBackup, 'bytes' | 'keys' | 'timeMs'>,
   watch: Pick<RaftWatch, 'hardening' | 'durable'>,
 ): Promise<void> {
   const { storageId, durable } = disk

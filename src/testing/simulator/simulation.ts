@@ -35,6 +35,7 @@ import { createErasureWatch, type ErasureWatch } from './erasure-watch.ts'
 import { FeedReader, watchQuery } from './event-watch.ts'
 import { startFeedReader } from './feed-reader.ts'
 import { createFleet, type Fleet } from './fleet.ts'
+import { forkedReaders, hasForkedReaders, markers } from './forked-readers.ts'
 import { createHealthWatch } from './health-watch.ts'
 import { statesOf } from './invariant.ts'
 import { Ledger } from './ledger.ts'
@@ -217,6 +218,7 @@ export async function runSimulation(
       converge: (...wait) => converge(...wait),
       findUnhealthy: state => findUnhealthy(state),
     })
+  const ownQueries = hasForkedReaders(plan) ? [markers] : []
   const world: SimulatedWorld = {
     ...archive?.nodeSetup,
     time,
@@ -231,11 +233,13 @@ export async function runSimulation(
         return mayThrow()
       }),
     ),
-    queriesOf: peerId =>
-      init.queries
+    queriesOf: peerId => [
+      ...init.queries
         .map(query => withGapReport(query, oracle, plan.partitions))
         .map(query => (plan.watches ? withCheckpointReport(query) : query))
         .map(query => ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId)),
+      ...ownQueries.map(query => withGapReport(query, oracle, plan.partitions)),
+    ],
     handlersOf: peerId => reactions.handlers(peerId),
     activitiesOf: (peerId, process) => activities.activities(peerId, process),
     processes: reactions.processes(),
@@ -529,7 +533,7 @@ export async function runSimulation(
         world: {
           ...world,
           aggregates: init.aggregates,
-          queriesOf: () => init.queries,
+          queriesOf: () => [...init.queries, ...ownQueries],
           handlersOf: () => [],
           activitiesOf: () => [],
           processes: [],
@@ -537,7 +541,12 @@ export async function runSimulation(
         fleet,
         dice: dice.apart('recovery'),
         runUntil: phases.runUntil,
-        scenarios: archive === null ? [] : [archive.recoveryScenario(client)],
+        scenarios: [
+          ...(archive === null ? [] : [archive.recoveryScenario(client)]),
+          ...(hasForkedReaders(plan)
+            ? [forkedReaders({ time, client, violated, dice: dice.apart('forked readers') })]
+            : []),
+        ],
       })
     }
   } finally {
