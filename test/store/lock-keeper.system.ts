@@ -91,6 +91,21 @@ t.test(
   },
 )
 
+t.test(
+  'the report of a lost lock ends when the process has the lock again',
+  { skip: process.platform !== 'linux' },
+  async t => {
+    const { directory, opened, keeper } = await open(t)
+    closeSync(openSync(join(directory, 'lock'), 'r'))
+    await until('the loss is reported', () => opened.store.problems().length > 0)
+    t.match(opened.store.problems(), [{ text: /opened and closed lock,/ }])
+    // The node renews its own lock when the helper exits.
+    process.kill(keeper, 'SIGKILL')
+    await until('the report ends', () => opened.store.problems().length === 0)
+    t.ok(processesThatLock(join(directory, 'lock')).has(process.pid))
+  },
+)
+
 t.test('a process that has lost its lock to another one learns it when it takes it anew', async t => {
   const lock = lockDirectory(t.testdir())
   t.teardown(() => lock.release())

@@ -4,16 +4,16 @@ import Database from 'better-sqlite3'
 import { messageOf } from '../../core/errors.ts'
 import { processesThatLock } from './lock-holders.ts'
 import type { FromKeeper, ToKeeper } from './lock-keeper.ts'
+import { createLockWatch } from './lock-watch.ts'
 
 /** The interval for checking that the node still has its own locks. */
 const pollIntervalMs = 1000
 /** The busy timeout, for when the node checkpoints or a second node is being refused. */
 const busyMs = 10_000
 
+/** Keeps the connections reachable, because the garbage collector would close them. */
 const databases = new Map<string, Database.Database>()
-/** The databases on which the node had no lock at the last check. A single check may fall between two locks. */
-const suspected = new Set<string>()
-const reported = new Set<string>()
+const lockChecks = new Map<string, () => void>()
 
 const send = (message: FromKeeper): void => void process.send?.(message)
 
@@ -24,19 +24,19 @@ function hold(path: string): void {
   database.prepare('select count(*) from sqlite_schema').get()
   // In WAL mode the connection keeps its lock anyway, and an open transaction would prevent WAL resets.
   if (database.pragma('journal_mode', { simple: true }) === 'wal') database.exec('commit')
+  lockChecks.set(
+    path,
+    createLockWatch({
+      nodePid: process.ppid,
+      keeperPid: process.pid,
+      readHolders: () => processesThatLock(path),
+      report: type => send({ type, path }),
+    }),
+  )
 }
 
 function checkLocks(): void {
-  for (const path of databases.keys()) {
-    const processes = processesThatLock(path)
-    // If this process cannot see its own locks, the OS does not expose them.
-    if (reported.has(path) || !processes.has(process.pid)) continue
-    if (processes.has(process.ppid)) suspected.delete(path)
-    else if (suspected.has(path)) {
-      reported.add(path)
-      send({ type: 'dropped', path })
-    } else suspected.add(path)
-  }
+  for (const check of lockChecks.values()) check()
 }
 
 process.on('message', (path: ToKeeper) => {

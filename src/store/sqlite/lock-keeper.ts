@@ -31,6 +31,8 @@ export type FromKeeper =
   | { readonly type: 'held'; readonly path: string }
   /** The node has lost its own locks on the database. */
   | { readonly type: 'dropped'; readonly path: string }
+  /** The node has its own locks on the database. This withdraws an earlier `dropped`, also of an earlier helper. */
+  | { readonly type: 'intact'; readonly path: string }
   /** The last message. */
   | { readonly type: 'failed'; readonly why: string }
 
@@ -101,8 +103,12 @@ export function startLockKeeper(options: {
 
   function onMessage({ type, path }: Exclude<FromKeeper, { type: 'failed' }>): void {
     if (type === 'dropped') {
+      if (!dropped.has(path)) log.warn({ path }, droppedText([path]))
       dropped.add(path)
-      log.warn({ path }, droppedText([path]))
+      return
+    }
+    if (type === 'intact') {
+      if (dropped.delete(path)) log.info({ path }, `this process holds its lock on ${basename(path)} again`)
       return
     }
     held.add(path)
@@ -185,4 +191,4 @@ const droppedText = (paths: readonly string[]): string =>
   'cause may be a query or handler that reads the database, or a copy of the folder. Nothing is ' +
   'lost, because a second process also holds the locks, but the data that was read or copied may be ' +
   'inconsistent. Use the API of the node, copy with `glyn-node backup`, or read the file from a ' +
-  'separate program. This warning stays until the node is restarted'
+  'separate program. Restart the node to take the locks again'
