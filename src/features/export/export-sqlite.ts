@@ -1,5 +1,5 @@
 // Writes an export as a SQLite database, for SQL and BI tools. It cannot be imported or resumed.
-import { createReadStream, existsSync } from 'node:fs'
+import { createReadStream, existsSync, statSync } from 'node:fs'
 import { open, rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -18,7 +18,7 @@ const sqliteMagic = 'SQLite format 3\0'
 
 /**
  * Writes `<file>.part`, and renames it once it is durable. A failure removes the partial file. Throws INVALID_ARGUMENT if
- * `file` exists, or if the partial file has another format or is still being written.
+ * `file` or the journal of its predecessor exists, or if the partial file has another format or is still being written.
  */
 export async function exportToSqlite(
   source: EventSource,
@@ -28,7 +28,7 @@ export async function exportToSqlite(
   const part = partOf(file)
   const unlock = lockPart(part)
   try {
-    refuseExisting(file)
+    await prepareTarget(file)
     if (existsSync(part)) await removeStalePart(part)
     // SQLite would create a file that other users can read.
     const handle = await open(part, 'wx', 0o600)
@@ -36,6 +36,8 @@ export async function exportToSqlite(
       const summary = await fill(source, part, options)
       await handle.sync()
       await handle.close()
+      // Files may have appeared while the export ran.
+      await prepareTarget(file)
       await rename(part, file)
       syncDirectory(dirname(file))
       return summary
@@ -51,6 +53,23 @@ export async function exportToSqlite(
   } finally {
     unlock()
   }
+}
+
+/**
+ * SQLite pairs a database with its journal by name alone, so it would apply the pages of an earlier database to the new
+ * one. A journal with content is never deleted here: it may hold commits of a database that was moved away.
+ */
+async function prepareTarget(file: string): Promise<void> {
+  refuseExisting(file)
+  const journals = [`${file}-wal`, `${file}-journal`]
+  const leftover = journals.find(path => (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 0)
+  if (leftover !== undefined)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `${leftover} is left from an earlier database of this name, and would corrupt the new one. Close the programs that use that database, and delete this file or move it along with the database. Or choose another file.`,
+    )
+  // These hold no data, but a program that still has the earlier database open could write to them.
+  for (const path of [...journals, `${file}-shm`]) await rm(path, { force: true })
 }
 
 async function fill(source: EventSource, path: string, options: RowOptions): Promise<ExportSummary> {

@@ -7,6 +7,7 @@ import { type FileHandle, open, rename } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { GlynError, hasCode } from '../../core/errors.ts'
+import type { EventEnvelope } from '../../core/event.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken, orderOf, parseToken } from '../../core/token.ts'
 import { toFileError } from '../../platform/file-error.ts'
@@ -18,6 +19,7 @@ import { createExportFormat } from './export-formats.ts'
 import { differenceOf, type ExportHeader, exportVersion } from './export-header.ts'
 import { readExport, toProgress } from './export-reader.ts'
 import { createExportWriter, type ExportProgress, newProgress } from './export-writer.ts'
+import { hasSameHistory } from './same-history.ts'
 
 /** The number of characters that are buffered before a write. */
 const writeCharacters = 256 * 1024
@@ -55,7 +57,7 @@ export const partOf = (file: string): string => `${file}.part`
 
 /**
  * Writes `<file>.part`, and renames it once it is durable. An existing partial file of the same export is resumed after
- * its last valid block. Throws INVALID_ARGUMENT if `file` exists, or if the partial file belongs to another export or
+ * its last valid block, or rewritten if the source has replaced its events. Throws INVALID_ARGUMENT if `file` exists, or if the partial file belongs to another export or
  * is still being written, and rethrows errors of the source. The partial file is kept for the next attempt.
  */
 export async function exportToFile(
@@ -80,7 +82,9 @@ async function writeFile(source: EventSource, file: string, options: ExportOptio
   refuseExisting(file)
   const part = partOf(file)
   const header = headerOf(source, options)
-  const found = existsSync(part) ? await readPart(part, header) : null
+  const prefix = existsSync(part) ? await readPart(part, header) : null
+  const found =
+    prefix !== null && (await hasSameHistory(source, prefix.lastCommands, options)) ? prefix : null
   const handle = await openFile(part, found === null ? 'w' : 'r+')
   try {
     let at = found?.progress.bytes ?? 0
@@ -96,6 +100,8 @@ async function writeFile(source: EventSource, file: string, options: ExportOptio
     })
     await handle.sync()
     await handle.close()
+    // The file may have appeared while the export ran.
+    refuseExisting(file)
     await rename(part, file)
     syncDirectory(dirname(file))
     return summary
@@ -191,6 +197,8 @@ interface ValidPrefix {
    * The format from the file's first line. A file that release 0.1.0 started keeps its CloudEvents source to the end.
    */
   readonly format: ExportFormat
+  /** The first event of the last command of each partition. */
+  readonly lastCommands: readonly EventEnvelope[]
 }
 
 /**
@@ -201,6 +209,7 @@ async function readPart(part: string, wanted: ExportHeader): Promise<ValidPrefix
   const handle = await openFile(part, 'r')
   let format: ExportFormat | null = null
   let valid: ValidPrefix | null = null
+  const lastCommands = new Map<number, EventEnvelope>()
   try {
     for await (const read of readExport(handle.createReadStream({ autoClose: false }), part)) {
       if (read.type === 'header') {
@@ -212,7 +221,10 @@ async function readPart(part: string, wanted: ExportHeader): Promise<ValidPrefix
       }
       // The file is complete but was not renamed. It is rewritten, so that it includes newer events.
       if (read.type === 'end') return null
-      if (!read.isLast && format !== null) valid = { progress: toProgress(read.progress), format }
+      if (read.isLast || format === null) continue
+      for (const [first] of read.commands)
+        if (first !== undefined) lastCommands.set(first.position.partition, first)
+      valid = { progress: toProgress(read.progress), format, lastCommands: [...lastCommands.values()] }
     }
   } catch (error) {
     // An interruption or a power failure damaged the file. The blocks before the damage are valid.

@@ -1,11 +1,11 @@
 // The file of an export: it gives back what went in, proves itself line by line, and goes on where it was cut.
-import { createReadStream, existsSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
+import { createReadStream, existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import type { EventEnvelope } from '../../../src/core/event.ts'
 import { cloudEventsLines } from '../../../src/features/export/cloud-events.ts'
-import type { EventSource } from '../../../src/features/export/event-source.ts'
+import { type EventSource, runningSource } from '../../../src/features/export/event-source.ts'
 import { type ExportFormatName, exportFormats } from '../../../src/features/export/export-format.ts'
 import { readExport } from '../../../src/features/export/export-reader.ts'
 import { createExportWriter, newProgress } from '../../../src/features/export/export-writer.ts'
@@ -18,6 +18,7 @@ import {
 import { checkExport, type ImportTarget, runImport } from '../../../src/features/export/run-import.ts'
 import { createContentHash } from '../../../src/store/content-hash.ts'
 import { gather } from '../../support/gather.ts'
+import { startMemoryNode } from '../../support/memory-node.ts'
 import { someEvents, sourceOf } from './some-events.ts'
 
 const signal = new AbortController().signal
@@ -348,4 +349,45 @@ t.test('filters, tokens, nothing at all', async t => {
     from: '1:1000,2:1000',
   })
   t.match(summary, { events: 0, token: '1:1000,2:1000', hash: `sha256-sum:${'0'.repeat(64)}` })
+})
+
+t.test('a partial export of a history that was since recovered starts again', async t => {
+  const events = someEvents({ commands: 1500 })
+  const isKept = ({ position }: EventEnvelope): boolean => position.partition === 2 || position.index < 100
+  for (const [what, recovered] of Object.entries({
+    'its commands have other positions': events.map(event =>
+      isKept(event) ? event : { ...event, position: { partition: 1, index: event.position.index + 1 } },
+    ),
+    'other commands have its positions': events.map(event =>
+      isKept(event) ? event : { ...event, commandId: `new-${event.commandId}` },
+    ),
+  })) {
+    const file = inFolder(t)
+    await t.rejects(exportToFile(sourceOf(events, { after: 3000 }), file, optionsOf('ndjson')), /lost/)
+    t.match(readFileSync(partOf(file), 'utf8'), /checkpoint/, 'the partial file has blocks to resume from')
+    const summary = await exportToFile(sourceOf(recovered), file, optionsOf('ndjson'))
+    const whole = await exportToStream(sourceOf(recovered), async () => {}, optionsOf('ndjson'))
+    t.strictSame(summary, whole, what)
+  }
+})
+
+t.test('a partial export of a running node is resumed, in either order', async t => {
+  const node = await startMemoryNode(t)
+  await Promise.all(
+    Array.from({ length: 600 }, (_, n) =>
+      node.execute('counter', `c-${n}`, { type: 'Add', data: { by: 1 } }),
+    ),
+  )
+  for (const order of [{}, { order: 'cluster' }] as const) {
+    const source = await runningSource(node, order)
+    const file = inFolder(t)
+    const whole = await exportToFile(source, file, optionsOf('cloudevents'))
+    writeFileSync(partOf(file), readFileSync(file).subarray(0, -1000))
+    rmSync(file)
+    t.match(await exportToFile(source, file, optionsOf('cloudevents')), {
+      events: 600,
+      hash: whole.hash,
+      resumedAfter: 500,
+    })
+  }
 })

@@ -51,8 +51,9 @@ export function sourceOf(
     scope: 'my scope',
     partitions: 2,
     heads: new Map([
-      [1, 1000],
-      [2, 1000],
+      [1, 0],
+      [2, 0],
+      ...events.map(({ position }) => [position.partition, position.index] as const),
     ]),
     async *events({ from, types }) {
       const positions = new Map(

@@ -1,5 +1,5 @@
 // `export --format sqlite` and `sql --events`. The slower cases are in history-sql.system.ts.
-import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
@@ -95,6 +95,81 @@ t.test('the part of a killed SQLite export is replaced, and that of a text expor
   writeFileSync(`${file}.part`, 'SQLite format 3\0 and half a page')
   await exportToSqlite(sourceOf(events), file, all)
   t.same(select(file, 'select count(*) as n from events'), [{ n: events.length }])
+})
+
+/** Returns the journal that a tool leaves behind if it is killed while it changes the file. */
+function journalOfKilledTool(file: string, suffix: '-wal' | '-journal'): Buffer {
+  const tool = new Sqlite(file)
+  tool.pragma(suffix === '-wal' ? 'journal_mode = wal' : 'cache_size = 1')
+  tool.exec(`${suffix === '-wal' ? '' : 'begin;'} update events set data = 'changed'`)
+  const journal = readFileSync(`${file}${suffix}`)
+  tool.close()
+  return journal
+}
+
+for (const suffix of ['-wal', '-journal'] as const)
+  t.test(`an export beside the ${suffix} file of its predecessor is refused`, async t => {
+    const folder = await createFolder(t)
+    const file = join(folder, 'events.db')
+    await exportToSqlite(sourceOf(events), file, all)
+    const journal = journalOfKilledTool(file, suffix)
+    rmSync(file)
+    const leave = (path = file): void => writeFileSync(`${path}${suffix}`, journal)
+    const refusal = {
+      code: 'INVALID_ARGUMENT',
+      message: new RegExp(`events.db${suffix} is left from an earlier`),
+    }
+    const more = someEvents({ commands: 300 })
+
+    await t.rejects(
+      exportToSqlite(sourceOf(more), file, { ...all, onProgress: () => leave() }),
+      refusal,
+      'it appears meanwhile',
+    )
+    await t.rejects(
+      exportToSqlite(sourceOf(more, { after: 0 }), file, all),
+      refusal,
+      'before any event is read',
+    )
+    t.same(readdirSync(folder), [`events.db${suffix}`])
+
+    rmSync(`${file}${suffix}`)
+    leave(`${file}.part`)
+    await exportToSqlite(sourceOf(more), file, all)
+    t.same(
+      select(file, 'pragma integrity_check'),
+      [{ integrity_check: 'ok' }],
+      'one beside the partial file is harmless',
+    )
+    t.same(select(file, 'select count(*) as n from events'), [{ n: more.length }])
+  })
+
+t.test('a tool that still has the deleted predecessor open cannot damage the new file', async t => {
+  const file = join(await createFolder(t), 'events.db')
+  await exportToSqlite(sourceOf(events), file, all)
+  const tool = new Sqlite(file)
+  t.teardown(() => void tool.close())
+  tool.pragma('journal_mode = wal')
+  tool.prepare('select count(*) from events').get()
+  rmSync(file)
+  const more = someEvents({ commands: 300 })
+  await exportToSqlite(sourceOf(more), file, all)
+  tool.exec('delete from events')
+  t.same(select(file, 'select count(*) as n from events'), [{ n: more.length }])
+})
+
+t.test('a file that appears during an export is not overwritten', async t => {
+  const folder = await createFolder(t)
+  const appearing = (name: string) => ({
+    ...all,
+    onProgress: () => writeFileSync(join(folder, name), 'mine'),
+  })
+  await t.rejects(exportToSqlite(sourceOf(events), join(folder, 'db'), appearing('db')), /already exists/)
+  await t.rejects(
+    exportToFile(sourceOf(events), join(folder, 'text'), { ...appearing('text'), format: 'ndjson' }),
+    /already exists/,
+  )
+  for (const name of ['db', 'text']) t.equal(readFileSync(join(folder, name), 'utf8'), 'mine')
 })
 
 t.test('both commands read the history of a node', async t => {
