@@ -19,19 +19,24 @@ import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } 
 const examples = `
 Examples:
   $ glyn-node status
-  $ glyn-node status --json | jq '.partitions[] | select(.leader == null)'`
+  $ glyn-node status --json | jq '.partitions[] | select(.leader == null)'
 
-export function createStatusCommand({ io }: CommandContext): Command {
+  # In a script or a monitoring job
+  $ glyn-node status --check || echo 'the cluster needs attention'`
+
+export function createStatusCommand({ io, setExitCode }: CommandContext): Command {
   const command = new Command('status')
     .description('Shows the node, its cluster, queries, handlers and processes, and any problems.')
+    .option('--check', 'exit with 1 if there is any problem')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
-    async (flags: TargetFlags & { readonly json?: boolean }) => {
+    async (flags: TargetFlags & { readonly check?: boolean; readonly json?: boolean }) => {
       await withMemberClient(io, flags, async client => {
         const status = await client.status()
         if (flags.json === true) await writeJson(io.stdout, status)
         else await write(io.stdout, asCalled(io, formatStatus(io, status)))
+        if (flags.check === true && status.problems.length > 0) setExitCode(1)
       })
     },
   )
