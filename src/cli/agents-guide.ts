@@ -1,7 +1,7 @@
 // The AGENTS.md that `init` writes: the main rules for coding assistants, and an index of the installed manual.
 import { existsSync } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
 import { dirname, join, relative, sep } from 'node:path'
+import { writeNewFile } from '../platform/write-new-file.ts'
 
 export const agentsFileName = 'AGENTS.md'
 
@@ -10,13 +10,7 @@ const installedPath = join('node_modules', 'glyn-node')
 /** Writes the guide into a project. Returns false, and changes nothing, if the project already has such a file. */
 export async function writeAgentsGuide(project: string): Promise<boolean> {
   const packagePath = relative(project, findPackage(project) ?? join(project, installedPath))
-  try {
-    await writeFile(join(project, agentsFileName), guide(packagePath.replaceAll(sep, '/')), { flag: 'wx' })
-    return true
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false
-    throw error
-  }
+  return await writeNewFile(join(project, agentsFileName), guide(packagePath.replaceAll(sep, '/')))
 }
 
 /** Searches upwards, as Node.js does, because `init my-bank` writes below the folder that has the package. */

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline/promises'
 import type { Readable, Writable } from 'node:stream'
 import { styleText } from 'node:util'
+import { openFileOutput } from './file-output.ts'
 import { escapeControls } from './show-value.ts'
 
 export interface Io {
@@ -27,7 +28,7 @@ export interface CommandContext {
 
 export const processIo = (): Io => ({
   stdin: process.stdin,
-  stdout: process.stdout,
+  stdout: openFileOutput(1, 'stdout') ?? process.stdout,
   stderr: process.stderr,
   env: process.env,
   cwd: process.cwd(),

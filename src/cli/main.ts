@@ -1,7 +1,7 @@
 // The CLI's entry point finds the command, loads only that command's module, runs it and returns an exit code.
 import type { Worker } from 'node:worker_threads'
 import type { Command } from 'commander'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, isGlynError } from '../core/errors.ts'
 import { endThread } from '../plugin/end-thread.ts'
 import { realTimers, within } from '../time/waiting.ts'
 import { findPath } from './clean-value.ts'
@@ -25,6 +25,8 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     const program = await createProgram(context, name => argv.includes(name))
     refuseLongDashes(argv, program)
     await program.parseAsync(argv, { from: 'user' })
+    // A command that writes to stdout without waiting does not notice that the output is incomplete.
+    if (isGlynError(io.stdout.errored)) throw io.stdout.errored
     return exitCode
   } catch (error) {
     return await reportFailure(io, error, {
@@ -70,7 +72,7 @@ export async function main(): Promise<void> {
   const io = processIo()
   const end = watchThreads()
   const argv = process.argv.slice(2)
-  const isActing = actingCommands.includes(argv[0] ?? '')
+  const isActing = actingCommands.includes(argv[0] ?? '') || argv.includes('--check')
   if (argv[0] === 'start' || argv[0] === 'dev') boundStop(io)
   // A read-only command exits silently when its reader is gone, as in `events | head`.
   process.stdout.on('error', error => {

@@ -1,8 +1,9 @@
 // `init` creates a starter config folder with the bank example from the manual.
-import { access, readFile, writeFile } from 'node:fs/promises'
+import { access, readFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
+import { writeNewFile } from '../../platform/write-new-file.ts'
 import { agentsFileName, writeAgentsGuide } from '../agents-guide.ts'
 import { asCalled } from '../as-called.ts'
 import { copyTemplate, templateFiles } from '../config-template.ts'
@@ -40,10 +41,8 @@ export function createInitCommand({ io }: CommandContext): Command {
         )
       }
       await copyTemplate(target, files)
-      if (!(await isModule(target))) {
-        await writeFile(join(target, 'package.json'), moduleMark)
+      if (!(await isModule(target)) && (await writeNewFile(join(target, 'package.json'), moduleMark)))
         files.push('package.json')
-      }
       const shown = files.map(file => join(relative(io.cwd, target) || '.', file))
       const project = dirname(target)
       if (await writeAgentsGuide(project)) shown.push(relative(io.cwd, join(project, agentsFileName)))

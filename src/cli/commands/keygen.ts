@@ -1,9 +1,9 @@
 // `keygen` generates the secret that the nodes of one mesh share.
-import { writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { Command } from 'commander'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, messageOf } from '../../core/errors.ts'
 import { createSwarmKey } from '../../platform/swarm-key.ts'
+import { writeNewFile } from '../../platform/write-new-file.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
 
 const examples = `
@@ -25,16 +25,14 @@ export function createKeygenCommand({ io }: CommandContext): Command {
     .addHelpText('after', examples)
     .action(async (file: string, flags: { readonly json?: boolean }) => {
       const path = resolve(io.cwd, file)
-      try {
-        await writeFile(path, createSwarmKey(), { flag: 'wx', mode: 0o600 })
-      } catch (cause) {
-        const { code, message } = cause as NodeJS.ErrnoException
-        const text =
-          code === 'EEXIST'
-            ? `${file} already exists, and nodes may be using it. Name another file`
-            : `${file} cannot be written: ${message}`
-        throw new GlynError('INVALID_ARGUMENT', text, { cause })
-      }
+      const isWritten = await writeNewFile(path, createSwarmKey(), 0o600).catch((cause: unknown) => {
+        throw new GlynError('INVALID_ARGUMENT', `${file} cannot be written: ${messageOf(cause)}`, { cause })
+      })
+      if (!isWritten)
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `${file} already exists, and nodes may be using it. Name another file`,
+        )
       if (flags.json === true) return await writeJson(io.stdout, { file: path })
       await writeLine(
         io.stdout,
