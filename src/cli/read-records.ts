@@ -8,10 +8,12 @@ import { checkMetadata, parseJson } from '../api/command-request.ts'
 import { decodeText } from '../api/decode-text.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
 import { GlynError } from '../core/errors.ts'
+import { showValue } from '../core/format.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import { pastIdPrefix } from '../core/system-types.ts'
 import type { ImportCommand } from '../features/export/import-batch.ts'
 import { checkEventTime } from '../time/moment.ts'
+import { type ColumnFormats, createColumnFormats } from './column-formats.ts'
 import { type JsonItem, openText, readJsonItems } from './read-json-items.ts'
 import {
   type ColumnMapping,
@@ -35,13 +37,20 @@ export interface RecordOptions {
    * first.
    */
   readonly onOlder?: (line: number) => void
+  /** Decides how dates and numbers are read, and afterwards lists its decisions. */
+  readonly formats?: ColumnFormats
+  /** Reads the input again from its start, to search all of it for a value that settles an ambiguous column. */
+  readonly reopen?: () => AsyncIterable<Uint8Array | string>
 }
 
-interface Row {
+/** A row whose dates and JSON cells are still text. */
+interface RawRow {
   readonly line: number
   readonly where: string
-  readonly fields: Readonly<Record<string, unknown>>
+  readonly entries: readonly Entry[]
 }
+
+type Fields = Readonly<Record<string, unknown>>
 
 const delimiters = [',', ';', '\t'] as const
 /** The number of lines that are searched for the header row. */
@@ -51,7 +60,11 @@ const rowCharactersMax = 4 * 1024 * 1024
 /** Matches a date with year, month and day in an unambiguous order. */
 const wholeDate =
   /^(?:\d{4,}[-/.]\d\d?[-/.]\d\d?(?!\d)|(?:[a-z]{3,9},?\s+)?(?:\d\d?[\s-][a-z]{3}|[a-z]{3,9}\s+\d))/i
+/** Matches a spreadsheet's count of days. Its first day depends on the workbook, so it cannot be converted. */
+const serialDate = /^\d{5}(?:[.,]\d+)?$/
 const withSlashes = /^(\d{4})[/.](\d\d?)[/.](\d\d?)/
+const timeField: Field = { name: 'time', isOwn: true, isJson: false }
+/** The number of records that are buffered until their order, or the format of a column, is known. */
 const heldMax = 1000
 /** Matches what a spreadsheet displays and saves instead of a long number or a failed formula. */
 const lostInSheet = /^(?:\d[.,]\d*E\+\d+|#(?:N\/A|NAME\?|REF!|VALUE!|DIV\/0!|NUM!|NULL!)|#+)$/i
@@ -64,7 +77,14 @@ export async function* readRecords(
   source: AsyncIterable<Uint8Array | string>,
   options: RecordOptions,
 ): AsyncGenerator<ImportCommand> {
-  const { asListed = false, onOlder = () => {}, columns = [], ...defaults } = options
+  const {
+    asListed = false,
+    onOlder = () => {},
+    columns = [],
+    formats = createColumnFormats(),
+    reopen,
+    ...defaults
+  } = options
   const lastRecords = new Map<string, { readonly sequence: number; readonly timeMs: number }>()
   /**
    * Piped input is imported as it arrives, so records are buffered until two of one aggregate have revealed the file's
@@ -75,7 +95,9 @@ export async function* readRecords(
   /** Detects ids that look identical but differ in Unicode normalisation, and would create two aggregates. */
   const spellings = new Map<string, string>()
   let isForward = asListed
-  for await (const { line, where, fields } of readRows(source, columns)) {
+  for await (const row of decidedRows(source, { columns, formats, reopen })) {
+    const { line, where } = row
+    const fields = toFields(parseCells(row, formats), where)
     const {
       type,
       id,
@@ -84,7 +106,7 @@ export async function* readRecords(
       data = {},
       version = 1,
       metadata = {},
-    }: Row['fields'] = {
+    }: Fields = {
       ...defaults,
       ...fields,
     }
@@ -108,14 +130,16 @@ export async function* readRecords(
       if (String(name) !== String(name).trim()) refuse(field, name, 'a name without spaces around it')
     if (lostInSheet.test(String(id)))
       refuse('id', id, 'the id itself, so format its column as text in the spreadsheet, and save it again')
-    // A date such as 01/02/2024 is ambiguous between locales.
     const allowedTime = 'when it happened, as 2019-03-01 or 2019-03-01T12:00+01:00 (UTC without an offset)'
-    if (typeof time !== 'string' || !wholeDate.test(time)) refuse('time', time, allowedTime)
-    const timeMs = checkEventTime(
-      `${where}: time`,
-      String(time).replace(withSlashes, '$1-$2-$3'),
-      allowedTime,
-    )
+    const timeText = typeof time === 'string' ? formats.normalize(timeField, time) : ''
+    if (serialDate.test(timeText))
+      refuse(
+        'time',
+        time,
+        'a date instead of a day number, so format its column as a date in the spreadsheet, and save it again',
+      )
+    if (!wholeDate.test(timeText)) refuse('time', time, allowedTime)
+    const timeMs = checkEventTime(`${where}: time`, timeText.replace(withSlashes, '$1-$2-$3'), allowedTime)
     if (!(Number.isSafeInteger(version) && Number(version) > 0))
       refuse('version', version, 'a whole number of at least 1')
     const aggregate = { type: String(type), id: String(id) }
@@ -167,22 +191,59 @@ export async function* readRecords(
   yield* held
 }
 
+/** Yields each row once its dates and numbers have only one reading. */
+async function* decidedRows(
+  source: AsyncIterable<Uint8Array | string>,
+  options: {
+    readonly columns: readonly ColumnMapping[]
+    readonly formats: ColumnFormats
+    readonly reopen: RecordOptions['reopen']
+  },
+): AsyncGenerator<RawRow> {
+  const { columns, formats, reopen } = options
+  const observe = ({ entries, where }: RawRow): void => {
+    for (const [field, value] of entries) if (typeof value === 'string') formats.observe(field, value, where)
+  }
+  const waiting: RawRow[] = []
+  for await (const row of readRows(source, columns)) {
+    observe(row)
+    waiting.push(row)
+    if (waiting.length === heldMax) {
+      if (reopen !== undefined) for await (const other of readRows(reopen(), columns)) observe(other)
+      formats.decide(reopen === undefined ? `the ${heldMax} records from there on` : 'the file')
+    }
+    if (formats.isDecided()) yield* waiting.splice(0)
+  }
+  formats.decide('the file')
+  yield* waiting
+}
+
+const parseCells = ({ entries, where }: RawRow, formats: ColumnFormats): readonly Entry[] =>
+  entries.map(([field, value]) =>
+    field.isJson && typeof value === 'string'
+      ? [field, parseCell(formats.normalize(field, value), `${where}: ${field.name}:=`)]
+      : [field, value],
+  )
+
 async function* readRows(
   source: AsyncIterable<Uint8Array | string>,
   mappings: readonly ColumnMapping[],
-): AsyncGenerator<Row> {
+): AsyncGenerator<RawRow> {
   const { first, parts } = await openText(source)
   if (first === undefined) return
   if (first !== '{' && first !== '[') yield* readTable(wholeLines(parts), mappings)
   else if (mappings.length > 0) yield* readFlatObjects(readJsonItems(parts), mappings)
-  else for await (const item of readJsonItems(parts)) yield { ...item, fields: fieldsOf(item) }
+  else for await (const item of readJsonItems(parts)) yield { ...item, entries: ownEntriesOf(item) }
 }
+
+const ownEntriesOf = (item: JsonItem): readonly Entry[] =>
+  Object.entries(fieldsOf(item)).map(([name, value]) => [{ name, isOwn: true, isJson: false }, value])
 
 /** With `--column`, the keys of a JSON object are read like the columns of a table. */
 async function* readFlatObjects(
   items: AsyncIterable<JsonItem>,
   mappings: readonly ColumnMapping[],
-): AsyncGenerator<Row> {
+): AsyncGenerator<RawRow> {
   let unseen = mappings
   let keys: readonly string[] | undefined
   for await (const item of items) {
@@ -193,24 +254,24 @@ async function* readFlatObjects(
     if (required !== undefined) throw missingColumnError(required, keys, item.where)
     const values = Object.values(object)
     const entries = fieldsOfColumns(keys, mappings).flatMap((fields, index) =>
-      fields.map((field): Entry => [field, valueOfKey(values[index], field, item.where)]),
+      fields.map((field): Entry => [field, valueOfKey(values[index], field)]),
     )
-    yield { ...item, fields: toFields(entries, item.where) }
+    yield { ...item, entries }
   }
   // An optional key may be absent from any object, but one that no object has is probably misspelt.
   if (unseen[0] !== undefined && keys !== undefined) throw missingColumnError(unseen[0], keys)
 }
 
-function valueOfKey(value: unknown, { name, isOwn, isJson }: Field, where: string): unknown {
+function valueOfKey(value: unknown, { name, isOwn, isJson }: Field): unknown {
   // Other systems often have numeric ids, and write amounts as strings.
   if (isOwn && name === 'id' && Number.isSafeInteger(value)) return String(value)
-  return isJson && typeof value === 'string' ? parseCell(value.trim(), `${where}: ${name}:=`) : value
+  return isJson && typeof value === 'string' ? value.trim() : value
 }
 
 type Entry = readonly [field: Field, value: unknown]
 
 /** Collects the values that are not record fields in `data`. */
-function toFields(entries: readonly Entry[], where: string): Row['fields'] {
+function toFields(entries: readonly Entry[], where: string): Fields {
   const fields = new Map<string, unknown>()
   const data = new Map<string, unknown>()
   const put = (target: Map<string, unknown>, name: string, value: unknown): void => {
@@ -260,7 +321,7 @@ interface Cells {
 async function* readTable(
   parts: AsyncGenerator<string>,
   mappings: readonly ColumnMapping[],
-): AsyncGenerator<Row> {
+): AsyncGenerator<RawRow> {
   let text = ''
   for (;;) {
     const part = await parts.next()
@@ -321,7 +382,7 @@ function noHeaderError(text: string, mappings: readonly ColumnMapping[]): GlynEr
 
 const unnamed: readonly Field[] = [{ name: '', isOwn: false, isJson: false }]
 
-function toRow(line: number, cells: readonly string[], columns: readonly (readonly Field[])[]): Row {
+function toRow(line: number, cells: readonly string[], columns: readonly (readonly Field[])[]): RawRow {
   const where = `line ${line}`
   const entries: Entry[] = []
   for (const [index, found] of cells.entries()) {
@@ -337,24 +398,30 @@ function toRow(line: number, cells: readonly string[], columns: readonly (readon
       entries.push([field, valueOfCell(cell, field, where)])
     }
   }
-  return { line, where, fields: toFields(entries, where) }
+  return { line, where, entries }
 }
 
-function valueOfCell(cell: string, { name, isOwn, isJson }: Field, where: string): unknown {
-  if (isJson) return parseCell(cell, `${where}: ${name}:=`)
+function valueOfCell(cell: string, { name, isOwn }: Field, where: string): unknown {
   if (!isOwn) return cell
   if (name === 'version') return Number(cell)
   return name === 'data' || name === 'metadata' ? parseJson(cell, `${where}: ${name}`) : cell
 }
 
-/**
- * Parses JSON, and also TRUE and FALSE as spreadsheets write them. Rejects 1,234, whose value depends on the locale.
- */
+/** Parses JSON, and also TRUE and FALSE as spreadsheets write them. */
 function parseCell(cell: string, where: string): unknown {
   if (/^(?:true|false)$/i.test(cell)) return cell.toLowerCase() === 'true'
-  if (!/^-?[\d.]+,[\d,.]+$/.test(cell)) return parseJson(cell, where)
-  const text = `${where}: ${JSON.stringify(cell)} is not JSON; allowed: numbers with a decimal point and no thousands separator, such as 1234.5`
-  throw new GlynError('INVALID_ARGUMENT', text)
+  const advice = adviceForCell(cell)
+  if (advice === null) return parseJson(cell, where)
+  throw new GlynError('INVALID_ARGUMENT', `${where}: ${showValue(cell)} is not a number; ${advice}`)
+}
+
+/** Recognises what spreadsheets save in place of a number, for which a JSON syntax error would not name the cause. */
+function adviceForCell(cell: string): string | null {
+  if (/^["[{]/.test(cell)) return null
+  if (cell.startsWith('#'))
+    return 'correct the formula or widen the column in the spreadsheet, and save it again'
+  if (/[\p{Sc}%]/u.test(cell)) return 'format the column as plain numbers, without currency or percent signs'
+  return /^-?[\d.]+,[\d,.]+$/.test(cell) ? 'allowed: a number such as 1234.5, 1,234.5 or 1.234,5' : null
 }
 
 /** Skips empty lines. Throws INVALID_ARGUMENT for an unclosed quote. */

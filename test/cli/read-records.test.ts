@@ -144,13 +144,13 @@ t.test('what is wrong is named with its line', async t => {
   for (const [file, message] of [
     [
       row('book,b-1,Lost,01/02/2019,'),
-      /^line 2: time is "01\/02\/2019"; allowed: when it happened, as 2019-03-01/,
+      /^line 2: time is "01\/02\/2019", which is ambiguous.*--date-order dmy for 2019-02-01/,
     ],
     [row('book,b-1,Lost,,'), /^line 2: time is missing/],
     [row('book,b-1,Lost,2023-02-29,'), /^line 2: time is "2023-02-29", a day that does not exist/],
     [row('book,,Lost,2019-01-01,'), /^line 2: id is missing; allowed: the id of the aggregate/],
     [row('book,b-1,,2019-01-01,'), /^line 2: event is missing; allowed: a name, here or with --event/],
-    [row('book,b-1,Lost,2019-01-01,"1,5"'), /^line 2: by:=: "1,5" is not JSON/],
+    [row('book,b-1,Lost,2019-01-01,"1,5,0"'), /^line 2: by:=: "1,5,0" is not a number/],
     [row('book,b-1,Lost,2019-01-01,1,5'), /^line 2: "5" is in column 6, which has no name/],
     [
       row('book,b-1,Lost,2019-01-01,"1'),

@@ -20,7 +20,9 @@ import {
   runImport,
 } from '../../features/export/index.ts'
 import { toFileError } from '../../platform/file-error.ts'
+import { parseDateOrder, parseDecimalSeparator } from '../cell-formats.ts'
 import { checkRecord } from '../check-records.ts'
+import { createColumnFormats } from '../column-formats.ts'
 import { addStoreOptions, type StoreFlags, withDirectStore } from '../direct-store.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
@@ -48,6 +50,9 @@ Examples:
   # Map columns that have other names
   $ glyn-node import log.csv --records --type permit --column id=case:concept:name --column event=concept:name --column time=time:timestamp
 
+  # Say how to read ambiguous values such as 01/02/2026 and 1.100
+  $ glyn-node import table.csv --records --date-order dmy --decimal comma
+
 \`import\` reads the ndjson and cloudevents formats of \`glyn-node export\`. It
 verifies a file first, and refuses a truncated or altered one with the line
 number. Events keep their times, versions, metadata, command ids and commands.
@@ -65,6 +70,8 @@ interface ImportFlags extends StoreFlags {
   readonly type?: string
   readonly event?: string
   readonly column?: readonly string[]
+  readonly dateOrder?: string
+  readonly decimal?: string
   readonly asListed?: boolean
   readonly config?: string
   readonly timeout?: string
@@ -84,6 +91,14 @@ export function createImportCommand({ io }: CommandContext): Command {
       'with --records: read this field from the column with this header; field:=header for JSON values; repeatable',
       (value: string, before: readonly string[] = []) => [...before, value],
     )
+    .option(
+      '--date-order <order>',
+      'with --records: dmy, mdy or ymd, for dates such as 01/02/2026 (default: inferred from the column)',
+    )
+    .option(
+      '--decimal <separator>',
+      'with --records: point or comma, for numbers such as 1,100 (default: inferred from each column)',
+    )
     .option('--as-listed', 'with --records: keep the order of the file, even if the times contradict it')
     .option('--timeout <time>', 'how long to keep retrying while the node is unreachable (default: 60s)')
     .option('--json', 'print the summary as JSON')
@@ -99,6 +114,11 @@ export function createImportCommand({ io }: CommandContext): Command {
       )
     if (flags.records !== true && flags.column !== undefined)
       throw new GlynError('INVALID_ARGUMENT', '--column needs --records, because an export has no columns.')
+    if (flags.records !== true && (flags.dateOrder ?? flags.decimal) !== undefined)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        '--date-order and --decimal need --records, because an export has fixed formats.',
+      )
     const again = 'run the command again to resume; no event is written twice'
     if (flags.records === true)
       return await untilStopped(io, again, signal => importRecords(io, flags, input, { signal, timeoutMs }))
@@ -163,11 +183,23 @@ async function importRecords(
       'INVALID_ARGUMENT',
       '--records cannot be combined with --store, because only a running node can check that no older release would react to the records. Name a node with --data-dir or --url instead',
     )
+  const formats = createColumnFormats({
+    dateOrder: flags.dateOrder === undefined ? undefined : parseDateOrder(flags.dateOrder),
+    decimal: flags.decimal === undefined ? undefined : parseDecimalSeparator(flags.decimal),
+  })
+  async function* open(): AsyncGenerator<Uint8Array> {
+    for await (const part of input.open()) {
+      options.signal.throwIfAborted()
+      yield part
+    }
+  }
   const recordOptions = {
     ...(type === undefined ? {} : { type }),
     ...(event === undefined ? {} : { event }),
     columns: parseColumnMappings(flags.column ?? []),
     asListed,
+    formats,
+    ...(input.isFile ? { reopen: open } : {}),
   }
   let older = { count: 0, firstLine: 0 }
   async function* read(onProgress: OnProgress): AsyncGenerator<ImportCommand> {
@@ -177,8 +209,7 @@ async function importRecords(
     }
     const progress = { events: 0, bytes: 0 }
     async function* countedChunks(): AsyncGenerator<Uint8Array> {
-      for await (const part of input.open()) {
-        options.signal.throwIfAborted()
+      for await (const part of open()) {
         onProgress(progress)
         progress.bytes += part.length
         yield part
@@ -189,7 +220,10 @@ async function importRecords(
       yield command
     }
   }
-  const warnOfOlder = async (): Promise<void> => {
+  const formatsField = (): object => (formats.list().length === 0 ? {} : { formats: formats.list() })
+  const printRemarks = async (): Promise<void> => {
+    for (const { isAssumed, message } of formats.list())
+      await writeLine(io.stderr, `${isAssumed ? 'warning' : 'note'}: ${showText(message)}`)
     const { count, firstLine } = older
     if (count === 0) return
     const text = `${count} records are older than the previous record of their aggregate, first in line ${firstLine}`
@@ -206,10 +240,10 @@ async function importRecords(
         events += command.events.length
       }
     })
-    await warnOfOlder()
+    await printRemarks()
     if (flags.check === true)
       return await (flags.json === true
-        ? writeJson(io.stdout, { file: input.name, events })
+        ? writeJson(io.stdout, { file: input.name, events, ...formatsField() })
         : writeLine(
             io.stdout,
             `${input.name} has ${counted(events, 'record, and it is', 'records, and all are')} valid`,
@@ -224,8 +258,9 @@ async function importRecords(
     const summary = await withBar(io, input, 'importing', onProgress =>
       importCommands(read(onProgress), input.name, client, options),
     )
-    if (!input.isFile) await warnOfOlder()
-    if (flags.json === true) return await writeJson(io.stdout, { file: input.name, ...summary })
+    if (!input.isFile) await printRemarks()
+    if (flags.json === true)
+      return await writeJson(io.stdout, { file: input.name, ...summary, ...formatsField() })
     const before = summary.there === 0 ? '' : `; ${summary.there} were already imported`
     await writeLine(
       io.stdout,
