@@ -53,7 +53,6 @@ export function differenceOf(found: ExportHeader, wanted: ExportHeader): string 
   for (const field of ['format', 'history', 'scope', 'partitions', 'types'] as const)
     if (shown(found[field]) !== shown(wanted[field]))
       return `its ${field} is ${shown(found[field])}, not ${shown(wanted[field])}`
-  if (found.identity !== wanted.identity) return 'the cluster was recovered after it began'
   if ((found.upcast ?? false) !== (wanted.upcast ?? false))
     return `its events are ${found.upcast === true ? 'upcast' : 'as they were stored'}`
   if (found.order !== wanted.order)

@@ -218,6 +218,8 @@ async function readPart(part: string, wanted: ExportHeader): Promise<ValidPrefix
       if (read.type === 'header') {
         format = read.format
         const difference = differenceOf(read.header, wanted)
+        // A recovery since then may have lost events of the file.
+        if (difference === null && read.header.identity !== wanted.identity) return null
         if (difference === null) continue
         const text = `${part} belongs to a different, unfinished export: ${difference}. Move it away, or choose another file`
         throw new GlynError('INVALID_ARGUMENT', text)

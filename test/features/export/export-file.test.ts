@@ -314,8 +314,6 @@ t.test(
     ] as const)
       await t.rejects(exportToFile(sourceOf(events), file, other), { code: 'INVALID_ARGUMENT', message: why })
     await t.rejects(exportToFile(sourceOf(events, { history: 'cluster-2' }), file, options), /its history is/)
-    const recovered = { ...sourceOf(events), identity: 'cluster-1.recovered~1:5~cluster-1' }
-    await t.rejects(exportToFile(recovered, file, options), /the cluster was recovered after it began/)
     const summary = await exportToFile(sourceOf(events), file, options)
     t.ok(summary.resumedAfter > 0 && summary.resumedAfter < 2500, String(summary.resumedAfter))
     t.match((await read(readFileSync(file))).at(-1), { type: 'end', progress: { events: events.length } })
@@ -393,3 +391,21 @@ t.test('a partial export of a running node is resumed, in either order', async t
     })
   }
 })
+
+t.test(
+  'an export that began before a recovery starts again, and one that began after it is resumed',
+  async t => {
+    const events = someEvents({ commands: 1500 })
+    const options = optionsOf('ndjson')
+    const identity = 'cluster-1.recovered~1:5~cluster-1'
+    for (const began of ['cluster-1', identity]) {
+      const file = inFolder(t)
+      await t.rejects(
+        exportToFile({ ...sourceOf(events, { after: 3000 }), identity: began }, file, options),
+        /lost/,
+      )
+      const { resumedAfter } = await exportToFile({ ...sourceOf(events), identity }, file, options)
+      t.equal(resumedAfter > 0, began === identity)
+    }
+  },
+)
