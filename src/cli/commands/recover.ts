@@ -5,10 +5,15 @@ import { resolve } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import { Command } from 'commander'
 import { counted } from '../../core/counted.ts'
-import { GlynError } from '../../core/errors.ts'
-import type { GroupPlan, RecoveryPlan } from '../../features/recovery/index.ts'
+import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
+import type { ObjectStore } from '../../features/archive/locations/object-store.ts'
+import type { GroupPlan, RecoveryPlan, RecoveryProposal } from '../../features/recovery/index.ts'
+import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
+import { createReadProgress } from '../read-progress.ts'
+import { describeArchive, recoveryWarnings } from '../recover-report.ts'
 import { createStderrLog } from '../stderr-log.ts'
+import { untilStopped } from '../stopping.ts'
 import { formatTable } from '../table.ts'
 
 const examples = `
@@ -18,6 +23,9 @@ Examples:
 
   # If several nodes have survived, name all of them
   $ glyn-node recover --data-dir ./node-3 --data-dir ./node-4
+
+  # Also show whether a restore from the archive would lose less
+  $ glyn-node recover --data-dir ./node-3 --archive file:///mnt/archive
 
 WARNING: THIS LOSES DATA. Acknowledged commands that only the other nodes stored
 are lost. Use it only if those nodes can never return. If their disks can be
@@ -35,6 +43,8 @@ Follow the steps in docs/quorum-loss.md.`
 
 export interface RecoverFlags {
   readonly dataDir: readonly string[]
+  readonly archive?: string
+  readonly pauseActivities?: boolean
   readonly iAcceptDataLoss?: boolean
   readonly json?: boolean
 }
@@ -45,11 +55,17 @@ export function createRecoverCommand({ io }: CommandContext): Command {
   return new Command('recover')
     .description('Recovers a cluster from its surviving nodes, after a permanent loss of quorum. LOSES DATA.')
     .requiredOption('--data-dir <dir>', 'the data directory of a stopped surviving node; repeatable', collect)
+    .option(
+      '--archive <location>',
+      'compare the plan with this archive, and recommend the way that loses less',
+    )
+    .option('--pause-activities', 'start activities paused on all partitions, until you resume them')
     .option('--i-accept-data-loss', 'skip the confirmation prompt')
     .option('--json', 'print the plan as JSON')
     .addHelpText('after', examples)
     .action(async (flags: RecoverFlags) => {
       const { recoverDirectories } = await import('../../features/recovery/index.ts')
+      const { archive } = flags
       const { plan, isDone } = await recoverDirectories(
         flags.dataDir.map(path => resolve(io.cwd, path)),
         {
@@ -57,14 +73,41 @@ export function createRecoverCommand({ io }: CommandContext): Command {
           confirm: plan => confirm(io, plan, flags),
           timeMs: () => Date.now(),
           caller: io.env['SUDO_USER'] ?? io.env['USER'] ?? 'somebody',
+          pausesActivities: flags.pauseActivities,
+          withArchive:
+            archive === undefined ? undefined : compare => readArchive(io, archive, flags, compare),
         },
       )
-      if (flags.json === true) return await writeJson(io.stdout, { recovered: isDone, ...plan })
-      await writeLine(io.stdout, isDone ? doneText(plan) : nothingText(plan))
+      const warnings = isDone ? recoveryWarnings(plan) : []
+      if (flags.json === true) return await writeJson(io.stdout, { recovered: isDone, ...plan, warnings })
+      await writeLine(io.stdout, isDone ? asCalled(io, doneText(plan)) : nothingText(plan))
     })
 }
 
-async function confirm(io: Io, plan: RecoveryPlan, flags: RecoverFlags): Promise<boolean> {
+async function readArchive<Result>(
+  io: Io,
+  location: string,
+  flags: RecoverFlags,
+  read: (store: ObjectStore, signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  const { openLocation } = await import('../archived.ts')
+  const progress = createReadProgress(io, 'recover', { isJson: flags.json })
+  return await untilStopped(io, 'nothing was changed', async signal => {
+    try {
+      progress.onPhase('comparing with the archive')
+      return await read(await openLocation(location, progress), signal)
+    } catch (error) {
+      signal.throwIfAborted()
+      throw new GlynError(
+        isGlynError(error) ? error.code : 'UNAVAILABLE',
+        `the plan cannot be compared with the archive: ${messageOf(error)}\nNothing was changed. To recover without a comparison, omit --archive.`,
+        { cause: error },
+      )
+    }
+  }).finally(progress.stop)
+}
+
+async function confirm(io: Io, plan: RecoveryProposal, flags: RecoverFlags): Promise<boolean> {
   if (flags.json !== true) await write(io.stderr, formatPlan(io, plan))
   if (flags.iAcceptDataLoss === true) return true
   const word = plan.clusterId.slice(-6)
@@ -79,11 +122,11 @@ async function confirm(io: Io, plan: RecoveryPlan, flags: RecoverFlags): Promise
   throw new GlynError(
     'INVALID_ARGUMENT',
     'nothing was changed: recover loses data, so it needs confirmation. Confirm at the prompt on a terminal, or add --i-accept-data-loss',
-    { details: plan },
+    { details: { ...plan, warnings: recoveryWarnings(plan) } },
   )
 }
 
-function formatPlan(io: Io, plan: RecoveryPlan): string {
+function formatPlan(io: Io, plan: RecoveryProposal): string {
   const paint = createPaint(io, io.stderr)
   const nameOf = (peerId: string | null): string =>
     plan.survivors.find(survivor => survivor.peerId === peerId)?.name ?? ''
@@ -121,6 +164,8 @@ function formatPlan(io: Io, plan: RecoveryPlan): string {
     emptyCount === 0
       ? ''
       : `${paint('red', `No replica is left of ${emptyCount} partitions: they lose all their events.`)}\n`,
+    describeArchive(io, plan),
+    ...recoveryWarnings(plan).map(warning => `\n${paint('red', 'WARNING:')} ${asCalled(io, warning)}\n`),
   ].join('')
 }
 
@@ -146,11 +191,14 @@ function nothingText({ olderCopies }: RecoveryPlan): string {
   return `Nothing was changed: every group has a quorum.${advice.join('')}`
 }
 
-function doneText({ groups, lost }: RecoveryPlan): string {
+function doneText({ groups, lost, pausesActivities }: RecoveryPlan): string {
   const count = groups.filter(({ action }) => action !== 'keep').length
   const removed =
     lost.length === 0
       ? ''
       : ` ${lost.map(({ name }) => name).join(', ')} cannot rejoin with the same identity.`
-  return `Recovered ${count} of ${groups.length} groups. Start the surviving nodes as usual.${removed} Queries will rebuild their read models.`
+  const paused = pausesActivities
+    ? ' Activities stay paused until you run glyn-node handlers resume <name>.'
+    : ''
+  return `Recovered ${count} of ${groups.length} groups. Start the surviving nodes as usual.${removed} Queries will rebuild their read models.${paused}`
 }

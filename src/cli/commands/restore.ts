@@ -8,6 +8,7 @@ import type { AggregateKey } from '../../core/command.ts'
 import { counted } from '../../core/counted.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-audit.ts'
+import { type OtherClusterReport, openOtherRemovals } from '../../features/archive/restore/other-removals.ts'
 import type { ArchivedPoint } from '../../features/archive/restore/read-archive.ts'
 import { planLoss } from '../../features/backup/plan-loss.ts'
 import { type RestoreSummary, restoreBackup } from '../../features/backup/restore-backup.ts'
@@ -16,6 +17,7 @@ import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
 import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { describeKeys, describeOldKeys, keyWarnings } from '../key-report.ts'
+import { describeOtherClusters, otherClusterWarnings } from '../other-clusters-report.ts'
 import { createReadProgress, type ReadProgress } from '../read-progress.ts'
 import { quoted } from '../report-failure.ts'
 import { describeDeletions, describeTime, headerWarnings, lossWarnings } from '../restore-report.ts'
@@ -52,12 +54,14 @@ interface RestoreFlags extends ArchivedFlags {
   readonly json?: boolean
   readonly keys?: string
   readonly undelete?: readonly AggregateKey[]
+  readonly erasuresFrom?: readonly string[]
   readonly skipDamaged?: boolean
 }
 
 interface Report extends RestoreSummary {
   readonly dataDir: string
   readonly keys: KeyAuditReport
+  readonly otherClusters: readonly OtherClusterReport[]
   readonly warnings: readonly string[]
   readonly startCommand: string
 }
@@ -83,6 +87,11 @@ export function createRestoreCommand({ io }: CommandContext): Command {
       '--undelete <type/id>',
       'with an archive: also restore this aggregate, which was deleted after --at; repeatable',
       (text: string, before: readonly AggregateKey[] = []) => [...before, parseAggregate(text)],
+    )
+    .option(
+      '--erasures-from <cluster>',
+      'also apply the erasures and deletions of this cluster, such as an earlier restored one; repeatable',
+      (id: string, before: readonly string[] = []) => [...new Set([...before, id])],
     )
     .option(
       '--skip-damaged',
@@ -123,12 +132,20 @@ async function restore(io: Io, file: string, flags: RestoreFlags, progress: Read
       'INVALID_ARGUMENT',
       '--skip-damaged reads the backup twice. Save it to a file, and name that file',
     )
-  const audit = new KeyAudit(flags.keys === undefined ? undefined : await openLocation(flags.keys, progress))
+  const keyLocation = flags.keys === undefined ? undefined : await openLocation(flags.keys, progress)
+  const audit = new KeyAudit(keyLocation)
   const damage = new Set<string>()
   try {
     // Check that the file is readable before creating anything.
     if (file !== '-' && openPoint === null) await access(path, constants.R_OK)
-    const summary = await untilStopped(io, 'nothing was restored', signal => {
+    const { summary, others } = await untilStopped(io, 'nothing was restored', async signal => {
+      const otherRemovals = await openOtherRemovals({
+        archive: openPoint === null ? undefined : await openLocation(file, progress),
+        keys: keyLocation,
+        named: flags.erasuresFrom ?? [],
+        signal,
+        onPhase: progress.onPhase,
+      })
       let point: ArchivedPoint | undefined
       async function* read(phase: string): AsyncGenerator<Uint8Array> {
         point ??= await openPoint?.({
@@ -142,7 +159,7 @@ async function restore(io: Io, file: string, flags: RestoreFlags, progress: Read
         progress.onPhase('finishing')
       }
       const { onProgress } = progress
-      return restoreBackup(read('restoring'), name, dataDir, {
+      const summary = await restoreBackup(read('restoring'), name, dataDir, {
         log: createStderrLog(io, { level: 'warn' }),
         signal,
         onProgress,
@@ -150,16 +167,19 @@ async function restore(io: Io, file: string, flags: RestoreFlags, progress: Read
           ? () => planLoss(read('looking for damage'), name, { signal, onProgress })
           : undefined,
         keys: audit,
+        otherRemovals,
       })
+      return { summary, others: otherRemovals.report() }
     })
     const keys = audit.report()
     const warnings = [
       ...headerWarnings(summary),
       ...lossWarnings(summary, skipsDamage ? [...damage] : []),
       ...keyWarnings(keys),
+      ...otherClusterWarnings(others),
     ]
     const startCommand = startCommandOf(summary, flags, openPoint === null ? undefined : file)
-    return { dataDir, ...summary, keys, warnings, startCommand }
+    return { dataDir, ...summary, keys, otherClusters: others.clusters, warnings, startCommand }
   } catch (error) {
     const isGap =
       hasCode(error, 'FILE_DAMAGED') && (error.details as { isGap?: true } | undefined)?.isGap === true
@@ -204,6 +224,7 @@ async function printReport(io: Io, directory: string, report: Report): Promise<v
     `token    ${token}`,
     ...describeKeys(report.keys),
     ...describeDeletions(report),
+    ...describeOtherClusters(report.otherClusters),
     ...describeOldKeys(report.keys),
     ...warnings.map(warning => `\n${paint('red', 'WARNING:')} ${warning}`),
     ...(warnings.length === 0 ? [] : ['']),

@@ -18,8 +18,8 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
   if (pausedBy === 'restore')
     return {
       id,
-      what: `${who} is paused, because the cluster was restored`,
-      todo: `if this cluster may call outside services and the old one is stopped: ${resume}`,
+      what: `${who} is paused, because the cluster was restored or recovered`,
+      todo: `if this cluster may call outside services and the old nodes are stopped, reconcile with the provider and ${resume}`,
     }
   if (waitsFor === 'level')
     return {

@@ -1,5 +1,7 @@
 // The archive: a continuous copy of the history outside of the cluster, to which nodes can also offload old events.
 export { sortObjects } from './format/archive-names.ts'
+export { readIncrementsBackward } from './format/archive-series.ts'
+export { framesOf } from './format/increment.ts'
 export { oldEventsOf } from './health/full-copy.ts'
 export type { ArchiveHealthSources } from './health/health-sources.ts'
 export {
@@ -19,6 +21,6 @@ export { openObjectStore } from './locations/open-object-store.ts'
 export { checkKeepLocal, checkNothingOffloaded, openArchive } from './node-archive.ts'
 export { createOffloadBounds, oldEventsOfNode } from './offload/offload-bounds.ts'
 export { connectOffloadedHistory, type OffloadedHistory } from './offload/offloaded-history.ts'
-export { archiveAsBackup } from './restore/read-archive.ts'
+export { archiveAsBackup, findNewestPoint } from './restore/read-archive.ts'
 export { startArchiveServices } from './start-archive.ts'
 export type { FinalCopy } from './writer/final-copy.ts'

@@ -13,7 +13,7 @@ export { backupMagic, encodeFrame, frameBytesMax, frameKinds, readFrames } from 
 export { encodeBackup } from './encode-backup.ts'
 export { type BackupHealthSources, backupsCheck } from './health-checks.ts'
 export { createNoteBackup } from './note-backup.ts'
-export { fillStore } from './restore-backup.ts'
+export { fillStore, type OtherRemovals, type RestoredHistory } from './restore-backup.ts'
 export { createRestorePoints, type RestorePoints } from './restore-points.ts'
 export { readToEnd } from './save-backup.ts'
 export { readHeads, writeBackup } from './write-backup.ts'

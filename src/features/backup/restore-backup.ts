@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { v7 as uuidv7 } from 'uuid'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { clusterSettingsRow } from '../../cluster/node-settings.ts'
+import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
@@ -43,6 +44,21 @@ export interface KeySource {
   installInto(store: Pick<KeyStore, 'join'>): Promise<void>
 }
 
+export interface RestoredHistory {
+  /** The settings of the source cluster. */
+  readonly cluster: ClusterSettings
+  /** Whether the aggregate will have events in the new cluster. False for one that the operator has undeleted, which must stay. */
+  holds(aggregate: AggregateKey): boolean
+}
+
+/** Supplies the deletions and erasures of other clusters. The archive's `openOtherRemovals` implements it. */
+export interface OtherRemovals {
+  /** Returns the aggregates that the restore must delete. */
+  findDeletions(history: RestoredHistory): Promise<readonly AggregateKey[]>
+  /** Called after `findDeletions`, when the restored keys are in the store. */
+  applyErasures(store: KeyStore, cluster: ClusterSettings): Promise<void>
+}
+
 export interface RestoreOptions {
   readonly log: Log
   readonly signal: AbortSignal
@@ -51,6 +67,7 @@ export interface RestoreOptions {
   readonly planLoss?: (() => Promise<LossPlan>) | undefined
   /** Checks the keys of encrypted events, and supplies them. */
   readonly keys?: KeySource
+  readonly otherRemovals?: OtherRemovals
 }
 
 export interface RestoreSummary extends BackupSummary {
@@ -153,6 +170,7 @@ async function fill(
     const own = { store, peerId, clusterId: uuidv7(), timeMs: Date.now() }
     const summary = await fillStore(source, name, { ...options, ...own })
     await options.keys?.installInto(opened.keys)
+    await options.otherRemovals?.applyErasures(opened.keys, summary.cluster)
     return summary
   } finally {
     await opened.close()
@@ -207,12 +225,17 @@ export async function fillStore(
           lastRemovedIndex: lastRemoved.get(location.partition) ?? 0,
         })
       }
-      const deletions = (summary.removedLater?.aggregates ?? []).flatMap(aggregate => {
+      const deletionOf = (aggregate: AggregateKey) => {
         const location = locate(aggregate)
         const payload = tombstonePayload(store, aggregate, { ...location, timeMs })
         return payload === null ? [] : [{ aggregate, partition: location.partition, payload }]
-      })
-      const deletionsIn = Map.groupBy(deletions, ({ partition }) => partition)
+      }
+      const deletions = (summary.removedLater?.aggregates ?? []).flatMap(deletionOf)
+      const others = await deletedByOthers(summary, options, aggregate => deletionOf(aggregate).length > 0)
+      const deletionsIn = Map.groupBy(
+        [...deletions, ...others.flatMap(deletionOf)],
+        ({ partition }) => partition,
+      )
       const partitions = Array.from({ length: cluster.partitions + 1 }, (_, partition) => {
         const payloads = [
           ...(deletionsIn.get(partition) ?? []).map(({ payload }) => payload),
@@ -242,6 +265,20 @@ export async function fillStore(
     }
   }
   throw new GlynError('FILE_DAMAGED', `${name}: its end is missing`)
+}
+
+/** Returns each aggregate once, and none that the source cluster's own later deletions decide on. */
+async function deletedByOthers(
+  { cluster, removedLater }: BackupSummary,
+  { otherRemovals }: Pick<RestoreOptions, 'otherRemovals'>,
+  hasEvents: (aggregate: AggregateKey) => boolean,
+): Promise<readonly AggregateKey[]> {
+  const { aggregates = [], undeleted = [] } = removedLater ?? {}
+  const decided = new Set([...aggregates, ...undeleted.map(({ aggregate }) => aggregate)].map(aggregateName))
+  const holds = (aggregate: AggregateKey): boolean =>
+    !decided.has(aggregateName(aggregate)) && hasEvents(aggregate)
+  const found = (await otherRemovals?.findDeletions({ cluster, holds })) ?? []
+  return [...new Map(found.map(aggregate => [aggregateName(aggregate), aggregate])).values()]
 }
 
 /**

@@ -6,7 +6,9 @@ import { controllerPartition } from '../../core/partition-of.ts'
 import { replicaId } from '../../core/replica-id.ts'
 import { bootstrapEntry } from '../../raft/bootstrap-entry.ts'
 import { encodeConfiguration } from '../../raft/configuration.ts'
-import { type Entry, genesisHash } from '../../raft/entry.ts'
+import { type Entry, genesisHash, isKnownHash } from '../../raft/entry.ts'
+import { majorityOf } from '../../raft/quorum.ts'
+import type { LogReader } from '../../raft/raft.ts'
 import { levelForRestores } from '../../readers/reactions/restores.ts'
 import { witnessResetSettings } from '../../replication/stale-directory.ts'
 import { hashEntry } from '../../store/hash-entry.ts'
@@ -16,7 +18,7 @@ import { verifyLog } from '../../store/verify-log.ts'
 import { chainEntries, restoredPayload } from '../backup/index.ts'
 import type { GroupPlan, RecoveryPlan, Survivor } from './recovery-plan.ts'
 
-/** The number of bytes of the controller's log that are read at a time. */
+/** The number of bytes of a log that are read at a time. */
 const pageBytesMax = 1024 * 1024
 
 /**
@@ -32,6 +34,9 @@ export async function recover(
   for (const group of written) verify(storeOf(survivors, group), group)
   const controller = written.find(({ partition }) => partition === controllerPartition)
   const mayMark = levelOfSurvivors(survivors) >= levelForRestores
+  const followers = written.flatMap(group =>
+    quorumWithoutHolder(group, survivors).map(({ store }) => ({ group, store })),
+  )
   const isFirst = ({ peerId }: Survivor): boolean => peerId === controller?.holder
   // The holder of the controller's log is written first, so that no other survivor records a recovery that never
   // happened.
@@ -41,7 +46,7 @@ export async function recover(
       .filter(({ holder }) => holder === peerId)
       .map(group => writeOf(group, { plan, survivors, store, peerId, timeMs: now.timeMs, mayMark }))
     if (controller !== undefined && !isFirst(survivor))
-      partitions.push(copyOfController(storeOf(survivors, controller), store))
+      partitions.push(copyOfLog(controllerPartition, storeOf(survivors, controller), store))
     // Queries may have received lost events from other replicas, so their read models are rebuilt.
     await store.write({
       partitions,
@@ -49,6 +54,27 @@ export async function recover(
       settings: { ...recoveredHistoryRow(plan.clusterId, now), ...witnessResetSettings(store) },
     })
   }
+  for (const { group, store } of followers) {
+    const partitions = [copyOfLog(group.partition, storeOf(survivors, group), store)]
+    await store.write({ partitions, snapshots: [], settings: {} })
+  }
+}
+
+/**
+ * Returns the other voters of a data partition if they are a quorum without the holder. They need its log, because they
+ * would otherwise elect a leader of their own if they started first.
+ */
+function quorumWithoutHolder(group: GroupPlan, survivors: readonly Survivor[]): readonly Survivor[] {
+  if (group.partition === controllerPartition) return []
+  const replica = storeOf(survivors, group)
+    .recover()
+    .find(({ partition }) => partition === group.partition)
+  const { voters = [] } = replica?.configurations.at(-1)?.configuration ?? {}
+  const others = survivors.filter(
+    ({ peerId, store: { storageId } }) =>
+      peerId !== group.holder && voters.includes(replicaId({ peerId, storageId })),
+  )
+  return others.length >= majorityOf(voters.length) ? others : []
 }
 
 /** Takes the highest level, because any copy of the controller's log may lag. */
@@ -62,33 +88,40 @@ const levelOfSurvivors = (survivors: readonly Survivor[]): number =>
   )
 
 /**
- * Copies the controller's log to another survivor, which must know at startup which nodes were removed: a lost node may
- * be alive and contact it before the holder does. Equal hashes at an index imply equal logs up to that index.
+ * Copies a log to another survivor. Each of them needs the controller's log, because it must know at startup which nodes
+ * were removed: a lost node may be alive and contact it before the holder does.
  */
-function copyOfController(from: LocalStore, to: LocalStore): PartitionWrite {
-  const find = (store: LocalStore) =>
-    store.recover().find(({ partition }) => partition === controllerPartition)
-  const [source, target] = [from.log(controllerPartition), to.log(controllerPartition)]
+function copyOfLog(partition: number, from: LocalStore, to: LocalStore): PartitionWrite {
+  const find = (store: LocalStore) => store.recover().find(found => found.partition === partition)
+  const [source, target] = [from.log(partition), to.log(partition)]
   const { hardState, lastIndex } = find(from) ?? {
     hardState: { term: 0, vote: null, commit: 0 },
     lastIndex: 0,
   }
   const targetLast = find(to)?.lastIndex ?? 0
   let same = Math.min(lastIndex, targetLast)
-  while (same > 0 && !isSameHash(source.hash(same), target.hash(same))) same -= 1
+  while (same > 0 && !isSameAt(same, source, target)) same -= 1
   const entries: Entry[] = []
   while (same + entries.length < lastIndex) {
     const page = source.entries(same + entries.length + 1, lastIndex, pageBytesMax)
     if (page.length === 0)
-      throw new GlynError('STORE_CORRUPT', `store ${from.location}: the controller's log cannot be read`)
+      throw new GlynError(
+        'STORE_CORRUPT',
+        `store ${from.location}: the log of partition ${partition} cannot be read`,
+      )
     entries.push(...page)
   }
   const truncateFrom = targetLast > same ? same + 1 : null
-  return { partition: controllerPartition, hardState: { ...hardState, vote: null }, truncateFrom, entries }
+  return { partition, hardState: { ...hardState, vote: null }, truncateFrom, entries }
 }
 
-const isSameHash = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>
-  a !== undefined && b !== undefined && a.every((byte, offset) => byte === b[offset])
+/** Equal hashes at an index imply equal logs up to that index. So do equal terms, where removed entries have no hash. */
+function isSameAt(index: number, a: LogReader, b: LogReader): boolean {
+  const [one, other] = [a.hash(index), b.hash(index)]
+  if (one === undefined || other === undefined || !isKnownHash(one) || !isKnownHash(other))
+    return a.term(index) === b.term(index)
+  return Buffer.compare(one, other) === 0
+}
 
 function storeOf(survivors: readonly Survivor[], { holder, partition }: GroupPlan): LocalStore {
   const survivor = survivors.find(({ peerId }) => peerId === holder)
@@ -126,22 +159,23 @@ function writeOf(
   const { partition, nextTerm: term, lastIndex } = group
   const { store, peerId } = context
   const configuration = { voters: [replicaId({ peerId, storageId: store.storageId })], learners: [] }
-  if (group.action === 'begin-anew') {
-    const entry = bootstrapEntry({ configuration, hashEntry })
-    return { partition, hardState: { term, vote: null, commit: 1 }, truncateFrom: null, entries: [entry] }
-  }
+  const isFromBackup = context.plan.pausesActivities || undefined
   const commands =
     partition === controllerPartition
       ? recoveryCommands(group, context)
       : context.mayMark
-        ? [restoredPayload(store, partition, { lastIndex, timeMs: context.timeMs })]
+        ? [restoredPayload(store, partition, { lastIndex, timeMs: context.timeMs, isFromBackup })]
         : []
+  const drafts = commands.map(payload => ({ term, kind: 'command' as const, payload }))
+  if (group.action === 'begin-anew') {
+    // An empty partition needs the marker too, because its new events get the ids of the lost ones.
+    const first = bootstrapEntry({ configuration, hashEntry })
+    const entries = [first, ...chainEntries(first, drafts)]
+    return { partition, hardState: { term, vote: null, commit: entries.length }, truncateFrom: null, entries }
+  }
   const entries = chainEntries(
     { index: lastIndex, hash: store.log(partition).hash(lastIndex) ?? genesisHash },
-    [
-      { term, kind: 'config', payload: encodeConfiguration(configuration) },
-      ...commands.map(payload => ({ term, kind: 'command' as const, payload })),
-    ],
+    [{ term, kind: 'config', payload: encodeConfiguration(configuration) }, ...drafts],
   )
   // Everything in this replica's log becomes committed history.
   const commit = lastIndex + entries.length

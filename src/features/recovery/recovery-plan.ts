@@ -29,7 +29,8 @@ export interface GroupPlan {
    * What to do with the group.
    * - `keep`: its quorum survived.
    * - `recover`: one replica continues as the only voter. If any group needs recovery, this also applies to the
-   *   controller when nodes are lost or the global order is in use, and to all groups when a data directory is stale.
+   *   controller when nodes are lost or the global order is in use, and to all groups when a data directory is stale
+   *   or activities are to be paused.
    * - `begin-anew`: no replica survived.
    */
   readonly action: 'keep' | 'recover' | 'begin-anew'
@@ -59,6 +60,8 @@ export interface RecoveryPlan {
   readonly lost: readonly { readonly peerId: string; readonly name: string }[]
   /** The plans of all groups, starting with the controller. */
   readonly groups: readonly GroupPlan[]
+  /** Whether activities start paused, on all partitions. */
+  readonly pausesActivities: boolean
 }
 
 interface Replica {
@@ -71,7 +74,10 @@ interface Replica {
  * Throws INVALID_ARGUMENT for a directory that belongs to no cluster or is listed twice, CLUSTER_MISMATCH for
  * directories of different clusters, MEMBER_REMOVED for that of a removed member, and STORE_CORRUPT.
  */
-export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
+export function planRecovery(
+  survivors: readonly Survivor[],
+  { pausesActivities = false }: { readonly pausesActivities?: boolean | undefined } = {},
+): RecoveryPlan {
   const { clusterId, partitions } = checkedCluster(survivors)
   const replicas = survivors.flatMap(survivor =>
     survivor.store.recover().map(recovered => {
@@ -91,21 +97,22 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   const named = ({ peerId, path }: Survivor) => ({ peerId, name: nameOf(state, peerId), path })
   const isControllerWritten = lost.length > 0 || state.settings?.cuts !== undefined
   const isRecoveredToo = ({ partition }: GroupPlan): boolean =>
-    olderCopies.length > 0 || (isControllerWritten && partition === controllerPartition)
+    pausesActivities || olderCopies.length > 0 || (isControllerWritten && partition === controllerPartition)
   return {
     clusterId,
     survivors: survivors.map(named),
     olderCopies: olderCopies.map(named),
     lost,
     groups: extendRecovery(groups, replicas, isRecoveredToo),
+    pausesActivities,
   }
 }
 
 /**
  * Extends a recovery to groups that still have a quorum. The controller is included because lost nodes must be removed
  * before any node starts, and because the global order must restart if its barriers may refer to lost entries. Stale
- * data directories are accepted again after a recovery, so they must not remain voters in any group. A group with a
- * quorum loses nothing, because its most advanced replica has every committed entry.
+ * data directories are accepted again after a recovery, so they must not remain voters in any group. A pause of
+ * activities is an entry in each partition's log. A group with a quorum loses nothing, because its most advanced replica has every committed entry.
  */
 function extendRecovery(
   groups: readonly GroupPlan[],

@@ -2,7 +2,9 @@
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import { GlynError } from '../../../src/core/errors.ts'
+import { eventSource } from '../../../src/features/queries/index.ts'
 import { planRecovery, recover } from '../../../src/features/recovery/index.ts'
+import { createMemoryKeyStore } from '../../../src/store/memory/memory-key-store.ts'
 import { counter } from '../../support/counter.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 import { customer, locations, note, withKeyCopy } from '../archive/customers.ts'
@@ -85,8 +87,14 @@ t.test('while the copy is unreachable, only encrypted data waits, also on a node
       await t.rejects(each.subscribe({ from: 'start', until: 'now' })[Symbol.asyncIterator]().next(), waits)
     }
     await t.rejects(note(node, 'eve'), waits, 'a subject without keys may be forgotten, too')
-    t.match(await node.execute(counter, 'c-1', { type: 'Add', data: { by: 1 } }), { status: 'accepted' })
-    t.match(await give(node, 'm-2', 'two@example.com'), { status: 'accepted' }, 'unique values do not wait')
+    t.match(await node.execute(counter, 'c-1', { type: 'Add', data: { by: 1 } }), { type: 'accepted' })
+    t.match(await give(node, 'm-2', 'two@example.com'), { type: 'accepted' }, 'unique values do not wait')
+    const { localLog } = eventSource(world.partsOf('c'), '/data/glyn.db')
+    t.equal(
+      localLog?.readableThrough(1),
+      0,
+      'the thread of a query must not read the log and the keys itself',
+    )
     t.ok((await lostChecks(node)).includes('erasures-applied'))
     t.match((await node.status()).problems.join(), /encrypted data waits .* the bucket is down/)
 
@@ -96,6 +104,7 @@ t.test('while the copy is unreachable, only encrypted data waits, also on a node
       t.notMatch(await read(each, 'ann'), 'secret')
       t.match(await read(each, 'bob'), 'secret of bob')
     }
+    t.ok((localLog?.readableThrough(1) ?? 0) > 0)
     t.notOk((await lostChecks(node)).includes('erasures-applied'))
   }),
 )
@@ -134,6 +143,15 @@ for (const [what, reason] of [
       t.same(bucket.names(), before, 'the writer leaves the location alone')
     }),
   )
+
+t.test('a key that only the copy has is taken from there', t =>
+  onVirtualTime(t, async world => {
+    await (await startThree(world, options)).archive.sync()
+    await recoverOnly(world, 'c')
+    world.setDisk('c', { ...world.diskOf('c'), keys: createMemoryKeyStore() })
+    t.match(await read(await world.start('c', options), 'bob'), 'secret of bob')
+  }),
+)
 
 t.test('a cluster that had no key copy waits for none', async t => {
   const { keysTo: _, ...without } = options

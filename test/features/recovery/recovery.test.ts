@@ -288,7 +288,7 @@ t.test('a partition with a term but no entries starts again after that term', t 
     await recover(plan, survivors, { timeMs: 0 })
     t.match(
       store.recover().find(({ partition }) => partition === 1),
-      { lastIndex: 1, hardState: { term: 6, vote: null, commit: 1 } },
+      { lastIndex: 2, hardState: { term: 6, vote: null, commit: 2 } },
     )
   }),
 )

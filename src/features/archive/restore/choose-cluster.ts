@@ -67,7 +67,8 @@ async function firstPoint(archive: ArchiveReader): Promise<Increment | null> {
   return null
 }
 
-async function lastPoint(archive: ArchiveReader): Promise<Increment | null> {
+/** The newest restore point that can be read. */
+export async function lastPoint(archive: ArchiveReader): Promise<Increment | null> {
   for (const series of archive.series().toReversed())
     for await (const { increment } of readIncrementsBackward(archive, {
       series,

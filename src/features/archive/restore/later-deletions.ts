@@ -175,5 +175,5 @@ const rewrittenMsThrough = (archive: ArchiveReader, ref: IncrementRef): number =
 const typeBytes = Buffer.from(removedEventType)
 
 /** Searching the bytes is cheaper than decoding every record. */
-const mentionsRemoval = ({ payload }: Entry): boolean =>
+export const mentionsRemoval = ({ payload }: Entry): boolean =>
   Buffer.from(payload.buffer, payload.byteOffset, payload.length).includes(typeBytes)

@@ -89,6 +89,16 @@ export async function openArchivedPoint(store: ObjectStore, moment: ArchiveMomen
     )
 }
 
+/** Finds the restore point that `restore` would choose without `--at`. Throws as {@link archiveAsBackup} does. */
+export async function findNewestPoint(
+  store: ObjectStore,
+  { cluster, signal }: { readonly cluster: string; readonly signal: AbortSignal },
+): Promise<{ readonly archive: ArchiveReader; readonly ref: IncrementRef; readonly increment: Increment }> {
+  const archive = await readArchive(store, await chooseCluster(store, { cluster, signal }), signal)
+  const found = await findPoint(archive, null, { location: store.location, only: null, skipsDamage: false })
+  return { archive, ...found }
+}
+
 /** Finds the newest series that had started by `atMs`, and its last restore point at or before that time. */
 async function findPoint(
   archive: ArchiveReader,
