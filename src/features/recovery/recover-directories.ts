@@ -1,7 +1,6 @@
 // Opens the data directories of stopped nodes, plans a recovery, and applies it after confirmation.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { readSeenArchive } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { type DataDirectory, openDataDirectory } from '../../platform/data-directory.ts'
@@ -18,8 +17,6 @@ type WithArchive = (
 export interface RecoveryProposal extends RecoveryPlan {
   /** Null if no archive was named, or nothing needs recovery. */
   readonly archive: ArchiveComparison | null
-  /** The archive that a survivor last ran with, or null. */
-  readonly knownArchive: string | null
 }
 
 /**
@@ -62,8 +59,7 @@ export async function recoverDirectories(
           compareWithArchive(planned, survivors, { store, signal }),
         )
       : undefined
-    const [knownArchive = null] = survivors.flatMap(({ store }) => readSeenArchive(store) ?? [])
-    const plan = { ...planned, archive: archive ?? null, knownArchive }
+    const plan = { ...planned, archive: archive ?? null }
     if (!isNeeded || !(await options.confirm(plan))) return { plan, isDone: false }
     await recover(plan, survivors, { timeMs: options.timeMs(), caller: options.caller })
     return { plan, isDone: true }

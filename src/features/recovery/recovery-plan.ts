@@ -7,7 +7,7 @@
 // because it has forgotten votes and entries.
 import { type ClusterNode, type ClusterState, replicaIdOfNode } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
-import { readClusterSettings } from '../../cluster/node-settings.ts'
+import { readClusterSettings, readSeenArchive } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { peerIdOf, replicaId } from '../../core/replica-id.ts'
@@ -62,6 +62,8 @@ export interface RecoveryPlan {
   readonly groups: readonly GroupPlan[]
   /** Whether activities start paused, on all partitions. */
   readonly pausesActivities: boolean
+  /** The location of the cluster's archive, or null if the survivors know of none. */
+  readonly knownArchive: string | null
 }
 
 interface Replica {
@@ -95,6 +97,8 @@ export function planRecovery(
   const groups = planGroups(state, partitions, { replicas, survivors, olderCopies })
   checkMembers(state, survivors)
   const named = ({ peerId, path }: Survivor) => ({ peerId, name: nameOf(state, peerId), path })
+  const [seenArchive = null] = survivors.flatMap(({ store }) => readSeenArchive(store) ?? [])
+  const { archive: knownArchive = seenArchive } = state.locations
   const isControllerWritten = lost.length > 0 || state.settings?.cuts !== undefined
   const isRecoveredToo = ({ partition }: GroupPlan): boolean =>
     pausesActivities || olderCopies.length > 0 || (isControllerWritten && partition === controllerPartition)
@@ -105,6 +109,7 @@ export function planRecovery(
     lost,
     groups: extendRecovery(groups, replicas, isRecoveredToo),
     pausesActivities,
+    knownArchive,
   }
 }
 

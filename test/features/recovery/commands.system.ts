@@ -38,6 +38,7 @@ async function start(name: string, options: object = { archive, keysTo }) {
 
 t.test('a survivor has missed a forget, and the key location is not mounted', async t => {
   const first = await start('a')
+  await eventually(async () => (await first.status()).archive?.restorePoint != null, 'the archive has begun')
   const joining = { archive, keysTo, bootstrap: first.addresses() }
   const [second, third] = await Promise.all([start('b', joining), start('c', joining)])
   const isReplicated = async () =>
