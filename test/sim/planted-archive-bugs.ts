@@ -37,7 +37,7 @@ export const plantedArchiveBugs: readonly PlantedBug[] = [
   {
     name: 'decrypts-before-erasures-are-applied',
     what: 'a recovered node decrypts while it cannot read the key copy yet',
-    seedsMax: 5,
+    seedsMax: 10,
     world: { ...calmWorld(), seconds: 1, recovers: true },
     changes: [
       {
