@@ -7,7 +7,7 @@
 // because it has forgotten votes and entries.
 import { type ClusterNode, type ClusterState, replicaIdOfNode } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
-import { readClusterSettings, readCommitted } from '../../cluster/node-settings.ts'
+import { readClusterSettings, readCommitted, readSeenArchive } from '../../cluster/node-settings.ts'
 import { GlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { peerIdOf, replicaId } from '../../core/replica-id.ts'
@@ -29,7 +29,7 @@ export interface GroupPlan {
    * What to do with the group.
    * - `keep`: its quorum survived.
    * - `recover`: one replica continues as the only voter. If any group needs recovery, this also applies to the
-   *   controller, and to all groups when a data directory is stale.
+   *   controller, and to all groups when a data directory is stale or activities are to be paused.
    * - `begin-anew`: no replica survived.
    */
   readonly action: 'keep' | 'recover' | 'begin-anew'
@@ -64,6 +64,10 @@ export interface RecoveryPlan {
   readonly lost: readonly { readonly peerId: string; readonly name: string }[]
   /** The plans of all groups, starting with the controller. */
   readonly groups: readonly GroupPlan[]
+  /** Whether activities start paused, on all partitions. */
+  readonly pausesActivities: boolean
+  /** The location of the cluster's archive, or null if the survivors know of none. */
+  readonly knownArchive: string | null
 }
 
 interface Replica {
@@ -76,7 +80,10 @@ interface Replica {
  * Throws INVALID_ARGUMENT for a directory that belongs to no cluster or is listed twice, CLUSTER_MISMATCH for
  * directories of different clusters, MEMBER_REMOVED for that of a removed member, and STORE_CORRUPT.
  */
-export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
+export function planRecovery(
+  survivors: readonly Survivor[],
+  { pausesActivities = false }: { readonly pausesActivities?: boolean | undefined } = {},
+): RecoveryPlan {
   const { clusterId, partitions } = checkedCluster(survivors)
   const replicas = survivors.flatMap(survivor =>
     survivor.store.recover().map(recovered => {
@@ -94,22 +101,27 @@ export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
   const groups = planGroups(state, partitions, { replicas, survivors, olderCopies })
   checkMembers(state, survivors)
   const named = ({ peerId, path }: Survivor) => ({ peerId, name: nameOf(state, peerId), path })
+  const [seenArchive = null] = survivors.flatMap(({ store }) => readSeenArchive(store) ?? [])
+  const { archive: knownArchive = seenArchive } = state.locations
   const isRecoveredToo = ({ partition }: GroupPlan): boolean =>
-    olderCopies.length > 0 || partition === controllerPartition
+    pausesActivities || olderCopies.length > 0 || partition === controllerPartition
   return {
     clusterId,
     survivors: survivors.map(named),
     olderCopies: olderCopies.map(named),
     lost,
     groups: extendRecovery(groups, replicas, isRecoveredToo),
+    pausesActivities,
+    knownArchive,
   }
 }
 
 /**
  * Extends a recovery to groups that still have a quorum. The controller is included because it records the fork of the
- * history, the removal of the lost nodes and the restart of the global order before any node starts. Stale
- * data directories are accepted again after a recovery, so they must not remain voters in any group. A group with a
- * quorum loses nothing, because its most advanced replica has every committed entry.
+ * history, the removal of the lost nodes and the restart of the global order before any node starts. Stale data
+ * directories are accepted again after a recovery, so they must not remain voters in any group. A pause of activities is
+ * an entry in each partition's log. A group with a quorum loses nothing, because its most advanced replica has every
+ * committed entry.
  */
 function extendRecovery(
   groups: readonly GroupPlan[],
