@@ -93,6 +93,25 @@ t.test('the tables of a PostgreSQL store', async t => {
     },
   )
 
+  await t.test('a reserved word works as the name of a schema', async t => {
+    for (const schema of ['order', 'user', 'default', 'left']) {
+      const store = postgresStore({ connectionString, schema })
+      const migrated = createPostgresStore({ connectionString, schema }, next)
+      t.teardown(() => Promise.all([store.close(), migrated.close()]))
+      await store.open(binding)
+      const append = deposit('a', 0, 'c')
+      const { aggregate, partition } = append
+      t.match(await store.append([append, append]), [{ type: 'appended' }, { type: 'duplicate' }], schema)
+      await store.writeSnapshots([{ aggregate, sequence: 1, state: '{}', definition: 'v1', timeMs: 1 }])
+      await migrated.open(binding)
+      t.equal(await migrated.cluster('one'), 'one')
+      t.match(await migrated.latestSnapshot(aggregate), { sequence: 1 })
+      t.match(await migrated.readLog(partition, { afterIndex: 0, limit: 1 }), [{ sequence: 1 }])
+      t.match(await migrated.aggregates({ limit: 1 }), [aggregate])
+      t.same(await migrated.heads(), new Map([[partition, 1]]))
+    }
+  })
+
   await t.test('people can read it with psql', async t => {
     t.equal(
       server.sql(

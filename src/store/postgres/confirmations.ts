@@ -5,6 +5,8 @@
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { realTimers, withHardDeadline } from '../../time/waiting.ts'
 import type { Connections } from './connections.ts'
+import { durableCommitSettings } from './durable-commit.ts'
+import { toUnknownOutcome } from './postgres-errors.ts'
 
 /** A commit that takes longer is assumed to be waiting for a standby that is down. */
 const confirmMsMax = 5000
@@ -17,7 +19,10 @@ export interface Confirmations {
    * the database does not confirm in time. Concurrent callers share one commit and one connection.
    */
   confirm(): Promise<void>
-  /** Tracks an append. A slow one may have had its wait cancelled, so it resolves only after a confirmation. */
+  /**
+   * Tracks an append. A slow one resolves only after a confirmation, because its wait may have been cancelled behind a
+   * proxy that drops the server's warning.
+   */
   watch<T>(append: Promise<T>): Promise<T>
   /**
    * Returns true if an append is slow or the last one failed. Successful reads then do not prove that the database
@@ -87,7 +92,10 @@ export function createConfirmations(connections: Connections): Confirmations {
       begun.add(one)
       try {
         const result = await append
-        if (isSlow(one)) await confirm()
+        if (isSlow(one))
+          await confirm().catch((error: unknown) => {
+            throw toUnknownOutcome(error, location)
+          })
         hasFailed = false
         return result
       } catch (error) {
@@ -105,12 +113,12 @@ export function createConfirmations(connections: Connections): Confirmations {
 }
 
 /**
- * Writes a few bytes to the WAL without changing a table. It sets `synchronous_commit` because a pooled session may
+ * Writes a few bytes to the WAL without changing a table. It makes its commit durable, because a pooled session may
  * have another client's settings.
  */
 const confirmText = `
 select pg_logical_emit_message(true, 'glyn-node', ''),
-  case when current_setting('synchronous_commit', true) = 'off' then set_config('synchronous_commit', 'on', true) end`
+  ${durableCommitSettings('transaction')}`
 
 const unconfirmed = (location: string): GlynError =>
   new GlynError(

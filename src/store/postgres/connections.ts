@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import type { PoolClient } from 'pg'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import { backoffMs, pause, realTimers, repeat } from '../../time/waiting.ts'
+import { cancelledWaitError, durableCommitSettings, isCancelledWait, type Notice } from './durable-commit.ts'
 import {
   destroyConnection,
   idleInTransactionMs,
@@ -14,10 +15,12 @@ import {
 import {
   isForeignName,
   isReadOnly,
+  isRefusal,
   isSerializationFailure,
   leavesConnectionGood,
   standbyError,
   toStoreError,
+  toUnknownOutcome,
 } from './postgres-errors.ts'
 import type { PostgresSettings } from './postgres-options.ts'
 
@@ -25,7 +28,8 @@ import type { PostgresSettings } from './postgres-options.ts'
 export interface Session {
   /**
    * A statement that must not run on a standby selects `pg_is_in_recovery()` as `isStandby`, because a pooler may route
-   * it to another server than the handshake. A result from a standby counts as an outage.
+   * it to another server than the handshake. A result from a standby counts as an outage, and so does a commit whose
+   * wait for the standbys was cancelled.
    */
   query<Row>(text: string, values?: readonly unknown[]): Promise<readonly Row[]>
   /** Runs `action` in a read-committed transaction. */
@@ -134,16 +138,23 @@ export function createConnections(settings: PostgresSettings): Connections {
         retireGeneration(made)
         destroyConnection(client)
       })
+      let isUnconfirmed = false
+      const onNotice = (notice: Notice): void => {
+        isUnconfirmed ||= isCancelledWait(notice)
+      }
+      client.on('notice', onNotice)
       try {
         const { rows } = await client.query({ ...nameOf(text, values), text, values: [...values] })
+        if (isUnconfirmed) throw cancelledWaitError(location)
         if (settings.needsPrimary && rows[0]?.isStandby === true) throw standbyError(location)
         return rows as Row[]
       } catch (error) {
         // The server is read-only by configuration, not by demotion, so another connection would not help.
         if (isReadOnly(error) && serverInfo?.isReadOnly === true) throw toStoreError(error, location)
-        isGood &&= leavesConnectionGood(error)
-        throw error
+        isGood &&= isUnconfirmed || leavesConnectionGood(error)
+        throw isRefusal(error) ? error : toUnknownOutcome(error, location)
       } finally {
+        client.off('notice', onNotice)
         isWaiting = false
         stopProbing()
       }
@@ -255,4 +266,4 @@ const transactionSettings = `
 select set_config('statement_timeout', $1, true),
   set_config('idle_in_transaction_session_timeout', '${idleInTransactionMs}', true),
   set_config('enable_seqscan', 'off', true),
-  case when current_setting('synchronous_commit', true) = 'off' then set_config('synchronous_commit', 'on', true) end`
+  ${durableCommitSettings('transaction')}`

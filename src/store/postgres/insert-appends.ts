@@ -1,6 +1,7 @@
 // The single insert statement. It writes many appends to many partitions atomically, in one round trip.
 import type { Append } from '../shared-store.ts'
 import type { Session } from './connections.ts'
+import { durableCommitSettings } from './durable-commit.ts'
 
 /**
  * Resolves with the index of each append. Resolves with null if an append's expected last event neither exists nor
@@ -73,7 +74,7 @@ export async function insertAppends(
   return appends.map(({ partition }, at) => (baseOf.get(partition) ?? 0) + (steps[at] ?? 0))
 }
 
-/** The statement sets `synchronous_commit` because a pooled session may have another client's settings. */
+/** The statement makes its commit durable, because a pooled session may have another client's settings. */
 const statementOf = (schema: string): string => `
 with
 wanted as (
@@ -111,5 +112,5 @@ added as (
   join grown g on g.partition = n.partition
 )
 select partition, base,
-  case when current_setting('synchronous_commit', true) = 'off' then set_config('synchronous_commit', 'on', true) end
+  ${durableCommitSettings('transaction')}
 from grown`

@@ -1,10 +1,12 @@
 // Opens connections to the primary only. Several hosts are probed in parallel, each with its own deadline, and the
 // first primary wins, so a host that is down causes no delay.
 import type { ClientBase, ClientConfig, Pool, PoolClient } from 'pg'
-import { GlynError, hasCode } from '../../core/errors.ts'
-import { codeOf, standbyError, toStoreError } from './postgres-errors.ts'
+import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
+import { durableCommitSettings } from './durable-commit.ts'
+import { codeOf, isRefusal, standbyError, toStoreError, toUnknownOutcome } from './postgres-errors.ts'
 import type { PostgresHost } from './postgres-hosts.ts'
 import type { PostgresSettings } from './postgres-options.ts'
+import { connectionConfig } from './tls-settings.ts'
 
 /** Information about the server behind a connection. */
 export interface ServerInfo {
@@ -46,10 +48,18 @@ const closeTimeoutMs = 1000
 export async function openPool(settings: PostgresSettings): Promise<ServerPool> {
   const { hosts, needsPrimary, location, poolSize, connectTimeoutMs, statementTimeoutMs } = settings
   const { Client, Pool, types } = await import('pg')
+  const warnings = new Set<string>()
+  const warn = (message: string): void => {
+    if (!warnings.has(message)) process.emitWarning(message)
+    warnings.add(message)
+  }
+  const configOf = (connectionString: string): ClientConfig =>
+    connectionConfig(connectionString, { Client, location, warn })
   for (const { connectionString } of hosts) {
     try {
-      new Client({ connectionString })
+      configOf(connectionString)
     } catch (error) {
+      if (isGlynError(error)) throw error
       // The error may contain the connection string with its password, so report only the code.
       const code = codeOf(error) || 'it cannot be read'
       throw new GlynError(
@@ -80,12 +90,12 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     } catch (error) {
       // A graceful close could wait indefinitely.
       destroyConnection(client)
-      throw error
+      throw isRefusal(error) ? error : toUnknownOutcome(error, location)
     }
   }
 
   async function probe({ connectionString }: Pick<PostgresHost, 'connectionString'>): Promise<ServerInfo> {
-    const client = new Client({ connectionString, connectionTimeoutMillis: hostMs })
+    const client = new Client({ ...configOf(connectionString), connectionTimeoutMillis: hostMs })
     // Errors also reject the pending call, which reports them.
     client.on('error', () => {})
     try {
@@ -100,7 +110,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     // The pool connects on demand, so each new client must use the current primary.
     Client: class extends Client {
       constructor(config?: ClientConfig) {
-        super({ ...config, connectionString: primary })
+        super({ ...config, ...configOf(primary) })
       }
     },
     application_name: 'glyn-node',
@@ -184,7 +194,7 @@ function noPrimary(location: string, failures: ReadonlyMap<PostgresHost, Error>)
 }
 
 /**
- * `synchronous_commit` makes an acknowledged append durable regardless of the database's default. `enable_seqscan` is
+ * An acknowledged append is durable regardless of the database's `synchronous_commit`. `enable_seqscan` is
  * off because every statement has an index, and a plan made for a small table must not scan it once it is large. A
  * pooler is recognized by its different process id. Behind one, no session setting is changed, because other clients
  * get the session next.
@@ -197,5 +207,5 @@ select pg_is_in_recovery() as "isStandby",
   case when pg_backend_pid() = $3::integer then
     set_config('statement_timeout', $1::text, false) || set_config('idle_in_transaction_session_timeout', $2::text, false) ||
     set_config('enable_seqscan', 'off', false) ||
-    case when current_setting('synchronous_commit', true) = 'off' then set_config('synchronous_commit', 'on', false) end
+    ${durableCommitSettings('session')}
   end as "settings"`

@@ -23,10 +23,35 @@ export const isForeignName = (error: unknown): boolean => ['26000', '42P05'].inc
 /** An append that a constraint refused. */
 export const isUniqueViolation = (error: unknown): boolean => codeOf(error) === '23505'
 
-/** Returns true if the server only refused one statement and the connection is still usable. */
-export function leavesConnectionGood(error: unknown): boolean {
+/**
+ * Returns true if the server has refused a statement and rolled it back. After any other failure of a statement, it may
+ * have been committed: the session or the server has ended, the network has failed, or a pooler has answered in place of
+ * the server. Poolers use the generic codes 58000 and XX000 for a backend that they have lost.
+ */
+export function isRefusal(error: unknown): boolean {
+  const { severity } = Object(error) as { readonly severity?: unknown }
   const code = codeOf(error)
-  return /^[0-9A-Z]{5}$/.test(code) && !/^(08|57P|25P0[34]|25006)/.test(code)
+  if (typeof severity !== 'string' || code === '' || ['FATAL', 'PANIC'].includes(severity)) return false
+  if (/^(08|57P|25P0[34]|40003|58000|XX000)/.test(code)) return false
+  // The severity is in the server's language, and these classes can end the server during a commit.
+  return severity === 'ERROR' || !/^(53|58|XX)/.test(code)
+}
+
+/** Returns true if the server only refused one statement and the connection is still usable. */
+export const leavesConnectionGood = (error: unknown): boolean => isRefusal(error) && !isReadOnly(error)
+
+/**
+ * Converts the failure of a call that may have written something. The result is always retryable, because only a retry
+ * with the same command id reveals the outcome.
+ */
+export function toUnknownOutcome(error: unknown, location: string): Error {
+  const known = toStoreError(error, location)
+  if (!isGlynError(known) || known.retryable) return known
+  const { message, cause, details } = known
+  return new GlynError('UNAVAILABLE', `${message}; an append in progress may have been written`, {
+    cause,
+    details,
+  })
 }
 
 /** The error for a server that turns out to be a standby. */
@@ -107,7 +132,12 @@ const explanations: readonly Explanation[] = [
   [
     /^(DEPTH_ZERO_SELF_SIGNED_CERT|SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_|ERR_TLS_|CERT_|HOSTNAME_MISMATCH)/,
     'INVALID_CONFIGURATION',
-    'its certificate is not trusted; specify the certificate authority with sslrootcert=<file> in the connection string',
+    'its certificate is not trusted; specify the certificate authority with sslrootcert=<file> in the connection string, or with PGSSLROOTCERT',
+  ],
+  [
+    /^ERR_SSL_.*ALERT_(UNKNOWN_CA|.*CERTIFICATE)/,
+    'INVALID_CONFIGURATION',
+    'it does not accept the client certificate; check sslcert and sslkey in the connection string, or PGSSLCERT and PGSSLKEY',
   ],
   [
     /^(SASL|password must be)|client password must be a string/,

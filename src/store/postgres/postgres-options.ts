@@ -36,8 +36,11 @@ export interface PostgresSettings {
 
 const defaultSchema = 'glyn'
 
-/** Names that need no quotes, so that people can write `select * from glyn.events` in psql. */
+/** Apart from reserved words, these names need no quotes, so people can write `select * from glyn.events` in psql. */
 const schemaName = /^[a-z_][a-z0-9_]{0,62}$/
+
+/** Returns a validated schema name as an SQL identifier. The name may be a reserved word, such as `order` or `user`. */
+export const quoteSchema = (name: string): string => `"${name}"`
 
 /** Throws INVALID_CONFIGURATION. The message never contains the password. */
 export function checkPostgresOptions(options: PostgresOptions): PostgresSettings {

@@ -3,10 +3,12 @@ import { GlynError } from '../../core/errors.ts'
 import type { StoreBinding } from '../shared-store.ts'
 import type { Connections, Session } from './connections.ts'
 import { codeOf, isSerializationFailure } from './postgres-errors.ts'
+import { quoteSchema } from './postgres-options.ts'
 
 export interface PostgresMigration {
   /** The format after this migration, stored in `store.format`. Versions ascend from 1. */
   readonly version: number
+  /** `schema` is a quoted identifier. */
   readonly statements: (schema: string) => readonly string[]
 }
 
@@ -78,17 +80,18 @@ const racesMax = 20
 export async function openSchema(
   connections: Connections,
   options: {
-    readonly schema: string
+    readonly schemaName: string
     readonly binding: StoreBinding
     readonly migrations: readonly PostgresMigration[]
   },
 ): Promise<void> {
   const { location } = connections
-  const { schema, binding, migrations } = options
+  const { schemaName, binding, migrations } = options
+  const schema = quoteSchema(schemaName)
   const newest = migrations.at(-1)?.version ?? 0
   for (let race = 1; ; race += 1) {
     const found = await connections
-      .run(session => findStore(session, schema), { isRepeatable: true })
+      .run(session => findStore(session, schemaName), { isRepeatable: true })
       .catch(error => {
         // A table with this name exists but has other columns.
         throw error instanceof GlynError && codeOf(error.cause) === '42703' ? occupied(error) : error
@@ -105,12 +108,14 @@ export async function openSchema(
         if (isRace && found === null) throw occupied(error)
         throw error
       }
-      if (found === null && race > 3 && (await hasTables(connections, schema))) throw occupied(error)
+      if (found === null && race > 3 && (await hasTables(connections, schemaName))) throw occupied(error)
     }
   }
 
   async function create(session: Session): Promise<void> {
-    const [known] = await session.query('select 1 as known from pg_namespace where nspname = $1', [schema])
+    const [known] = await session.query('select 1 as known from pg_namespace where nspname = $1', [
+      schemaName,
+    ])
     // A user who may use the schema does not need the privilege to create one.
     if (known === undefined) await session.query(`create schema ${schema}`)
     for (const step of migrations) {
@@ -158,17 +163,17 @@ export async function openSchema(
   function occupied(error: unknown): GlynError {
     return new GlynError(
       'STORE_FORMAT',
-      `store ${location}: the schema ${schema} has tables of another program, or from an interrupted setup; use an empty schema`,
+      `store ${location}: the schema ${schemaName} has tables of another program, or from an interrupted setup; use an empty schema`,
       { cause: error },
     )
   }
 }
 
-async function findStore(session: Session, schema: string): Promise<Found | null> {
+async function findStore(session: Session, schemaName: string): Promise<Found | null> {
   const [environment] = await session.query<{ encoding: string; known: boolean }>(
     `select current_setting('server_encoding') as encoding,
        exists (select 1 from pg_tables where schemaname = $1 and tablename = 'store') as known`,
-    [schema],
+    [schemaName],
   )
   if (environment !== undefined && !/^utf-?8$/i.test(environment.encoding)) {
     throw new GlynError(
@@ -178,7 +183,7 @@ async function findStore(session: Session, schema: string): Promise<Found | null
   }
   if (environment?.known !== true) return null
   const [found] = await session.query<Found>(
-    `select format, scope, partitions from ${schema}.store where id = 1`,
+    `select format, scope, partitions from ${quoteSchema(schemaName)}.store where id = 1`,
   )
   return found ?? null
 }
@@ -192,12 +197,12 @@ function isRaceOf(error: unknown): boolean {
   )
 }
 
-async function hasTables(connections: Connections, schema: string): Promise<boolean> {
+async function hasTables(connections: Connections, schemaName: string): Promise<boolean> {
   return connections.run(
     async session =>
-      (await findStore(session, schema)) === null &&
-      (await session.query('select 1 as one from pg_tables where schemaname = $1 limit 1', [schema])).length >
-        0,
+      (await findStore(session, schemaName)) === null &&
+      (await session.query('select 1 as one from pg_tables where schemaname = $1 limit 1', [schemaName]))
+        .length > 0,
     { isRepeatable: true },
   )
 }

@@ -8,7 +8,8 @@ import { clusterOf } from './cluster-of.ts'
 import { createConfirmations } from './confirmations.ts'
 import { createConnections, type Session } from './connections.ts'
 import { readSequences } from './judge-appends.ts'
-import { checkPostgresOptions, type PostgresOptions } from './postgres-options.ts'
+import { toUnknownOutcome } from './postgres-errors.ts'
+import { checkPostgresOptions, type PostgresOptions, quoteSchema } from './postgres-options.ts'
 import { openSchema, type PostgresMigration, postgresMigrations } from './postgres-schema.ts'
 import { readCommand, readLog, readStream } from './read-events.ts'
 import { latestSnapshot, writeSnapshots } from './snapshots.ts'
@@ -37,7 +38,8 @@ export function createPostgresStore(
   migrations: readonly PostgresMigration[] = postgresMigrations,
 ): SharedStore {
   const settings = checkPostgresOptions(options)
-  const { schema, location } = settings
+  const { location } = settings
+  const schema = quoteSchema(settings.schema)
   const connections = createConnections(settings)
   const confirmations = createConfirmations(connections)
   let binding: StoreBinding | null = null
@@ -63,7 +65,11 @@ export function createPostgresStore(
     location,
     async open(wanted) {
       const { scope, partitions } = wanted
-      await openSchema(connections, { schema, binding: { scope, partitions }, migrations })
+      await openSchema(connections, {
+        schemaName: settings.schema,
+        binding: { scope, partitions },
+        migrations,
+      })
       binding = { scope, partitions }
     },
     // Claiming is idempotent, so it may be retried like a read.
@@ -86,7 +92,10 @@ export function createPostgresStore(
       read(async session => (aggregates.length === 0 ? [] : readSequences(session, { schema, aggregates }))),
     async readCommand(aggregate, commandId) {
       const events = await read(session => readCommand(session, { schema, aggregate, commandId }))
-      if (events.length > 0) await confirm()
+      if (events.length > 0)
+        await confirm().catch((error: unknown) => {
+          throw toUnknownOutcome(error, location)
+        })
       return events
     },
     readLog: (partition, range) => read(session => readLog(session, { schema, partition, ...range })),

@@ -5,7 +5,7 @@ import type { Append, AppendResult } from '../shared-store.ts'
 import type { Connections, Session } from './connections.ts'
 import { insertAppends } from './insert-appends.ts'
 import { judgeAppends, rowsOf } from './judge-appends.ts'
-import { isUniqueViolation } from './postgres-errors.ts'
+import { isUniqueViolation, toUnknownOutcome } from './postgres-errors.ts'
 
 /** The limits of one statement, which the server must parse in one piece. */
 const eventsPerStatementMax = 2000
@@ -21,10 +21,15 @@ export async function writeAppends(
   const results: AppendResult[] = []
   // The parts are written sequentially to keep each aggregate's appends in order.
   for (const part of parts) {
-    const indexes = await insertOrNull(connections, { schema, appends: part })
-    if (indexes === null)
-      results.push(...(await writeJudged(connections, { schema, appends: part, isAtomic })))
-    else results.push(...indexes.map((index): AppendResult => ({ type: 'appended', index })))
+    try {
+      const indexes = await insertOrNull(connections, { schema, appends: part })
+      if (indexes === null)
+        results.push(...(await writeJudged(connections, { schema, appends: part, isAtomic })))
+      else results.push(...indexes.map((index): AppendResult => ({ type: 'appended', index })))
+    } catch (error) {
+      // The call fails as a whole, although its earlier parts are committed.
+      throw results.length === 0 ? error : toUnknownOutcome(error, connections.location)
+    }
   }
   return results
 }
