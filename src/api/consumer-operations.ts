@@ -30,7 +30,12 @@ export const consumerStatus = schemaOf<ConsumerStatus>()(
     maxAttempts: count(),
     created: time(),
     projection: z
-      .object({ needsEnded: z.boolean() })
+      .object({
+        needsEnded: z.boolean(),
+        rebuiltAt: time()
+          .exactOptional()
+          .describe('When it restarted without its checkpoint. Absent once an operator has confirmed that.'),
+      })
       .exactOptional()
       .describe('Present if the consumer mirrors the checkpoint of a read model in another database.'),
     state: z
@@ -241,6 +246,18 @@ export const consumerOperations = {
       toBody: (_, { args }) => ({ removed: args[0] }),
       fromBody: () => undefined,
     },
+  },
+  'POST /v1/consumers/:name/confirm-rebuild': {
+    id: 'confirmRebuild',
+    group: 'consumers',
+    right: 'operate',
+    audited: [],
+    summary: 'Confirms that a projection which restarted without its checkpoint has a correct read model',
+    description: 'It only ends the warning in `status`. A consumer without that warning is unchanged.',
+    parameters: [timeoutMs],
+    answers: { 200: { json: consumerStatus } },
+    errors: notFound,
+    call: { method: 'consumers.confirmRebuild', anyMember: true },
   },
   'POST /v1/consumers/:name/reset': {
     id: 'resetConsumer',

@@ -134,6 +134,12 @@ export interface ConsumersApi extends ParkedEventsApi {
     change: Pick<NewConsumer, 'from' | 'filter'> & { readonly backfill?: true | readonly string[] },
     options?: ReadOptions,
   ): Promise<ConsumerStatus>
+  /**
+   * Ends the warning about a projection that restarted without its checkpoint (`projection.rebuiltAt`). Its read model
+   * and checkpoint are not affected, and neither is a consumer without that warning. Throws ENTITY_NOT_FOUND or
+   * UNAVAILABLE.
+   */
+  confirmRebuild(name: string, options?: ReadOptions): Promise<ConsumerStatus>
   /** Removes the consumer and its checkpoint. Throws ENTITY_NOT_FOUND. */
   remove(name: string, options?: ReadOptions): Promise<void>
   /**

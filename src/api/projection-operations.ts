@@ -47,13 +47,30 @@ export const projectionOperations = {
         description: '`false` if the read model is correct without the events that retention removes.',
         schema: { type: 'boolean', default: true },
       },
+      // It is a header, because nodes of 0.5.0 refuse an unknown query parameter.
+      {
+        name: 'Glyn-May-Rebuild',
+        in: 'header',
+        sameAs: 'mayRebuild',
+        description:
+          'With `false`, a call that returns `isRebuild` registers nothing. Load the checkpoint again, because another instance may have just written the first one.',
+        schema: { type: 'boolean', default: true },
+      },
       timeoutMs,
     ],
     answers: {
       200: {
         json: schemaOf<OpenedProjection>()(
           'OpenedProjection',
-          z.object({ heads: z.string().describe('Covers everything acknowledged before the call.') }),
+          z.object({
+            heads: z.string().describe('Covers everything acknowledged before the call.'),
+            isRebuild: z
+              .literal(true)
+              .exactOptional()
+              .describe(
+                'Present if `progress` is empty, although the projection has reported handled events.',
+              ),
+          }),
         ),
       },
     },

@@ -29,7 +29,8 @@ export interface CheckpointStore<Transaction> {
   ): Promise<unknown>
   /**
    * Sets the checkpoint to `next` if it still is `expected`, and returns whether it did. `expected` is null if there
-   * must be no checkpoint yet. The comparison and the write must be one atomic statement.
+   * must be no checkpoint yet. The comparison and the write must be one atomic statement. After false, the transaction
+   * is rolled back.
    */
   save(
     transaction: Transaction,
@@ -44,8 +45,8 @@ export interface ProjectOptions<Transaction, Envelope = EventEnvelope> {
   readonly store: CheckpointStore<Transaction>
   /**
    * Writes a batch to the read model, using `transaction` only. The batch is never empty, consists of whole commands,
-   * and has the events of each aggregate in order. If it throws, the transaction is rolled back and retried. The signal
-   * aborts after `timeoutMs`.
+   * and has the events of each aggregate in order. If it throws, the transaction is rolled back and retried with smaller
+   * batches, down to one command. The signal aborts after `timeoutMs`.
    */
   readonly handle: (
     events: readonly Envelope[],
@@ -78,7 +79,7 @@ export interface ProjectOptions<Transaction, Envelope = EventEnvelope> {
  *
  * Failures of the database, of `handle` and of the cluster are retried. It throws HISTORY_TRUNCATED if the cluster has
  * lost events that were handled, as after a restore. It throws INVALID_ARGUMENT if the checkpoint has another filter,
- * or if events are removed that the projection needs.
+ * if it vanishes while the projection runs, or if events are removed that the projection needs.
  */
 export interface Project {
   /** Selects the events by aggregate definition, which gives them exact types. */
@@ -125,6 +126,8 @@ export interface ProjectionState {
 export interface OpenedProjection {
   /** A position token that covers everything acknowledged before the call. */
   readonly heads: string
+  /** Present if the call had no progress, although the projection has reported handled events before. */
+  readonly isRebuild?: true
 }
 
 /** The next events of a projection. */
@@ -145,11 +148,14 @@ export interface ProjectionsApi {
   /**
    * Registers the projection as a named consumer, and moves that consumer back if it is ahead of `progress`. Throws
    * INVALID_ARGUMENT if needed events are removed, or if an ordinary consumer has the name.
+   *
+   * `status` reports a rebuild until an operator confirms it. With `mayRebuild: false`, a call that returns `isRebuild`
+   * registers nothing, so that the caller can first check that its database still has no checkpoint.
    */
   open(
     name: string,
     state: ProjectionState,
-    options?: ReadOptions & { readonly needsEnded?: boolean },
+    options?: ReadOptions & { readonly needsEnded?: boolean; readonly mayRebuild?: boolean },
   ): Promise<OpenedProjection>
   /**
    * Returns the events after `progress`, or none after waiting `waitMs` (default 2,000) for some. Throws

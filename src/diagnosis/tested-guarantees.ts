@@ -39,6 +39,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     tests: [
       'test/features/projections/project.test.ts',
       'test/features/projections/lost-history.test.ts',
+      'test/features/projections/lost-checkpoint.test.ts',
       'test/edge/projection.edge.ts',
       'test/sim/projections.long.ts',
     ],

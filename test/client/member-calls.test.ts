@@ -100,6 +100,7 @@ const questions = (lease = ''): Readonly<Record<MemberMethod, readonly unknown[]
   'consumers.retryParked': ['mail', { all: true }],
   'consumers.dropParked': ['mail', { all: true }],
   'consumers.reset': ['mail', { from: 'start' }],
+  'consumers.confirmRebuild': ['mail'],
   'consumers.remove': ['mail'],
   'projections.open': ['revenue', { filter: {}, progress: [] }],
   'projections.read': ['revenue', { filter: {}, progress: [] }, { max: 1 }],
@@ -152,7 +153,7 @@ t.test('a client of the mesh has every operation that any member answers', async
     t.strictSame([answer], JSON.parse(JSON.stringify(results)), method)
     if (method === 'consumers.pull') lease = (answer as { lease: string }).lease
   }
-  t.strictSame(audited.sort(), ['dropParkedEvents', 'removeConsumer', 'resetConsumer'])
+  t.strictSame(audited.sort(), ['confirmRebuild', 'dropParkedEvents', 'removeConsumer', 'resetConsumer'])
   t.match(published, [[{ type: 'RateChanged', data: { rate: 2 } }]])
   t.equal(await calls.latestSnapshot('counter', 'none'), null)
   await t.rejects(calls.aggregateStats('counter', 'none'), { code: 'ENTITY_NOT_FOUND' })

@@ -27,8 +27,8 @@ export const featureBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/client/projection/run-projection.ts',
-        find: 'if (isSaved && events.length > 0)',
-        replace: 'if (events.length > 0)',
+        find: 'isRefused = !isSaved',
+        replace: 'isRefused = false',
       },
     ],
   },

@@ -92,6 +92,7 @@ export function createConsumersCommand(context: CommandContext): Command {
   consumers
     .addCommand(createCreateCommand(context))
     .addCommand(createResetCommand(context))
+    .addCommand(createConfirmRebuildCommand(context))
     .addCommand(createRemoveCommand(context))
   return addDeadLetterCommands(consumers, context, deadLetters)
 }
@@ -229,6 +230,22 @@ function createResetCommand(context: CommandContext): Command {
         const reset = await suggesting({ ENTITY_NOT_FOUND: name }, client.consumers.reset(name, change))
         if (flags.json === true) return await writeJson(io.stdout, reset)
         await write(io.stdout, tableOf(context, [reset]))
+      })
+    })
+}
+
+function createConfirmRebuildCommand({ io }: CommandContext): Command {
+  return new Command('confirm-rebuild')
+    .description(
+      'Ends the warning about a projection that started without its checkpoint. Check first that its tables were empty.',
+    )
+    .argument('<name>', 'the name of the projection')
+    .action(async (name: string, _: object, command: Command) => {
+      const flags = command.optsWithGlobals<Flags>()
+      await withControlClient(io, flags, async client => {
+        const status = await suggesting({ ENTITY_NOT_FOUND: name }, client.consumers.confirmRebuild(name))
+        if (flags.json === true) return await writeJson(io.stdout, status)
+        await writeLine(io.stdout, `consumer ${name} has no unconfirmed rebuild now`)
       })
     })
 }

@@ -1,8 +1,15 @@
 // The loop of `project`. It reads a page after the checkpoint, and commits the page and the new checkpoint in one
 // transaction of the user's database. See src/features/projections/README.md for its states and invariants.
-import type { Project, ProjectionPage, ProjectionState, ProjectionsApi } from '../../api/projections-api.ts'
+import type {
+  OpenedProjection,
+  Project,
+  ProjectionPage,
+  ProjectionState,
+  ProjectionsApi,
+} from '../../api/projections-api.ts'
 import type { Clock, Random } from '../../core/clock.ts'
-import { fullMessage, GlynError, hasCode, isGlynError } from '../../core/errors.ts'
+import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
+import type { EventEnvelope } from '../../core/event.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
 import { parseToken } from '../../core/token.ts'
@@ -10,6 +17,9 @@ import { hasPassed } from '../../store/ordered-reader.ts'
 import { backoffMs, pause, withHardDeadline } from '../../time/waiting.ts'
 import { checkProjection, type Projection } from './check-projection.ts'
 import { formatCheckpoint, isSameFilter, parseCheckpoint, positionsOf, sortedFilter } from './checkpoint.ts'
+import { describeFailure } from './describe-failure.ts'
+import { type FailedBatch, toFailedBatch } from './failed-batch.ts'
+import { explainOlderNode } from './older-node.ts'
 import { type ProgressReporter, startProgressReporter } from './progress-reporter.ts'
 
 const backoff = { backoffMsMin: 100, backoffMsMax: 5000 }
@@ -17,7 +27,6 @@ const backoff = { backoffMsMin: 100, backoffMsMax: 5000 }
 const takeoverMs = 1000
 /** With `until`, the projection gives up when it has failed for this long. */
 const failingMsMax = 60_000
-const messageCharactersMax = 2000
 
 export interface ProjectNeeds {
   readonly projections: ProjectionsApi
@@ -40,7 +49,17 @@ interface Stored {
 }
 
 /** Wraps a failure of the store or of `handle`, which is always retried, whatever its code. */
-class DatabaseFailure extends Error {}
+class DatabaseFailure extends Error {
+  /** The batch that `handle` had received. It is empty if the failure came earlier. */
+  readonly events: readonly EventEnvelope[]
+
+  constructor(cause: unknown, events: readonly EventEnvelope[] = []) {
+    super('the database failed', { cause })
+    this.events = events
+  }
+}
+
+type CheckpointChange = Parameters<Projection['store']['save']>[1]
 
 class ProjectionRun {
   readonly #projection: Projection
@@ -54,9 +73,14 @@ class ProjectionRun {
   /** The heads at the first registration, where `until` ends. */
   #heads: Positions | undefined
   #isStandby = false
+  /** True once this run has loaded or committed a checkpoint. From then on, the database must always have one. */
+  #hasSeenCheckpoint = false
+  /** Set from the failure of a batch until the checkpoint has passed it. */
+  #failedBatch: FailedBatch | undefined
   /** An error of `onError` in the background, which ends the run. */
   #thrown: { readonly error: unknown } | undefined
-  #hasWarned = false
+  /** What the log has said about the current series of failures. */
+  #logged: 'nothing' | 'failure' | 'command' = 'nothing'
 
   constructor(projection: Projection, needs: ProjectNeeds) {
     const { name, signal } = projection
@@ -73,9 +97,9 @@ class ProjectionRun {
   async run(): Promise<void> {
     try {
       await this.#loop()
-    } catch (error) {
-      this.#reporter.setError(describe(error))
-      throw error
+    } catch (failure) {
+      this.#reporter.setError(describe(failure))
+      throw errorOf(failure)
     } finally {
       if (this.#needs.closed.aborted) this.#reporter.setState(undefined)
       await this.#reporter.stop()
@@ -90,19 +114,25 @@ class ProjectionRun {
       if (this.#thrown !== undefined) throw this.#thrown.error
       try {
         if (await this.#step()) return
+        // The pages of other partitions succeed while one command keeps failing.
+        if (this.#failedBatch?.isNarrowed === true) continue
         failures = 0
         workedAtMs = clock.now()
-      } catch (failure) {
+      } catch (thrown) {
         if (this.#signal.aborted) return
-        const error = failure instanceof DatabaseFailure ? failure.cause : failure
+        const failure = explainOlderNode(thrown)
         const isOverdue = this.#projection.until !== undefined && clock.now() - workedAtMs > failingMsMax
-        if (isOverdue || !isRetried(failure)) throw error
+        if (isOverdue || !isRetried(failure)) throw failure
         // The outcome of a failed commit is unknown, so only the database can say where to continue.
         this.#stored = undefined
         if (hasCode(failure, 'ENTITY_NOT_FOUND')) this.#registeredAt = undefined
-        failures += 1
-        this.#reporter.setError(describe(error))
-        this.#notify(error)
+        const isOfBatch = failure instanceof DatabaseFailure && failure.events.length > 0
+        if (isOfBatch) this.#failedBatch = toFailedBatch(failure.events)
+        // A smaller batch is not a repetition, so it needs no longer backoff.
+        const isNarrowing = isOfBatch && this.#failedBatch?.isNarrowed === false
+        failures = isNarrowing ? 1 : failures + 1
+        this.#reporter.setError(describe(failure))
+        this.#notify(failure, isOfBatch && !isNarrowing ? 'command' : 'failure')
         await pause(clock, backoffMs(failures, backoff, random), this.#signal)
       }
     }
@@ -110,9 +140,10 @@ class ProjectionRun {
 
   /** Handles one page, or waits as a standby. Returns true when `until` is reached. */
   async #step(): Promise<boolean> {
-    const { name, max, until } = this.#projection
+    const { name, until } = this.#projection
     const stored = this.#stored ?? (await this.#load())
-    await this.#register(stored.state)
+    if (!(await this.#register(stored.state))) return false
+    this.#endFailedBatch(stored.state)
     const isDone =
       until !== undefined && hasPassed(positionsOf(stored.state.progress), this.#heads ?? new Map())
     if (isDone) return true
@@ -121,6 +152,7 @@ class ProjectionRun {
       if (!this.#signal.aborted) this.#isStandby = (await this.#load()).text !== stored.text
       return false
     }
+    const max = this.#failedBatch?.max ?? this.#projection.max
     const page = await this.#needs.projections.read(name, stored.state, { max, signal: this.#signal })
     if (page.isVerified !== true)
       throw new GlynError(
@@ -128,15 +160,37 @@ class ProjectionRun {
         `the node did not confirm that it has verified the checkpoint of projection ${name}. Upgrade the node.`,
       )
     await this.#commit(stored, page)
-    this.#reporter.setError(undefined)
-    this.#hasWarned = false
+    // Nothing is left to read, so a restore of the cluster has taken the failed events away.
+    if (
+      page.events.length === 0 &&
+      formatCheckpoint({ ...stored.state, progress: page.progress }) === stored.text
+    )
+      this.#failedBatch = undefined
+    if (this.#failedBatch === undefined) this.#endFailures()
     return false
   }
 
-  /** Throws INVALID_ARGUMENT if the checkpoint has another filter. */
+  #endFailedBatch({ progress }: ProjectionState): void {
+    if (this.#failedBatch === undefined || !hasPassed(positionsOf(progress), this.#failedBatch.end)) return
+    this.#failedBatch = undefined
+    this.#endFailures()
+  }
+
+  #endFailures(): void {
+    this.#reporter.setError(undefined)
+    this.#logged = 'nothing'
+  }
+
+  /** Throws INVALID_ARGUMENT if the checkpoint has vanished or has another filter. */
   async #load(): Promise<Stored> {
     const { name, store, filter } = this.#projection
     const text = (await this.#inDatabase(() => store.load(name))) ?? null
+    if (text === null && this.#hasSeenCheckpoint)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `projection ${name} has stopped, because its checkpoint has vanished from its database, and it would count every event again. Restore the checkpoint together with the read model, or empty the read model's tables before you restart the projection.`,
+      )
+    this.#hasSeenCheckpoint = text !== null
     const state = text === null ? { filter, progress: [] } : parseCheckpoint(name, text)
     if (!isSameFilter(state.filter, filter)) {
       const [theirs, ours] = [state.filter, filter].map(one => JSON.stringify(sortedFilter(one)))
@@ -149,48 +203,96 @@ class ProjectionRun {
     return this.#stored
   }
 
-  /** Registers the projection at first, and again if the checkpoint has moved back because the database was restored. */
-  async #register(state: ProjectionState): Promise<void> {
-    const { name, needsEnded } = this.#projection
+  /**
+   * Registers the projection at first, and again if the checkpoint has moved back because the database was restored.
+   * Returns false if the state has turned out to be outdated.
+   */
+  async #register(state: ProjectionState): Promise<boolean> {
     const positions = positionsOf(state.progress)
     if (this.#registeredAt === undefined || !hasPassed(positions, this.#registeredAt)) {
       // A report of the later checkpoint must not arrive after the consumer has been moved back.
       this.#reporter.setState(undefined)
       this.#registeredAt = undefined
       await this.#reporter.settled()
-      const { heads } = await this.#needs.projections.open(name, state, { needsEnded, signal: this.#signal })
-      this.#heads ??= parseToken(heads)
+      const opened = await this.#open(state)
+      if (opened === undefined) return false
+      this.#heads ??= parseToken(opened.heads)
     }
     this.#registeredAt = positions
     // Only the working instance reports, or a standby would hide its errors.
     this.#reporter.setState(this.#isStandby ? undefined : state)
+    return true
+  }
+
+  /** Returns undefined if the progress that the cluster knows is that of another instance, which has just started. */
+  async #open(state: ProjectionState): Promise<OpenedProjection | undefined> {
+    const { name, needsEnded } = this.#projection
+    const { projections, log } = this.#needs
+    const options = { needsEnded, signal: this.#signal }
+    if (this.#hasSeenCheckpoint) return await projections.open(name, state, options)
+    const opened = await projections.open(name, state, { ...options, mayRebuild: false })
+    if (opened.isRebuild !== true) return opened
+    if ((await this.#load()).text !== null) return undefined
+    const rebuilding = await projections.open(name, state, options)
+    log.warn(
+      { projection: name },
+      `projection ${name} has no checkpoint in its database, although it has handled events before. It rebuilds from the first event, so rows that its tables still have will count twice. If the tables were empty, run glyn-node consumers confirm-rebuild ${name}. Otherwise rebuild them under a new name.`,
+    )
+    return rebuilding
   }
 
   async #commit(stored: Stored, { events, progress }: ProjectionPage): Promise<void> {
-    const { name, store, handle, filter, timeoutMs } = this.#projection
+    const { name, filter } = this.#projection
     const state = { filter, progress }
     const next = formatCheckpoint(state)
     // An idle projection keeps checking the database, which may have been restored.
     this.#stored = undefined
     if (next === stored.text) return
-    let isSaved = false
-    await this.#inDatabase(signal =>
-      store.transaction(
-        async transaction => {
-          // The checkpoint comes first. Its row lock keeps a second instance from running `handle` for these events.
-          isSaved = await store.save(transaction, { name, expected: stored.text, next })
-          if (typeof isSaved !== 'boolean')
-            throw new TypeError("a store's save must resolve to true or false")
-          if (isSaved && events.length > 0) await handle(events, transaction, { signal })
-          signal.throwIfAborted()
-        },
-        { signal, timeoutMs },
-      ),
-    )
-    this.#isStandby = !isSaved
-    if (!isSaved) return
-    this.#stored = { text: next, state }
-    this.#reporter.setState(state)
+    if (await this.#transact({ name, expected: stored.text, next }, events)) {
+      this.#hasSeenCheckpoint = true
+      this.#stored = { text: next, state }
+      this.#reporter.setState(state)
+      this.#endFailedBatch(state)
+      return
+    }
+    this.#isStandby = (await this.#load()).text !== stored.text
+    if (this.#isStandby) return
+    const text = `the store of projection ${name} is faulty: its save returned false, although load still returns the expected checkpoint. Check how save counts the changed rows, and that load reads the primary.`
+    throw new DatabaseFailure(new GlynError('INVALID_ARGUMENT', text))
+  }
+
+  /** Returns false if `save` did, in which case the transaction was rolled back. */
+  async #transact(change: CheckpointChange, events: readonly EventEnvelope[]): Promise<boolean> {
+    const { store, handle, timeoutMs } = this.#projection
+    let handled: readonly EventEnvelope[] = []
+    let isRefused = false
+    let lastWork: Promise<void> | undefined
+
+    async function work(transaction: unknown, signal: AbortSignal): Promise<void> {
+      // The checkpoint comes first. Its row lock keeps a second instance from running `handle` for these events.
+      const isSaved = await store.save(transaction, change)
+      if (typeof isSaved !== 'boolean') throw new TypeError("a store's save must resolve to true or false")
+      isRefused = !isSaved
+      // The rollback undoes a `save` that has written the checkpoint but misread its result.
+      if (isRefused) throw new Error('the checkpoint no longer has the expected value')
+      handled = events
+      if (events.length > 0) await handle(events, transaction, { signal })
+      signal.throwIfAborted()
+    }
+
+    try {
+      await this.#inDatabase(async signal => {
+        await store.transaction(transaction => (lastWork = work(transaction, signal)), { signal, timeoutMs })
+        if (lastWork === undefined) throw new TypeError("a store's transaction must call its work")
+        // A store that swallows the failure of the work must not make the batch count as committed.
+        await lastWork
+      })
+      return true
+    } catch (failure) {
+      // A store may wrap the error that rolls its transaction back.
+      if (isRefused) return false
+      throw new DatabaseFailure(errorOf(failure), handled)
+    }
   }
 
   async #inDatabase<Result>(work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
@@ -203,7 +305,7 @@ class ProjectionRun {
     try {
       return await withHardDeadline(this.#needs.clock, timeoutMs, work, { late })
     } catch (cause) {
-      throw new DatabaseFailure('the database failed', { cause })
+      throw new DatabaseFailure(cause)
     }
   }
 
@@ -211,21 +313,32 @@ class ProjectionRun {
     // The next read fails in the same way, and the loop reacts to that.
     if (this.#signal.aborted || hasCode(error, 'ENTITY_NOT_FOUND', 'HISTORY_TRUNCATED')) return
     try {
-      this.#notify(error)
+      this.#notify(explainOlderNode(error), 'failure')
     } catch (thrown) {
       this.#thrown = { error: thrown }
     }
   }
 
-  #notify(error: unknown): void {
+  /** The log gets the first failure of a series, and the first one that names the command. */
+  #notify(failure: unknown, about: 'failure' | 'command'): void {
     const { name, onError } = this.#projection
-    if (onError !== undefined) onError(error)
-    else if (!this.#hasWarned)
+    const isNew = this.#logged === 'nothing' || (this.#logged === 'failure' && about === 'command')
+    if (isNew) this.#logged = about
+    if (onError !== undefined) this.#callOnError(onError, failure)
+    else if (isNew)
       this.#needs.log.warn(
         { projection: name },
-        `projection ${name} failed, and will retry: ${describe(error)}`,
+        `projection ${name} failed, and will retry: ${describe(failure)}`,
       )
-    this.#hasWarned = true
+  }
+
+  #callOnError(onError: (error: unknown) => void, failure: unknown): void {
+    try {
+      onError(errorOf(failure))
+    } catch (thrown) {
+      // The thrown error may quote the failure, so its description needs the batch too.
+      throw failure instanceof DatabaseFailure ? new DatabaseFailure(thrown, failure.events) : thrown
+    }
   }
 }
 
@@ -234,4 +347,8 @@ const isRetried = (failure: unknown): boolean =>
   failure instanceof DatabaseFailure ||
   (isGlynError(failure) && (failure.retryable || failure.code === 'ENTITY_NOT_FOUND'))
 
-const describe = (error: unknown): string => fullMessage(error).slice(0, messageCharactersMax)
+/** Returns the error that the caller sees. */
+const errorOf = (failure: unknown): unknown => (failure instanceof DatabaseFailure ? failure.cause : failure)
+
+const describe = (failure: unknown): string =>
+  describeFailure(errorOf(failure), failure instanceof DatabaseFailure ? failure.events : [])

@@ -1,4 +1,5 @@
-// Checks that every named consumer is polled, keeps up with the log, and has no parked events.
+// Checks that every named consumer is polled, keeps up with the log, and has no parked events, and that no projection
+// has restarted without its checkpoint.
 
 import type { ConsumerStatus } from '../../api/consumers-api.ts'
 import {
@@ -19,7 +20,7 @@ export interface ConsumerHealthSources extends Pick<ClusterSources, 'nowMs' | 'r
 const silentSecondsMax = 300
 
 const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSources): Finding[] =>
-  consumers.flatMap(({ name, state, lag, lagSeconds, parked, silentSeconds, lastError }) => {
+  consumers.flatMap(({ name, state, lag, lagSeconds, parked, silentSeconds, lastError, projection }) => {
     const problems: Finding[] = []
     const waiting = archiveWaitOf({ state, lag, lastError }, `consumer ${name}`, { running, nowMs })
     if (waiting !== null) problems.push({ id: name, ...waiting })
@@ -35,7 +36,10 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
         id: name,
         what: `consumer ${name} is retrying a failed event`,
         because: lastError?.message,
-        todo: 'fix the worker; later events of that partition wait',
+        todo:
+          projection === undefined
+            ? 'fix the worker; later events of that partition wait'
+            : 'fix the projection or its database; later events wait',
       })
     else if (lagSeconds > secondsBehindMax)
       problems.push({
@@ -49,6 +53,13 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
         id: `${name} parked`,
         what: `consumer ${name} has parked ${parked === 1 ? 'a failed event' : `${parked} failed events`}`,
         todo: `glyn-node consumers parked ${name}; then retry or drop them`,
+      })
+    if (projection?.rebuiltAt !== undefined)
+      problems.push({
+        id: `${name} rebuilt`,
+        what: `projection ${name} has started without its checkpoint and rebuilds from the first event, so rows that its tables still had count twice`,
+        todo: `if the tables were empty, run glyn-node consumers confirm-rebuild ${name}. Otherwise rebuild them under a new name`,
+        sinceMs: Date.parse(projection.rebuiltAt),
       })
     return problems
   })

@@ -35,7 +35,7 @@ type ReadHistory = Pick<StoredConsumer, 'readings' | 'backfill'>
 
 export function createManagementApi(
   needs: ManageConsumersNeeds,
-): Pick<ConsumersApi, 'list' | 'create' | 'reset' | 'remove'> {
+): Pick<ConsumersApi, 'list' | 'create' | 'reset' | 'confirmRebuild' | 'remove'> {
   const { clock, partitions, list } = needs
 
   async function statusOf(name: string): Promise<ConsumerStatus> {
@@ -146,6 +146,23 @@ export function createManagementApi(
       }
       await store(name, { ...checked, ...before }, { ...options, replaces: true })
       return await statusOf(name)
+    },
+    async confirmRebuild(name, options = {}) {
+      // The local list may not have the warning yet.
+      const { byName } = await list.load(options)
+      const found = Object.hasOwn(byName, name) ? byName[name] : undefined
+      if (found?.projection?.rebuiltAt === undefined) return await statusOf(name)
+      const { generation: _, projection, ...known } = found
+      // A replaced consumer loses its positions, so it starts where it is now.
+      const start = await currentTokenOf(name)
+      const consumer = {
+        ...known,
+        from: start || 'start',
+        start,
+        projection: { needsEnded: projection.needsEnded },
+      }
+      await list.change({ type: 'Create', data: { consumer, replaces: true } }, options)
+      return { ...(await statusOf(name)), projection: consumer.projection }
     },
     async remove(name, options = {}) {
       await list.find(name)

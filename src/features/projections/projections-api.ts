@@ -64,16 +64,19 @@ export function createProjectionsApi(needs: ProjectionsApiNeeds): ProjectionsApi
   }
 
   return {
-    async open(name, state, { needsEnded = true, ...options } = {}) {
+    async open(name, state, { needsEnded = true, mayRebuild = true, ...options } = {}) {
       const call = checkCall(name, state, options)
       if (typeof needsEnded !== 'boolean') throw invalid('needsEnded', needsEnded, 'true or false')
+      if (typeof mayRebuild !== 'boolean') throw invalid('mayRebuild', mayRebuild, 'true or false')
       const { filter } = state
       registry.checkLevel(name)
       const from = positionsOf(await verifyProgress({ name, progress: state.progress }, needs, call))
       const heads = await headsWithin(call)
       if (needsEnded) await refuseRemovals({ name, filter }, { from, to: parseToken(heads) }, call)
-      await registry.register({ name, filter, needsEnded, from }, call)
-      return { heads }
+      const isRebuild = state.progress.length === 0 && (await registry.knowsProgress(name, call))
+      if (mayRebuild || !isRebuild)
+        await registry.register({ name, filter, needsEnded, from, isRebuild }, call)
+      return isRebuild ? { heads, isRebuild } : { heads }
     },
 
     async read(name, state, { max, waitMs = defaultWaitMs, ...options } = {}) {

@@ -4,7 +4,6 @@ import type { ConsumersApi } from '../../api/consumers-api.ts'
 import type { ReadOptions } from '../../api/queries-api.ts'
 import { isSameFilter } from '../../client/projection/checkpoint.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
-import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
 import type { Positions } from '../../core/position.ts'
@@ -12,38 +11,46 @@ import { formatToken, parseToken } from '../../core/token.ts'
 import type { Consumers, ProjectionSettings, StoredConsumer } from '../../readers/consumer/consumer.ts'
 import { hasPassed } from '../../store/ordered-reader.ts'
 import type { ConsumerLeaders, ConsumerList } from '../consumers/index.ts'
+import { hasPassedEvents, type KnownProgressNeeds } from './known-progress.ts'
 
 /** Leaders of an earlier release would neither record the progress of a projection nor respect `needsEnded`. */
 const levelForProjections = 5
 
 export type Deadline = ReadOptions & { readonly timeoutMs: number }
 
-export interface RegistryNeeds {
-  readonly clock: Clock
+export interface RegistryNeeds extends KnownProgressNeeds {
   readonly state: () => Pick<ClusterState, 'level'>
   readonly list: ConsumerList
   readonly leaders: Pick<ConsumerLeaders, 'askAll'>
   readonly listConsumers: ConsumersApi['list']
 }
 
-interface Registration extends ProjectionSettings {
+interface Registration extends Pick<ProjectionSettings, 'needsEnded'> {
   readonly name: string
   readonly filter: EventFilter
   readonly from: Positions
+  /** True if the projection starts without the progress that it had. */
+  readonly isRebuild: boolean
 }
 
 export interface Registry {
   /** Throws UNAVAILABLE until all members support projections. */
   checkLevel(name: string): void
+  /** Returns true if a projection of this name has reported handled events. Throws UNAVAILABLE if that is not known. */
+  knowsProgress(name: string, options: Deadline): Promise<boolean>
   /** Afterwards the consumer has these settings and is not ahead of `from`. */
   register(registration: Registration, options: Deadline): Promise<void>
   /** Throws ENTITY_NOT_FOUND unless the projection is registered with this filter. Permissions were checked for that one. */
   find(name: string, filter: EventFilter, options: Deadline): Promise<ProjectionSettings>
 }
 
-export function createRegistry({ clock, state, list, listConsumers }: RegistryNeeds): Registry {
+export function createRegistry({ clock, subscribe, state, list, listConsumers }: RegistryNeeds): Registry {
   const named = ({ byName }: Consumers, name: string): StoredConsumer | undefined =>
     Object.hasOwn(byName, name) ? byName[name] : undefined
+
+  /** Returns undefined unless every leader has reported the consumer's position. */
+  const tokenOf = async (name: string, options: Deadline): Promise<string | undefined> =>
+    (await listConsumers(options)).find(status => status.name === name)?.token
 
   async function isUpToDate(
     known: StoredConsumer,
@@ -52,7 +59,7 @@ export function createRegistry({ clock, state, list, listConsumers }: RegistryNe
   ): Promise<boolean> {
     if (known.projection?.needsEnded !== wanted.needsEnded || !isSameFilter(known.filter, wanted.filter))
       return false
-    const { token } = (await listConsumers(options)).find(({ name }) => name === wanted.name) ?? {}
+    const token = await tokenOf(wanted.name, options)
     return token !== undefined && hasPassed(wanted.from, parseToken(token))
   }
 
@@ -65,17 +72,29 @@ export function createRegistry({ clock, state, list, listConsumers }: RegistryNe
       )
     },
 
+    async knowsProgress(name, options) {
+      const known = named(await list.load(options), name)
+      if (known?.projection === undefined) return false
+      const token = await tokenOf(name, options)
+      if (token === undefined)
+        throw new GlynError('UNAVAILABLE', `not every leader has reported the progress of projection ${name}`)
+      const search = { ...options, timeoutMs: options.timeoutMs / 2 }
+      return await hasPassedEvents({ clock, subscribe }, { filter: known.filter, token }, search)
+    },
+
     async register(wanted, options) {
-      const { name, filter, needsEnded } = wanted
+      const { name, filter, needsEnded, isRebuild } = wanted
       const known = named(await list.load(options), name)
       if (known !== undefined && known.projection === undefined)
         throw new GlynError(
           'INVALID_ARGUMENT',
           `the name ${name} belongs to a consumer that is not a projection. Choose another name, or run glyn-node consumers remove ${name}.`,
         )
-      if (known !== undefined && (await isUpToDate(known, wanted, options))) return
+      if (known !== undefined && !isRebuild && (await isUpToDate(known, wanted, options))) return
       const start = formatToken(wanted.from)
-      const created = known?.created ?? new Date(clock.wallTime()).toISOString()
+      const now = new Date(clock.wallTime()).toISOString()
+      const created = known?.created ?? now
+      const rebuiltAt = isRebuild ? now : known?.projection?.rebuiltAt
       // A projection parks nothing, so `maxAttempts` has no effect.
       const consumer = {
         name,
@@ -84,7 +103,7 @@ export function createRegistry({ clock, state, list, listConsumers }: RegistryNe
         filter,
         maxAttempts: 1,
         created,
-        projection: { needsEnded },
+        projection: { needsEnded, ...(rebuiltAt !== undefined && { rebuiltAt }) },
       }
       // A replaced consumer gets a new generation, which discards its positions.
       await list.change({ type: 'Create', data: { consumer, replaces: known !== undefined } }, options)

@@ -32,6 +32,11 @@ export interface ConsumerDefinition {
 export interface ProjectionSettings {
   /** Whether it blocks the removal of events by `ends` and `carry`. */
   readonly needsEnded: boolean
+  /**
+   * When it last started without a checkpoint although it had handled events, in ISO 8601. Its read model may then count
+   * events twice. `confirmRebuild` removes this field.
+   */
+  readonly rebuiltAt?: string
 }
 
 /**

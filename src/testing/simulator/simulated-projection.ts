@@ -14,6 +14,7 @@ import type { SimulationPlan } from './simulation-plan.ts'
 const name = 'revenue'
 const instances = 2
 const transactionMsMax = 1000
+const confirmIntervalMs = 2000
 
 export interface SimulatedProjection {
   /** The events of one command were committed. They are upcast. */
@@ -52,6 +53,8 @@ export function createSimulatedProjection(
   let copy = structuredClone(database)
   let lock: Promise<void> = Promise.resolve()
   let isHealed = false
+  /** True once a copy without a checkpoint was restored. A running instance must then stop, and its successor rebuilds. */
+  let hasLostCheckpoint = false
   const fails = (chance: number): boolean => !isHealed && dice.chance(chance)
   /** The cluster that was backed up may have removed an event before this projection existed. */
   const mayBeRemoved = (row: StoredEvent | undefined): boolean =>
@@ -84,7 +87,10 @@ export function createSimulatedProjection(
       await before
       try {
         // Retention relies on the reported progress, so an older copy could lack events that are gone.
-        if (!plan.ends && fails(0.03)) database = structuredClone(copy)
+        if (!plan.ends && fails(0.03)) {
+          hasLostCheckpoint ||= database.checkpoint !== null && copy.checkpoint === null
+          database = structuredClone(copy)
+        }
         if (dice.chance(0.1)) copy = structuredClone(database)
         const transaction: Transaction = { checkpoint: database.checkpoint, events: [] }
         await work(transaction)
@@ -129,9 +135,23 @@ export function createSimulatedProjection(
         max: dice.pick([1, 5, 1000]),
         timeoutMs: transactionMsMax,
       }).catch((error: unknown) => {
-        if (!hasCode(error, 'MEMBER_REMOVED')) violated(`projection ${name} has ended: ${String(error)}`)
+        const isExpected =
+          hasCode(error, 'MEMBER_REMOVED') || (hasLostCheckpoint && /has vanished/.test(String(error)))
+        if (!isExpected) violated(`projection ${name} has ended: ${String(error)}`)
       })
       await operator.pause(dice.between(1, 200))
+    }
+  }
+
+  /** Only a real loss is confirmed, so a false warning keeps the healed cluster from converging. */
+  async function confirmRebuilds(): Promise<void> {
+    for (;;) {
+      await operator.pause(confirmIntervalMs)
+      if (!hasLostCheckpoint) continue
+      await operator.attempt(`confirming the rebuild of projection ${name}`, async api => {
+        await api.consumers.confirmRebuild(name, { timeoutMs: 2000 })
+        return null
+      })
     }
   }
 
@@ -154,9 +174,12 @@ export function createSimulatedProjection(
     async start() {
       await operator.until(`projection ${name} is registered`, async api => {
         await api.projections.open(name, { filter: {}, progress: [] }, { needsEnded: false, timeoutMs: 2000 })
+        // A restored cluster knows the progress of the previous run, but this database starts empty.
+        await api.consumers.confirmRebuild(name, { timeoutMs: 2000 })
         return null
       })
       for (let instance = 0; instance < instances; instance += 1) void runInstance()
+      void confirmRebuilds()
     },
     heal() {
       isHealed = true

@@ -1,0 +1,37 @@
+// Decides whether a projection that has no checkpoint has committed events before, according to its consumer.
+import type { Clock } from '../../core/clock.ts'
+import type { EventFilter } from '../../core/event-filter.ts'
+import type { SubscriptionsApi } from '../subscriptions/index.ts'
+
+export interface KnownProgressNeeds extends SubscriptionsApi {
+  readonly clock: Clock
+}
+
+/**
+ * A consumer skips unwanted entries on its own, so its position proves progress only if a wanted event precedes it. If
+ * the search does not end in time, the answer is yes, because a needless warning is better than a missing one.
+ */
+export async function hasPassedEvents(
+  { subscribe, clock }: KnownProgressNeeds,
+  { filter, token }: { readonly filter: EventFilter; readonly token: string },
+  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+): Promise<boolean> {
+  if (token === '') return false
+  const late = new AbortController()
+  const cancel = clock.after(timeoutMs, () => late.abort())
+  const ended = signal === undefined ? late.signal : AbortSignal.any([late.signal, signal])
+  try {
+    for await (const _event of subscribe({
+      from: 'start',
+      until: token,
+      filter,
+      upcast: true,
+      signal: ended,
+    }))
+      return true
+  } finally {
+    cancel()
+  }
+  signal?.throwIfAborted()
+  return late.signal.aborted
+}

@@ -1,0 +1,130 @@
+// A projection never counts twice or skips in silence when its checkpoint is lost or its store is faulty.
+import t from 'tap'
+import type { NodeApi } from '../../../src/api/node-api.ts'
+import type { CheckpointStore } from '../../../src/api/projections-api.ts'
+import { required } from '../../support/steering.ts'
+import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
+import { catchUp, createMemoryDatabase, pay, startInstance, type Tables, till } from './memory-database.ts'
+
+const options = { aggregates: [till], partitions: 2 }
+const problemsOf = async (node: Pick<NodeApi, 'status'>): Promise<string> =>
+  (await node.status()).problems.join('\n')
+const warningsOf = ({ logs }: World): readonly string[] =>
+  logs.filter(line => line.includes('projection revenue has no checkpoint'))
+
+t.test('running instances stop when the checkpoint vanishes', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', options)
+    const database = createMemoryDatabase()
+    await node.execute('till', 'ann', pay(100))
+    const instances = [startInstance(node, database), startInstance(node, database)]
+    await world.advance(3000)
+    const vanished = { code: 'INVALID_ARGUMENT', message: /checkpoint has vanished.*empty the read model/ }
+    const stopped = instances.map(({ running }) => t.rejects(running, vanished))
+    database.tables.checkpoints = {}
+    await node.execute('till', 'ann', pay(1))
+    await world.advance(5000)
+    t.equal(database.cents(), 100)
+    await Promise.all([...instances.map(({ stop }) => stop().catch(() => {})), ...stopped])
+    t.match(await problemsOf(node), /projection revenue has stopped, because its checkpoint has vanished/)
+  }),
+)
+
+t.test('a start without the known checkpoint rebuilds, and warns until an operator confirms it', t =>
+  onVirtualTime(t, async world => {
+    const first = await world.start('a', options)
+    await first.execute('till', 'ann', pay(100))
+    await catchUp(first, createMemoryDatabase())
+    t.same([warningsOf(world), await problemsOf(first)], [[], ''])
+
+    const database = createMemoryDatabase()
+    await catchUp(first, database)
+    t.equal(database.cents(), 100)
+    t.match(warningsOf(world), { length: 1, 0: /will count twice/ })
+    const warning = /projection revenue has started without its checkpoint.*consumers confirm-rebuild revenue/
+    t.match(await problemsOf(first), warning)
+
+    world.kill('a')
+    const node = await world.start('a', options)
+    await catchUp(node, database, { needsEnded: false })
+    t.match(await problemsOf(node), warning, 'it survives a restart and a new registration')
+    const confirmed = await node.consumers.confirmRebuild('revenue')
+    t.strictSame([confirmed.projection, confirmed.lag], [{ needsEnded: false }, 0])
+    t.equal(await problemsOf(node), '')
+    await node.execute('till', 'ann', pay(1))
+    await catchUp(node, database)
+    t.same([database.cents(), await problemsOf(node)], [101, ''])
+    await t.rejects(node.consumers.confirmRebuild('other'), { code: 'ENTITY_NOT_FOUND' })
+  }),
+)
+
+t.test('a projection that has never committed an event restarts without a warning', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', options)
+    const database = createMemoryDatabase()
+    const filter = { eventTypes: ['Paid'] }
+    await node.execute('till', 'ann', { type: 'Viewed', data: { cents: [0] } })
+    await node.execute('till', 'ann', pay(1))
+    await node.projections.open('revenue', { filter, progress: [] })
+    t.not(required((await node.consumers.list())[0]).token, '', 'the consumer has skipped entries on its own')
+    await catchUp(node, database, { filter })
+    t.same([database.cents(), warningsOf(world), await problemsOf(node)], [1, [], ''])
+  }),
+)
+
+t.test('an instance that another one overtakes at the first start does not warn', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', options)
+    const database = createMemoryDatabase()
+    await node.execute('till', 'ann', pay(1))
+    let overtaking: Promise<void> | undefined
+    async function load(name: string): Promise<string | null> {
+      const text = await database.store.load(name)
+      overtaking ??= catchUp(node, database)
+      await overtaking
+      return text
+    }
+    await catchUp(node, database, { store: { ...database.store, load } })
+    t.same([database.cents(), warningsOf(world), await problemsOf(node)], [1, [], ''])
+  }),
+)
+
+t.test('a faulty store is reported, and does not make the projection skip events', async t => {
+  type Store = CheckpointStore<Tables>
+  const faults: Record<string, { readonly of: (store: Store) => Partial<Store>; readonly problem: RegExp }> =
+    {
+      'save writes but returns false': {
+        of: ({ save }) => ({ save: (...call) => save(...call).then(() => false) }),
+        problem: /its save returned false, although load still returns the expected checkpoint/,
+      },
+      'transaction swallows a failure': {
+        of: ({ transaction }) => ({
+          transaction: (...call) => transaction(...call).catch(() => {}),
+          save: () => Promise.reject(new Error('permission denied')),
+        }),
+        problem: /permission denied/,
+      },
+      'transaction does nothing': {
+        of: () => ({ transaction: async () => {} }),
+        problem: /must call its work/,
+      },
+    }
+  for (const [name, { of, problem }] of Object.entries(faults))
+    await t.test(name, t =>
+      onVirtualTime(t, async world => {
+        const node = await world.start('a', options)
+        const database = createMemoryDatabase()
+        await node.execute('till', 'ann', pay(1, 10))
+        const instance = startInstance(node, database, {
+          store: { ...database.store, ...of(database.store) },
+        })
+        await world.advance(3000)
+        t.same(database.tables, { checkpoints: {}, batches: [] })
+        t.match(instance.errors[0], { message: problem })
+        t.match(await problemsOf(node), problem)
+        await instance.stop()
+        await catchUp(node, database)
+        t.equal(database.cents(), 11)
+      }),
+    )
+})
