@@ -81,6 +81,9 @@ function check<Transaction>(name: string, { storeOf, insert }: Library<Transacti
     server.sql('drop table glyn_checkpoints')
     await stopped
     t.equal(countOf(name), '40')
+    const asked = await client.projections.open(name, { filter: {}, progress: [] }, { mayRebuild: false })
+    t.equal(asked.isRebuild, true)
+    t.notMatch(await problems(), 'confirm-rebuild', 'with mayRebuild: false, nothing is registered')
     server.sql(`truncate ${name}`)
     await project(pool, name, { until: 'now' })
     t.equal(countOf(name), '40')

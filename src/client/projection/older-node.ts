@@ -5,12 +5,18 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 const unknownCall =
   /^there is no (PUT|POST) \S*\/v1\/projections\/|^projections\.\w+: the members that were asked run an older/
 
-/** Turns such a node's refusal into a retryable error, so that the projection waits. Other errors are unchanged. */
+/** The node has asked the leader of a partition, which does not serve the method. */
+const unknownToLeader = /rpc method is "projections\./
+
+/** Turns such a refusal into a retryable error, so that the projection waits. Other errors are unchanged. */
 export function explainOlderNode(error: unknown): unknown {
-  if (!hasCode(error, 'INVALID_ARGUMENT') || !unknownCall.test(error.message)) return error
-  return new GlynError(
-    'UNAVAILABLE',
-    'the node runs a release before 0.5.0, which has no projections. Upgrade all nodes.',
-    { cause: error },
-  )
+  if (!hasCode(error, 'INVALID_ARGUMENT')) return error
+  const unavailable = (text: string): GlynError => new GlynError('UNAVAILABLE', text, { cause: error })
+  if (unknownCall.test(error.message))
+    return unavailable('the node runs a release before 0.5.0, which has no projections. Upgrade all nodes.')
+  if (unknownToLeader.test(error.message))
+    return unavailable(
+      'the leader of a partition is still starting, or runs a release before 0.5.0. If this continues, upgrade all nodes.',
+    )
+  return error
 }

@@ -5,7 +5,11 @@ import type { AddressInfo } from 'node:net'
 import t from 'tap'
 import { memberCalls } from '../../../src/api/operations.ts'
 import { type Client, connect } from '../../../src/client/connect.ts'
+import { createProject } from '../../../src/client/projection/run-projection.ts'
+import { GlynError } from '../../../src/core/errors.ts'
+import { silentLog } from '../../../src/core/log.ts'
 import { createNode } from '../../../src/node/create-node.ts'
+import { systemClock } from '../../../src/platform/system-clock.ts'
 import { eventually } from '../../support/eventually.ts'
 import { required } from '../../support/steering.ts'
 import { createMemoryDatabase, pay, startInstance, till } from './memory-database.ts'
@@ -22,7 +26,11 @@ const node = await createNode({
 t.teardown(() => node.close())
 await node.execute('till', 'ann', pay(1))
 
-async function waitsUntil(upgrade: () => void, client: Client, name: string): Promise<readonly unknown[]> {
+async function waitsUntil(
+  upgrade: () => void,
+  client: Pick<Client, 'project'>,
+  name: string,
+): Promise<readonly unknown[]> {
   const database = createMemoryDatabase()
   const instance = startInstance(client, database, { name })
   await Promise.race([instance.running, eventually(() => instance.errors.length > 1, 'it retries')])
@@ -52,6 +60,23 @@ t.test('over HTTP', async t => {
     proxy.close()
   })
   t.match(await waitsUntil(() => (isOlder = false), client, 'http'), waiting)
+})
+
+t.test('behind the node, a leader that does not serve projections yet', async t => {
+  let isStarting = true
+  const refusal = 'rpc method is "projections.hash"; that member does not serve it: it is still starting'
+  const read: typeof node.projections.read = (...call) =>
+    isStarting ? Promise.reject(new GlynError('INVALID_ARGUMENT', refusal)) : node.projections.read(...call)
+  const project = createProject({
+    projections: { ...node.projections, read },
+    clock: systemClock,
+    random: () => 0.5,
+    log: silentLog,
+    closed: new AbortController().signal,
+  })
+  t.match(await waitsUntil(() => (isStarting = false), { project }, 'leader'), [
+    { code: 'UNAVAILABLE', message: /still starting/ },
+  ])
 })
 
 t.test('over the mesh', async t => {
