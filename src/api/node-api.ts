@@ -10,6 +10,7 @@ import type { Position } from '../core/position.ts'
 import type { NewQueryMessage } from '../core/query-message.ts'
 import type { AccessToken } from '../core/rights.ts'
 import type { Timing } from '../core/timings.ts'
+import type { UnsentBytes } from '../core/unsent-bytes.ts'
 import type { HandlerFunction } from '../readers/handler/define-handler.ts'
 import type { QueryQuestion } from '../readers/query/define-query.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
@@ -360,6 +361,11 @@ export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonAp
   noteBackup(backup: FinishedBackup): Promise<void>
   /** Returns the latency of commands, questions and handlers since this node started. The HTTP server uses it. */
   timings(): Readonly<Record<SpeedItem['kind'], ReadonlyMap<string, Timing>>>
+  /**
+   * Returns the count of the bytes that clients have not read yet. The HTTP server adds its streams to it.
+   * @internal
+   */
+  unsentBytes?(): UnsentBytes
   /** Returns statistics of this node's store, and counters since it started. */
   systemStats(): Promise<SystemStats>
   /**

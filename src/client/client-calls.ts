@@ -2,6 +2,7 @@
 //
 // - `client.call` takes `{ method, args, options }`, and calls one method of `MemberApi`.
 // - `client.events` returns a page of events. See EventsCall.
+// - `client.events-end` ends the wait for such a page early. Members up to 0.5.0 refuse it, and finish the wait.
 // - `client.watch` and two related methods serve live queries. See mesh-watch.ts.
 //
 // Release 0.1.0 has a separate RPC method for each of four calls. Later releases serve them too, and clients still use
@@ -18,8 +19,10 @@ import type { EventFilter } from '../core/event-filter.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import { type Log, silentLog } from '../core/log.ts'
 import { formatToken, orderOf, parseToken } from '../core/token.ts'
+import type { UnsentBytes } from '../core/unsent-bytes.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { serveWatches } from './mesh-watch.ts'
+import { askForPage, createPageWaits } from './page-waits.ts'
 
 const callMethod = 'client.call'
 const eventsMethod = 'client.events'
@@ -91,6 +94,8 @@ export interface EventsCall {
   readonly filter: EventFilter
   /** How long to wait before returning an empty page. */
   readonly waitMs: number
+  /** Identifies the request for `client.events-end`. Clients up to 0.5.0 omit it. */
+  readonly wait?: number
 }
 
 /** The response also has `true` for each option newer than 0.1.0 that the member honours. */
@@ -117,7 +122,13 @@ export function serveClients(
   rpc: Rpc,
   clock: Clock,
   log: Log = silentLog,
-): { attach(node: ServedNode): void; close(): void } {
+  unsent?: UnsentBytes,
+): {
+  attach(node: ServedNode): void
+  /** Ends the watches and subscriptions of a client that has disconnected. */
+  onPeerChange(peerId: string, isConnected: boolean): void
+  close(): void
+} {
   let attached: ServedNode | undefined
   const ready = (): ServedNode => {
     if (attached !== undefined) return attached
@@ -147,12 +158,22 @@ export function serveClients(
     rpc.serve(name, async (_from, body) =>
       answer(ready(), { ...form, method: method as MemberMethod }, toCall(decodeJson(body))),
     )
-  rpc.serve(eventsMethod, async (_from, body) => encodeJson(await readPage(ready(), decodeJson(body), clock)))
+  const pageWaits = createPageWaits(rpc)
+  rpc.serve(eventsMethod, async (from, body) => {
+    const { wait, ...call } = decodeJson<EventsCall>(body)
+    return encodeJson(await pageWaits.run(from, wait, leaving => readPage(ready(), call, clock, leaving)))
+  })
+  const endWatches = serveWatches(rpc, clock, ready, unsent)
   return {
     attach(node) {
       attached = node
     },
-    close: serveWatches(rpc, clock, ready),
+    onPeerChange(peerId, isConnected) {
+      if (isConnected) return
+      endWatches(peerId)
+      pageWaits.endAll(peerId)
+    },
+    close: () => endWatches(),
   }
 }
 
@@ -203,19 +224,22 @@ export function createClientCalls(rpc: Rpc): ClientCalls {
       if (form === undefined) return ask(peerId, callMethod, { body: call, options })
       return ask(peerId, form.name, { body: form.toBody(call), options })
     },
-    events: (peerId, body, options) => ask(peerId, eventsMethod, { body, options }),
+    events: (peerId, call, options) =>
+      askForPage(rpc, peerId, options.signal, wait =>
+        ask(peerId, eventsMethod, { body: { ...call, wait }, options }),
+      ),
   }
 }
 
-/** Returns the events that are available together, or an empty page after `waitMs`. */
+/** Returns the events that are available together, or an empty page after `waitMs`. `leaving` ends the wait. */
 async function readPage(
   node: Pick<NodeApi, 'subscribe'>,
   call: EventsCall,
   clock: Clock,
+  leaving: AbortController,
 ): Promise<EventsPage> {
   const { from, filter, waitMs, ...others } = call
   const until = call.until === 'now' ? node.subscribe({ from: 'now' }).token() : call.until
-  const leaving = new AbortController()
   const leave = (): void => leaving.abort()
   const options = fromSent({ ...others, from, until: until ?? undefined })
   const subscription = node.subscribe({

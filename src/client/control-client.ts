@@ -7,6 +7,7 @@ import { readAnswerLines } from '../api/read-lines.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withCause } from '../readers/reactions/cause.ts'
+import { interruptible } from '../time/interruptible.ts'
 import { withAfterNow } from './after-now.ts'
 import { aggregatePath, requestEvents, sendCommand } from './aggregate-calls.ts'
 import { sendAppends } from './append-call.ts'
@@ -103,8 +104,12 @@ export function createControlClient(target: HttpTarget): ControlClient {
     loadEvents: (type, id, options = {}) =>
       requestEvents(systemClock, calls, aggregatePath(type, id), options),
     rebuildSnapshots: (type, options) => rebuildSnapshots(calls, type, options),
-    subscribe: options => subscribeResuming(systemClock, createHttpSource(calls, options), options),
-    backup: ({ signal } = {}) => readBackupBytes(calls, signal ?? new AbortController().signal),
+    subscribe: options =>
+      subscribeResuming(systemClock, createHttpSource(calls, options), options, closed.signal),
+    backup: ({ signal } = {}) =>
+      interruptible(left =>
+        readBackupBytes(calls, signal === undefined ? left : AbortSignal.any([signal, left])),
+      ),
     async leave({ signal, onProgress } = {}) {
       await followProgress(calls, {
         path: '/v1/leave',

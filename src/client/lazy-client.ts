@@ -3,6 +3,7 @@ import { checkPositive } from '../api/check-arguments.ts'
 import { callTimeoutMs } from '../api/glyn-node.ts'
 import { callNode } from '../api/operation.ts'
 import { GlynError } from '../core/errors.ts'
+import { interruptible, untilAborted } from '../time/interruptible.ts'
 import { createMemberApi } from './member-api.ts'
 import type { PeerClient } from './peer-client.ts'
 import { callRetrying } from './retrying.ts'
@@ -18,10 +19,11 @@ const subscribeMsMax = 60_000
 /** Each call connects first if necessary, and retries that until its own timeout. */
 export function createLazyClient(open: () => Promise<PeerClient>): PeerClient {
   let opening: Promise<PeerClient> | undefined
-  let isClosed = false
+  const closed = new AbortController()
+  const isClosed = (): boolean => closed.signal.aborted
   const opened = async (): Promise<PeerClient> => {
     // The client may have been closed while a call waited to retry.
-    if (isClosed) throw new GlynError('SHUTTING_DOWN', 'this client is closed')
+    closed.signal.throwIfAborted()
     opening ??= open()
     try {
       return await opening
@@ -30,9 +32,13 @@ export function createLazyClient(open: () => Promise<PeerClient>): PeerClient {
       throw error
     }
   }
-  const mayRetry = ({ retryable }: GlynError): boolean => retryable && !isClosed
+  const mayRetry = ({ retryable }: GlynError): boolean => retryable && !isClosed()
   const joined = ({ timeoutMs = callTimeoutMs, signal }: Timed): Promise<PeerClient> =>
-    callRetrying(opened, { timeoutMs: checkPositive('timeoutMs', timeoutMs), signal, mayRetry })
+    callRetrying(() => untilAborted(opened(), signal), {
+      timeoutMs: checkPositive('timeoutMs', timeoutMs),
+      signal,
+      mayRetry,
+    })
   /** Connects, and passes the remaining time to the call. */
   const timed = async <Options extends Timed, Result>(
     options: Options,
@@ -46,37 +52,39 @@ export function createLazyClient(open: () => Promise<PeerClient>): PeerClient {
     ...createMemberApi(
       async ({ method, args, options }, { signal }) =>
         callNode(await opened(), { method }, { args, options: { ...options, signal } }),
-      { isClosed: () => isClosed, onSilence: undefined },
+      { isClosed, onSilence: undefined },
     ),
     execute: (type, id, command, options = {}) =>
       timed(options, (client, own) => client.execute(type, id, command, own)),
     loadAggregate: (type, id, options = {}) =>
       timed(options, (client, own) => client.loadAggregate(type, id, own)),
     loadEvents: (type, id, options = {}) => timed(options, (client, own) => client.loadEvents(type, id, own)),
-    async *watch(name, question, parameters, options = {}) {
-      try {
-        yield* await timed(options, async (client, own) => client.watch(name, question, parameters, own))
-      } catch (error) {
-        if (options.signal?.aborted !== true) throw error
-      }
-    },
+    watch: (name, question, parameters, options = {}) =>
+      interruptible(
+        async function* (signal) {
+          const watch = async (client: PeerClient, own: typeof options) =>
+            client.watch(name, question, parameters, own)
+          yield* await timed({ ...options, signal }, watch)
+        },
+        { signal: options.signal, closed: closed.signal },
+      ),
     subscribe(options) {
       let subscription: ReturnType<PeerClient['subscribe']> | undefined
-      const { from, signal } = options
-      return {
-        token: () => subscription?.token() ?? (from === 'start' || from === 'now' ? '' : from),
-        async *[Symbol.asyncIterator]() {
-          const client = await joined({
-            timeoutMs: subscribeMsMax,
-            ...(signal === undefined ? {} : { signal }),
-          })
-          subscription ??= client.subscribe(options)
+      const { from } = options
+      const events = interruptible(
+        async function* (signal) {
+          const client = await joined({ timeoutMs: subscribeMsMax, signal })
+          subscription = client.subscribe({ ...options, signal })
           yield* subscription
         },
-      }
+        { signal: options.signal, closed: closed.signal },
+      )
+      return Object.assign(events, {
+        token: () => subscription?.token() ?? (from === 'start' || from === 'now' ? '' : from),
+      })
     },
     async close() {
-      isClosed = true
+      closed.abort(new GlynError('SHUTTING_DOWN', 'this client is closed'))
       await opening?.then(
         client => client.close(),
         () => undefined,

@@ -2,11 +2,13 @@
 // polls it. A poll returns the next update, or null after a while.
 import type { NodeApi } from '../api/node-api.ts'
 import { createReadinessCheck } from '../api/readiness-check.ts'
+import { type AnswerSharing, createSharedAnswers } from '../api/shared-answers.ts'
 import { encodeWatchParameters, type JsonUpdate, type WatchApi } from '../api/watch-api.ts'
 import { isUnsupportedMethod } from '../cluster/member-calls.ts'
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
+import type { UnsentAccount, UnsentBytes } from '../core/unsent-bytes.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { within } from '../time/waiting.ts'
 import { unsupportedWatch, type WatchMessage, watchResuming } from './watch-resuming.ts'
@@ -39,18 +41,23 @@ interface Session {
   readonly updates: AsyncIterator<JsonUpdate>
   readonly stop: AbortController
   readonly checkReadiness: () => void
+  readonly answers: AnswerSharing
+  /** Counts the last answer between two polls, because the watch keeps it until its reader returns. */
+  readonly account: UnsentAccount | undefined
   /** The read that an empty poll has left pending. */
   next: Promise<IteratorResult<JsonUpdate>> | undefined
   cancelExpiry: Cancel
 }
 
-/** Returns a function that ends all sessions. `node` throws while the node is starting. */
+/** Returns a function that ends the sessions of one client, or all of them. `node` throws while the node is starting. */
 export function serveWatches(
   rpc: Rpc,
   clock: Clock,
   node: () => Pick<NodeApi, 'watchJson' | 'readiness'>,
-): Cancel {
+  unsent: UnsentBytes | undefined,
+): (peerId?: string) => void {
   const sessions = new Map<string, Session>()
+  const joinWatchers = createSharedAnswers()
   const keyOf = (from: string, { session }: SessionId): string => `${from} ${session}`
 
   function end(key: string): void {
@@ -58,6 +65,8 @@ export function serveWatches(
     sessions.delete(key)
     session?.cancelExpiry()
     session?.stop.abort()
+    session?.answers.leave()
+    session?.account?.end()
   }
 
   /** `waitMs` is null for the first answer, whose deadline the watch itself enforces. */
@@ -65,15 +74,18 @@ export function serveWatches(
     const session = sessions.get(key)
     if (session === undefined) throw new GlynError('UNAVAILABLE', 'this watch has expired on the member')
     session.cancelExpiry()
+    session.account?.end()
     try {
       session.checkReadiness()
       session.next ??= session.updates.next()
       const result = await (waitMs === null ? session.next : within(clock, waitMs, session.next))
-      if (result?.done === true) throw new GlynError('UNAVAILABLE', 'this watch has ended on the member')
+      if (result?.done === true || session.stop.signal.aborted)
+        throw new GlynError('UNAVAILABLE', 'this watch has ended on the member')
       session.cancelExpiry = clock.after(sessionMs, () => end(key))
       if (result === undefined) return encodeJson(null)
       session.next = undefined
       const { json, token, isChanged } = result.value
+      session.account?.hold(session.answers.share(json), json.length)
       return encodeJson(isChanged ? { token, json } : { token })
     } catch (error) {
       end(key)
@@ -97,6 +109,8 @@ export function serveWatches(
       updates: served.watchJson(name, question, parameters, options)[Symbol.asyncIterator](),
       stop,
       checkReadiness: createReadinessCheck(served),
+      answers: joinWatchers(name, question, parameters),
+      account: unsent?.open('watch', () => end(key)),
       next: undefined,
       cancelExpiry: () => {},
     })
@@ -107,8 +121,8 @@ export function serveWatches(
     end(keyOf(from, decodeJson(body)))
     return encodeJson(null)
   })
-  return () => {
-    for (const key of [...sessions.keys()]) end(key)
+  return peerId => {
+    for (const key of [...sessions.keys()]) if (peerId === undefined || key.startsWith(`${peerId} `)) end(key)
   }
 }
 

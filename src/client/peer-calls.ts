@@ -5,6 +5,7 @@ import { checkConfirmed, filterOptions, toSent } from '../api/subscribe-options.
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { createEventCursor } from '../core/event-cursor.ts'
 import { systemClock } from '../platform/system-clock.ts'
+import { untilAborted } from '../time/interruptible.ts'
 import { withAfterNow } from './after-now.ts'
 import { type ClientCalls, type EventsPage, isUnknownThere } from './client-calls.ts'
 import { createMemberApi, type SendOptions } from './member-api.ts'
@@ -33,6 +34,8 @@ export function createPeerCalls(init: {
   /** Connects, unless it is connected. Throws PEER_UNREACHABLE. */
   readonly reach: (peerId: string) => Promise<void>
   readonly isClosed: () => boolean
+  /** Aborted when the client closes, which ends its subscriptions at once. */
+  readonly closed?: AbortSignal
 }): PeerCalls {
   const { calls } = init
   let preferred: string | undefined
@@ -54,7 +57,7 @@ export function createPeerCalls(init: {
       signal?.throwIfAborted()
       if (init.isClosed()) throw new GlynError('SHUTTING_DOWN', 'this client is closed')
       try {
-        await init.reach(peerId)
+        await untilAborted(init.reach(peerId), signal)
         preferred = peerId
         return await request(peerId, leftMs())
       } catch (error) {
@@ -89,7 +92,7 @@ export function createPeerCalls(init: {
   return {
     ...api,
     query: withAfterNow(api.query, api.heads),
-    subscribe: options => subscribeResuming(systemClock, createPageSource(options), options),
+    subscribe: options => subscribeResuming(systemClock, createPageSource(options), options, init.closed),
   }
 
   /** Reads pages of events from whichever member responds. */

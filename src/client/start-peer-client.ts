@@ -153,6 +153,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       },
       reach: reach.to,
       isClosed: () => closed.signal.aborted,
+      closed: closed.signal,
     })
 
     /** Retries an empty result, because a new client may not know any DHT peer yet. */

@@ -5,6 +5,7 @@ import { type GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { checkEventFilter, isOfAggregate } from '../core/event-filter.ts'
 import { isArchiveFailure } from '../core/history-offloaded.ts'
+import { interruptible } from '../time/interruptible.ts'
 import { pause } from '../time/waiting.ts'
 import { type ClientPlatform, retryCall } from './retry-policy.ts'
 
@@ -37,16 +38,20 @@ export interface StreamSource {
 
 export type SubscribeOptions = Parameters<NodeApi['subscribe']>[0]
 
-/** `NodeApi.subscribe` over connections that may be lost. Ends quietly when the signal aborts. */
+/**
+ * `NodeApi.subscribe` over connections that may be lost. Ends quietly when the signal aborts, and throws the reason
+ * of `closed` when the client closes.
+ */
 export function subscribeResuming(
   clock: ClientPlatform['clock'],
   source: StreamSource,
   options: SubscribeOptions,
+  closed?: AbortSignal,
 ): AsyncGenerator<EventEnvelope> & Subscription {
-  const { filter = {}, signal = new AbortController().signal } = options
+  const { filter = {} } = options
   let cursor: string = options.from
 
-  async function* read(): AsyncGenerator<EventEnvelope> {
+  async function* read(signal: AbortSignal): AsyncGenerator<EventEnvelope> {
     checkEventFilter(filter)
     // Do not retry a missing key or archive. The node has already waited for it.
     const mayRetry = (error: GlynError): boolean =>
@@ -74,15 +79,7 @@ export function subscribeResuming(
     }
   }
 
-  async function* quietly(): AsyncGenerator<EventEnvelope> {
-    try {
-      yield* read()
-    } catch (error) {
-      if (!signal.aborted) throw error
-    }
-  }
-
-  return Object.assign(quietly(), {
+  return Object.assign(interruptible(read, { signal: options.signal, closed }), {
     // Drop the part of the cursor that describes a partly delivered entry.
     token: () => (cursor === 'start' ? '' : (cursor.split('+')[0] ?? '')),
   })

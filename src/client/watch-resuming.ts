@@ -10,6 +10,7 @@ import {
 } from '../api/watch-api.ts'
 import type { Clock, Random } from '../core/clock.ts'
 import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError } from '../core/errors.ts'
+import { interruptible } from '../time/interruptible.ts'
 import { backoffMs, pause, startTimer } from '../time/waiting.ts'
 
 /** How long all nodes may be down, as during a restart, before a watch gives up. */
@@ -50,31 +51,16 @@ export interface WatchSource {
 }
 
 /** Reads in the background and keeps only the newest answer. Ends quietly when the signal aborts. */
-export async function* watchResuming(
-  source: WatchSource,
-  options: WatchOptions,
-): AsyncGenerator<WatchUpdate> {
-  const { signal } = options
-  const { closed } = source
-  if (signal?.aborted === true) return
-  closed?.throwIfAborted()
-  const mailbox = new LatestAnswer()
-  const stop = new AbortController()
-  const end = (): void => {
-    signal?.removeEventListener('abort', end)
-    closed?.removeEventListener('abort', end)
-    if (closed?.aborted === true && signal?.aborted !== true) mailbox.fail(closed.reason)
-    else mailbox.close()
-    stop.abort()
-  }
-  signal?.addEventListener('abort', end)
-  closed?.addEventListener('abort', end)
-  receive(source, { ...options, signal: stop.signal }, mailbox).catch((error: unknown) => mailbox.fail(error))
-  try {
-    yield* parseUpdates(mailbox.read())
-  } finally {
-    end()
-  }
+export function watchResuming(source: WatchSource, options: WatchOptions): AsyncGenerator<WatchUpdate> {
+  return interruptible(
+    async function* (signal) {
+      const mailbox = new LatestAnswer()
+      signal.addEventListener('abort', () => mailbox.close())
+      receive(source, { ...options, signal }, mailbox).catch((error: unknown) => mailbox.fail(error))
+      yield* parseUpdates(mailbox.read())
+    },
+    { signal: options.signal, closed: source.closed },
+  )
 }
 
 async function receive(

@@ -40,7 +40,7 @@ interface Pending {
 }
 
 export function createRpc(init: RpcInit): Rpc {
-  const { mesh, clock, pendingMax = pendingMaxDefault, log = silentLog, stallDetector } = init
+  const { mesh, clock, pendingMax = pendingMaxDefault, log = silentLog, stallDetector, clientQueues } = init
   const pending = new Map<number, Pending>()
   const handlers = new Map<string, RpcHandler>()
   let lastId = firstIdOf(clock.wallTime())
@@ -115,8 +115,13 @@ export function createRpc(init: RpcInit): Rpc {
       sweepAt(deadlineMs)
     })
 
+  const sendAnswer = (to: string, frame: Uint8Array): boolean => {
+    const isQueued = mesh.send(to, 'rpc', frame)
+    if (isQueued) clientQueues?.queued(to, frame.length)
+    return isQueued
+  }
   const answer = (to: string, id: number, frame: Uint8Array): void => {
-    if (mesh.send(to, 'rpc', frame) || !mesh.isConnected(to)) return
+    if (sendAnswer(to, frame) || !mesh.isConnected(to)) return
     // The queue to the peer is full. A short error may still fit, and otherwise the caller times out.
     const refusal = new GlynError('OVERLOADED', 'the send queue for responses is full')
     const isRefusalSent = mesh.send(to, 'rpc', encodeFailure(id, failureText(refusal)))
@@ -141,16 +146,20 @@ export function createRpc(init: RpcInit): Rpc {
   }
   const answerInParts = (to: string, id: number, body: Uint8Array, untilMs: number): void => {
     let sent = 0
+    const held = clientQueues?.holdAnswer(to, body)
+    const isWanted = (): boolean =>
+      !closed && mesh.isConnected(to) && clock.now() <= untilMs && held?.isDropped() !== true
     const resume = (): void => {
-      while (sent < body.length) {
-        if (closed || !mesh.isConnected(to) || clock.now() > untilMs) return
+      while (sent < body.length && isWanted()) {
         const part = body.subarray(sent, sent + partBytes)
-        if (!mesh.send(to, 'rpc', encodeAnswer(id, part, body.length - sent - part.length))) {
+        if (!sendAnswer(to, encodeAnswer(id, part, body.length - sent - part.length))) {
           clock.after(partRetryMs, resume)
           return
         }
         sent += part.length
+        held?.progress()
       }
+      held?.end()
     }
     resume()
   }

@@ -70,6 +70,10 @@ export interface Mesh {
    * copied, so the caller must not modify it.
    */
   send(peerId: string, channel: Channel, frame: Uint8Array): boolean
+  /** Returns the size of the frames that wait in the queue to this peer. */
+  queuedBytes(peerId: string, channel: Channel): number
+  /** Disconnects the peer and drops its queues. The peer may connect again. */
+  hangUp(peerId: string, reason: string): void
   /** Sets the only handler of a channel. Frames from one peer on one channel arrive in order. */
   handle(channel: Channel, handler: (from: string, frame: Uint8Array) => void): void
 

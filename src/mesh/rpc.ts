@@ -2,6 +2,7 @@
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { StallDetector } from '../core/stall-detector.ts'
+import type { ClientQueues } from './client-queues.ts'
 import type { Mesh } from './mesh.ts'
 
 export interface RequestOptions {
@@ -33,4 +34,6 @@ export interface RpcInit {
   readonly log?: Log
   /** Refuses requests that expired while this process was stalled. If omitted, none are refused. */
   readonly stallDetector?: Pick<StallDetector, 'refuseLate'>
+  /** Counts the answers that wait for clients. A client has none. */
+  readonly clientQueues?: ClientQueues
 }

@@ -20,6 +20,7 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import { thisRelease } from '../core/level.ts'
 import { checkName } from '../core/names.ts'
 import { startStallDetector } from '../core/stall-detector.ts'
+import type { UnsentBytes } from '../core/unsent-bytes.ts'
 import { watchReadiness } from '../diagnosis/readiness.ts'
 import {
   checkKeepLocal,
@@ -34,6 +35,7 @@ import {
 import { attachStore } from '../features/glyn-store/index.ts'
 import { startQueries } from '../features/queries/index.ts'
 import { checkStoreMode, type SharedStart, startShared } from '../features/shared-store/index.ts'
+import { createClientQueues } from '../mesh/client-queues.ts'
 import { createRpc } from '../mesh/create-rpc.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
@@ -52,6 +54,7 @@ import { type NodePorts, systemPorts } from './node-ports.ts'
 import { createNodeShutdown, finishWork, type NodeShutdown } from './node-shutdown.ts'
 import type { NodeTuning } from './node-tuning.ts'
 import { type BaseContext, startFeatures } from './start-features.ts'
+import { startUnsentBytes } from './start-unsent-bytes.ts'
 import { chooseStore } from './store-choice.ts'
 
 /** Supervisors kill a process soon after they asked it to stop; Docker waits ten seconds. Closing takes some time, too. */
@@ -67,6 +70,7 @@ interface Start {
   readonly shutdown: NodeShutdown
   readonly code: ApplicationCode
   readonly startedAt: number
+  readonly unsent: UnsentBytes
   /** Undefined until the node belongs to a cluster. */
   settings: ClusterSettings | undefined
 }
@@ -93,7 +97,8 @@ export async function startNode(
   const shutdown = createNodeShutdown(options)
   try {
     const code = await loadApplicationCode(options, shared)
-    const start: Start = { options, tuning, ports, shutdown, code, startedAt, settings: undefined }
+    const unsent = startUnsentBytes(ports.clock, options.log, tuning.unsentLimits)
+    const start: Start = { options, tuning, ports, shutdown, code, startedAt, unsent, settings: undefined }
     const storage = await openStorage(start, shared)
     const { mesh, parts, clients } = await startParts(start, storage)
     const { settings, unknownHeads } = await enterCluster(start, storage, parts)
@@ -185,8 +190,11 @@ async function startParts(
   shutdown.onClose(() => mesh.stop())
   const stallDetector = tuning.refusesLateRequests === false ? undefined : startStallDetector(clock)
   shutdown.onClose(() => stallDetector?.stop())
-  const rpc = createRpc({ mesh, clock, log, ...(stallDetector === undefined ? {} : { stallDetector }) })
-  const clients = serveClients(rpc, clock, log)
+  const isMember = (peerId: string): boolean => parts.lookup.isMember(peerId)
+  const clientQueues = createClientQueues({ mesh, clock, unsent: start.unsent, isMember })
+  const rpc = createRpc({ mesh, clock, log, clientQueues, ...(stallDetector && { stallDetector }) })
+  const clients = serveClients(rpc, clock, log, start.unsent)
+  mesh.onPeerChange(clients.onPeerChange)
   shutdown.onClose(clients.close)
   const parts = assembleNode({
     mesh,
@@ -284,7 +292,7 @@ async function enterCluster(
 
 /** Starts the queries, which most features read, and gathers what features can ask for. */
 async function createContext(
-  { options, ports, shutdown, code }: Start,
+  { options, ports, shutdown, code, unsent }: Start,
   { directory, sharing: { gate } }: Storage,
   { mesh, parts, settings }: Pick<BaseContext, 'mesh' | 'parts' | 'settings'>,
 ): Promise<BaseContext> {
@@ -299,6 +307,7 @@ async function createContext(
     clock: ports.clock,
     startThread: ports.startThread,
     readModels: ports.readModels,
+    unsent,
   })
   shutdown.onClose(() => queries.close())
   shutdown.onClose(parts.inbox.onMessage(message => queries.deliver(message)))
@@ -357,7 +366,7 @@ function serve(
     shutdown.onClose(releaseMemoryWhenIdle({ log, written }))
   }
   return {
-    api: { ...api, close: () => shutdown.close() },
+    api: { ...api, unsentBytes: () => start.unsent, close: () => shutdown.close() },
     async finish() {
       const deadline = clock.now() + finishMsMax
       await finishWork({ ...context, waitingQuestions: queries.waiting }, deadline)

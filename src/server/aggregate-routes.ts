@@ -1,6 +1,5 @@
 // Routes of one aggregate: execute a command, read the history.
 
-import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type parseBatchRequest, parseCommandRequest } from '../api/command-request.ts'
 import { callTimeoutMs } from '../api/glyn-node.ts'
@@ -12,13 +11,19 @@ import type { EventEnvelope } from '../core/event.ts'
 import { acceptLossCommand } from '../core/lost-events.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { isTraceparent } from '../platform/tracing.ts'
+import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'
 import { type Caller, callerOf, signed } from './callers.ts'
+import type { ClientStream } from './client-stream.ts'
 import { parsePositive } from './parse-parameter.ts'
+import { type ReadAhead, readAhead } from './read-ahead.ts'
 import type { ServerContext } from './server-context.ts'
 
-/** The number of events read per page while a history is streamed. */
-const pageEvents = 500
+/**
+ * A history is streamed in pages, and a stalled client holds one of them. The first page is short, and shows how many
+ * events fit into the later ones.
+ */
+const pageLimits = { firstEvents: 50, eventsMax: 500, bytes: 1024 ** 2 }
 
 interface AggregateParameters {
   Params: { readonly type: string; readonly id: string }
@@ -52,14 +57,18 @@ export function addAggregateRoutes(app: FastifyInstance, context: ServerContext)
     const limit = parsePositive('limit', request.query.limit) ?? Number.POSITIVE_INFINITY
     const timeoutMs = parsePositive('timeoutMs', request.query.timeoutMs)
     const signal = createCallSignal(reply)
-    const pages = readPages(context.node(), { type, id, from, limit, timeoutMs, signal })
+    const node = context.node()
+    const pages = readAhead(readPages(node, { type, id, from, limit, timeoutMs, signal }))
     // The first page determines the HTTP status. A later failure can only truncate the response.
-    const first = await pages.next()
-    const lines = writeLines(first, pages)
-    reply.type(ndjson)
-    if (!prefers(request.headers['prefer'], endMark.preference)) return reply.send(Readable.from(lines))
-    reply.header('preference-applied', endMark.preference)
-    return reply.send(Readable.from(withEndMark(lines)))
+    await pages.started
+    const hasEndMark = prefers(request.headers['prefer'], endMark.preference)
+    const headers = {
+      'content-type': ndjson,
+      ...(hasEndMark && { 'preference-applied': endMark.preference }),
+    }
+    const response = beginStream(reply, headers, 'history', node)
+    if (request.method === 'HEAD') response.end()
+    else await sendPages(response, pages, { hasEndMark, signal })
   })
 }
 
@@ -145,44 +154,51 @@ async function* readPages(
     readonly timeoutMs: number | undefined
     readonly signal: AbortSignal
   },
-): AsyncGenerator<readonly EventEnvelope[], void> {
+): AsyncGenerator<Uint8Array, void> {
   let fromSequence = range.from
+  let pageEvents = pageLimits.firstEvents
   let rest = range.limit
   const { timeoutMs } = range
   const until = timeoutMs === undefined ? null : performance.now() + timeoutMs
   while (rest > 0) {
     const limit = Math.min(rest, pageEvents)
-    const events = await node.loadEvents(range.type, range.id, {
-      fromSequence,
-      limit,
-      ...(until === null ? {} : { timeoutMs: Math.max(1, Math.ceil(until - performance.now())) }),
-      signal: range.signal,
-    })
-    yield events
-    if (events.length < limit) return
-    fromSequence = (events.at(-1)?.sequence ?? 0) + 1
-    rest -= events.length
+    const { lines, count, lastSequence } = toPage(
+      await node.loadEvents(range.type, range.id, {
+        fromSequence,
+        limit,
+        ...(until === null ? {} : { timeoutMs: Math.max(1, Math.ceil(until - performance.now())) }),
+        signal: range.signal,
+      }),
+    )
+    yield lines
+    if (count < limit) return
+    fromSequence = lastSequence + 1
+    rest -= count
+    pageEvents = Math.min(pageLimits.eventsMax, Math.ceil((count * pageLimits.bytes) / lines.length))
   }
 }
 
-async function* writeLines(
-  first: IteratorResult<readonly EventEnvelope[], void>,
-  pages: AsyncGenerator<readonly EventEnvelope[], void>,
-): AsyncGenerator<string> {
-  if (first.done === true) return
-  yield toLines(first.value)
-  for await (const page of pages) yield toLines(page)
-}
+const toPage = (events: readonly EventEnvelope[]) => ({
+  lines: Buffer.from(events.map(event => `${JSON.stringify(event)}\n`).join('')),
+  count: events.length,
+  lastSequence: events.at(-1)?.sequence ?? 0,
+})
 
-const toLines = (events: readonly EventEnvelope[]): string =>
-  events.map(event => `${JSON.stringify(event)}\n`).join('')
-
-async function* withEndMark(lines: AsyncGenerator<string>): AsyncGenerator<string> {
+async function sendPages(
+  response: ClientStream,
+  pages: ReadAhead<Uint8Array>,
+  { hasEndMark, signal }: { readonly hasEndMark: boolean; readonly signal: AbortSignal },
+): Promise<void> {
   try {
-    yield* lines
+    for (let page = await pages.next(); page.done !== true; page = await pages.next()) {
+      response.write(page.value)
+      await response.flushed(signal)
+    }
+    if (hasEndMark) response.write(`${endMark.line}\n`)
   } catch (error) {
-    yield `${JSON.stringify({ error: toErrorBody(error) })}\n`
-    return
+    // Without the end mark, only a cut connection tells the client that events are missing.
+    if (hasEndMark) response.write(`${JSON.stringify({ error: toErrorBody(error) })}\n`)
+    else response.destroy()
   }
-  yield `${endMark.line}\n`
+  response.end()
 }

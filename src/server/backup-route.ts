@@ -1,5 +1,4 @@
 // Streams a backup over HTTP as it is read from the logs of all partitions.
-import { once } from 'node:events'
 import type { FastifyInstance } from 'fastify'
 import { octets, streamHeaders } from '../api/media-types.ts'
 import { beginStream } from './begin-stream.ts'
@@ -10,19 +9,24 @@ import type { ServerContext } from './server-context.ts'
 export function addBackupRoute(app: FastifyInstance, context: ServerContext): void {
   app.get('/v1/backup', async (request, reply) => {
     if (request.method === 'HEAD') return reply.headers(streamHeaders(octets)).send()
-    const signal = AbortSignal.any([context.closing, createCallSignal(reply)])
-    const bytes = context.node().backup({ signal })[Symbol.asyncIterator]()
+    const gone = createCallSignal(reply)
+    const signal = AbortSignal.any([context.closing, gone])
+    const node = context.node()
+    const bytes = node.backup({ signal })[Symbol.asyncIterator]()
     // The first bytes determine the HTTP status.
     let next = await bytes.next()
-    const raw = beginStream(reply, streamHeaders(octets))
+    const response = beginStream(reply, streamHeaders(octets), 'backup', node)
     try {
-      for (; next.done !== true; next = await bytes.next())
-        if (!raw.write(next.value)) await once(raw, 'drain', { signal })
+      for (; next.done !== true; next = await bytes.next()) {
+        response.write(next.value)
+        // A stopping server still sends the frame that reports the failure.
+        await response.flushed(gone)
+      }
     } catch (error) {
       if (!signal.aborted) context.log.warn({ err: error }, 'a backup ended early')
     } finally {
       await bytes.return?.()
-      raw.end()
+      response.end()
     }
   })
 }

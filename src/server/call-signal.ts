@@ -2,6 +2,7 @@
 import type { FastifyReply } from 'fastify'
 import { GlynError } from '../core/errors.ts'
 import { callerOf } from './callers.ts'
+import { onSocketClose } from './on-socket-close.ts'
 
 /** The longest time that a stream continues after its token is revoked or expires. */
 const checkTokenMs = 1000
@@ -30,5 +31,7 @@ export function createCallSignal(reply: FastifyReply): AbortSignal {
   // The caller may have disconnected while the request waited for its turn or for its access check.
   if (raw.closed) onClose()
   else raw.on('close', onClose)
+  // A pipelined response has no socket until its turn comes.
+  if (raw.socket === null && !raw.closed) raw.on('close', onSocketClose(raw.req.socket, onClose))
   return gone.signal
 }

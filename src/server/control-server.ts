@@ -37,6 +37,7 @@ import { addClusterRoutes } from './cluster-routes.ts'
 import { addDashboardRoute } from './dashboard/dashboard-route.ts'
 import { addEventRoutes } from './event-routes.ts'
 import { watchIdleSockets } from './idle-sockets.ts'
+import { countLongResponses } from './long-responses.ts'
 import { createMetrics } from './metrics.ts'
 import { addOpenApiRoute } from './openapi-route.ts'
 import { endHook, whenReady } from './pending.ts'
@@ -324,6 +325,7 @@ function createApp(
       done(error as Error)
     }
   })
+  countLongResponses(app, context)
   context.metrics.observe(app)
   context.audit.observe(app)
   addOpenApiRoute(app, context)

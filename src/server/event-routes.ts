@@ -1,6 +1,4 @@
 // Streams committed events as resumable server-sent events.
-import { once } from 'node:events'
-import type { ServerResponse } from 'node:http'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import { eventStream, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
@@ -15,7 +13,9 @@ import { parseToken } from '../core/token.ts'
 import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'
 import { type Caller, callerOf } from './callers.ts'
+import type { ClientStream } from './client-stream.ts'
 import { parseBoolean, parseParameter } from './parse-parameter.ts'
+import { type ReadAhead, readAhead } from './read-ahead.ts'
 import type { ServerContext } from './server-context.ts'
 
 type Query = Readonly<Record<string, string | readonly string[] | undefined>>
@@ -46,17 +46,16 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
     const begin = isCursor ? from : events.token()
     const batches = events.batches?.()[Symbol.asyncIterator]()
     if (batches === undefined) throw new InvariantError('only a node serves streams, and it has batches')
-    const first = batches.next()
-    first.catch(() => {})
+    const ahead = readAhead(batches)
     // An invalid request fails at once, and determines the HTTP status.
-    await Promise.race([first, nextTurn()])
+    await Promise.race([ahead.started, nextTurn()])
     if (request.method === 'HEAD') {
       batches.return?.().catch(() => {})
       return reply.headers(streamHeaders(eventStream)).send()
     }
     const ready = confirm(options)
-    const response = beginStream(reply, streamHeaders(eventStream))
-    await stream(response, { batches, first, begin, maySee, ready, isForBrowser, signal, context })
+    const response = beginStream(reply, streamHeaders(eventStream), 'subscription', node)
+    await stream(response, { batches, ahead, begin, maySee, ready, isForBrowser, signal, context })
   })
 }
 
@@ -84,10 +83,10 @@ function readOptions(query: Query): ReturnType<typeof fromSent> {
 }
 
 async function stream(
-  response: ServerResponse,
+  response: ClientStream,
   from: {
     readonly batches: AsyncIterator<EventBatch>
-    readonly first: Promise<IteratorResult<EventBatch>>
+    readonly ahead: ReadAhead<EventBatch>
     readonly begin: string
     readonly maySee: MaySee
     readonly ready: object
@@ -105,19 +104,21 @@ async function stream(
     sentCursor = newest.end
     return `event: place\nid: ${sentCursor}\ndata: {}\n\n`
   }
-  const heartbeat = setInterval(() => response.write(cursorMessage() || ':\n\n'), streamHeartbeatMs)
+  const heartbeat = setInterval(() => {
+    if (response.isFlushed) response.write(cursorMessage() || ':\n\n')
+  }, streamHeartbeatMs)
   try {
     const retry = isForBrowser ? `retry: ${reconnectMs}\n` : ''
     response.write(`event: ready\nid: ${begin}\n${retry}data: ${JSON.stringify(from.ready)}\n\n`)
-    for (let next = await from.first; next.done !== true; next = await batches.next()) {
+    for (let next = await from.ahead.next(); next.done !== true; next = await batches.next()) {
       newest = next.value
       const { events, places, form } = maySee === 'all' ? next.value : only(next.value, maySee)
       const last = places.at(-1)
       if (last === undefined) continue
       sentCursor = last
       // Readers of the same batch share one serialisation, so a thousand cost little more than one.
-      if (!response.write(form('server-sent events', () => toMessages({ events, places }))))
-        await once(response, 'drain', { signal })
+      response.write(form('server-sent events', () => toMessages({ events, places })))
+      await response.flushed(signal)
     }
     const end = isForBrowser ? `id: ${endId}\n` : ''
     if (!signal.aborted) response.write(`${cursorMessage()}event: end\n${end}data: {}\n\n`)

@@ -1,6 +1,4 @@
 // Bidirectional NDJSON calls of any length. Responses are streamed while request lines still arrive.
-import { once } from 'node:events'
-import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { inOrder, ndjson, prefers, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
 import type { CommandUnderWay, NodeApi } from '../api/node-api.ts'
@@ -13,6 +11,7 @@ import { traceparentOf } from './aggregate-routes.ts'
 import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'
 import { type Caller, callerOf, checkWithRefresh } from './callers.ts'
+import type { ClientStream } from './client-stream.ts'
 import { createKeyedScheduler } from './keyed-scheduler.ts'
 import type { ServerContext } from './server-context.ts'
 
@@ -72,8 +71,9 @@ export function addLineRoute(
     const signal = createCallSignal(reply)
     const isStrict = prefers(request.headers['prefer'], inOrder)
     const applied = isStrict ? { 'preference-applied': inOrder } : {}
-    beginStream(reply, { ...streamHeaders(ndjson), ...applied }).flushHeaders()
-    const answers = createAnswerWriter(reply.raw, signal)
+    const response = beginStream(reply, { ...streamHeaders(ndjson), ...applied }, 'batch', node)
+    reply.raw.flushHeaders()
+    const answers = createAnswerWriter(response, signal)
     try {
       const body = request.raw.iterator({ destroyOnReturn: false })
       const lines = readLineGroups(body, lineBytesMax)
@@ -189,23 +189,24 @@ interface AnswerWriter {
 }
 
 /** Batches the responses of one event loop turn into one write, and applies backpressure. */
-function createAnswerWriter(response: ServerResponse, signal: AbortSignal): AnswerWriter {
+function createAnswerWriter(response: ClientStream, signal: AbortSignal): AnswerWriter {
   let lines = ''
   let drained: Promise<void> = Promise.resolve()
   const flush = (): void => {
     if (lines === '') return
     const text = lines
     lines = ''
-    if (!response.write(text)) {
-      // A disconnect rejects the wait. The call's signal then ends the call.
-      drained = once(response, 'drain', { signal }).then(
-        () => {},
-        () => {},
-      )
-    }
+    const isWaiting = !response.isFlushed
+    response.write(text)
+    // A disconnect rejects the wait. The call's signal then ends the call.
+    if (!isWaiting) drained = response.flushed(signal).catch(() => {})
   }
   // An empty line is a heartbeat.
-  const heartbeat = setInterval(() => response.write('\n'), streamHeartbeatMs)
+  const heartbeat = setInterval(() => {
+    if (!response.isFlushed) return
+    lines += '\n'
+    flush()
+  }, streamHeartbeatMs)
   return {
     async write(answer) {
       if (lines === '') setImmediate(flush)

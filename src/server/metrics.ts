@@ -9,6 +9,7 @@ import type { Outcome } from '../core/outcome.ts'
 import { durationsMs } from '../core/timings.ts'
 import { createLoopDelays, neverMs } from './loop-delays.ts'
 import { routeOf } from './request-route.ts'
+import { metricsOfUnsent } from './unsent-metrics.ts'
 
 export interface Metrics {
   /** Counts and times the calls of a server. */
@@ -75,6 +76,7 @@ export function createMetrics(findNode: () => NodeApi | null): Metrics {
       const isReady = node?.readiness().isReady === true
       const texts = [
         withoutWrongTypes(await registry.metrics()),
+        await metricsOfUnsent(node?.unsentBytes?.()),
         await metricsOfNode({ isReady, status, refused }),
         durationsOf(
           'glyn_command_seconds',

@@ -4,7 +4,11 @@ import { ndjson, streamHeaders } from '../api/media-types.ts'
 import { GlynError, toErrorBody } from '../core/errors.ts'
 import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'
+import type { ClientStream } from './client-stream.ts'
 import type { ServerContext } from './server-context.ts'
+
+/** Updates that arrive together wait for each other. Beyond this number, the reader is slow. */
+const queuedLinesMax = 100
 
 export function addProgressRoutes(app: FastifyInstance, context: ServerContext): void {
   /** The node continues to leave if the caller disconnects. */
@@ -39,7 +43,7 @@ export function addProgressRoutes(app: FastifyInstance, context: ServerContext):
  */
 async function answerWithProgress(
   reply: FastifyReply,
-  { closing }: ServerContext,
+  { closing, node }: ServerContext,
   call: {
     readonly event: string
     run(options: {
@@ -48,17 +52,17 @@ async function answerWithProgress(
     }): Promise<object>
   },
 ): Promise<void> {
-  const { raw } = reply
+  let response: ClientStream | undefined
   const write = (line: object): void => {
-    if (!reply.sent) beginStream(reply, streamHeaders(ndjson))
-    raw.write(`${JSON.stringify(line)}\n`)
+    response ??= beginStream(reply, streamHeaders(ndjson), 'response', node())
+    response.write(`${JSON.stringify(line)}\n`)
   }
   try {
     const end = await call.run({
       signal: AbortSignal.any([createCallSignal(reply), closing]),
       onProgress(progress) {
         // Skip updates for a slow reader. They would be stale when read.
-        if (!raw.writableNeedDrain) write({ event: call.event, ...progress })
+        if ((response?.queuedMessages ?? 0) < queuedLinesMax) write({ event: call.event, ...progress })
       },
     })
     write(end)
@@ -66,7 +70,7 @@ async function answerWithProgress(
     if (!reply.sent) throw error
     write({ error: toErrorBody(error) })
   }
-  raw.end()
+  response?.end()
 }
 
 function parseRebuild(body: unknown): { readonly type: string; readonly id: string | undefined } {

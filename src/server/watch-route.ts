@@ -1,10 +1,9 @@
 // Serves a live query as server-sent events.
-import { once } from 'node:events'
-import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { parseJson } from '../api/command-request.ts'
 import { eventStream, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
 import { createReadinessCheck } from '../api/readiness-check.ts'
+import { type AnswerSharing, createSharedAnswers } from '../api/shared-answers.ts'
 import type { JsonUpdate } from '../api/watch-api.ts'
 import { watchOperations, watchRoute } from '../api/watch-operations.ts'
 import { isGlynError, toErrorBody } from '../core/errors.ts'
@@ -13,10 +12,14 @@ import { beginStream } from './begin-stream.ts'
 import { readParameters } from './call-routes.ts'
 import { createCallSignal } from './call-signal.ts'
 import { callerOf } from './callers.ts'
+import type { ClientStream } from './client-stream.ts'
+import { type ReadAhead, readAhead } from './read-ahead.ts'
 import type { ServerContext } from './server-context.ts'
 
 /** The event id after a permanent failure. An EventSource reconnects after every end of stream until it gets 204. */
 const endId = 'end'
+/** A shorter answer is copied into its message, because one write is cheaper than three. */
+const sharedLengthMin = 4096
 
 interface WatchRequest {
   readonly Params: { readonly name: string; readonly question: string }
@@ -39,6 +42,7 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
   const known = watchOperations[`GET ${watchRoute}`].parameters
   // The server keeps its own list, because each watch would otherwise add a listener to `closing`.
   const running = new Set<AbortController>()
+  const joinWatchers = createSharedAnswers()
   context.closing.addEventListener('abort', () => {
     for (const stop of running) stop.abort(context.closing.reason)
   })
@@ -60,16 +64,17 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
       signal: stop.signal,
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
     }
+    const answers = joinWatchers(name, question, parameters)
     running.add(stop)
     try {
-      const updates = node.watchJson(name, question, parameters, options)[Symbol.asyncIterator]()
+      const updates = readAhead(node.watchJson(name, question, parameters, options)[Symbol.asyncIterator]())
       // Errors before the first answer determine the HTTP status.
-      const first = await updates.next()
+      await updates.started
       stop.signal.throwIfAborted()
       if (request.method === 'HEAD') return reply.headers(streamHeaders(eventStream)).send()
-      await stream(beginStream(reply, streamHeaders(eventStream)), {
-        first,
+      await stream(beginStream(reply, streamHeaders(eventStream), 'watch', node), {
         updates,
+        answers,
         stop,
         log: context.log,
         checkAccess: () => callerOf(request).check('query', { about: { name, question } }),
@@ -77,14 +82,15 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
       })
     } finally {
       running.delete(stop)
+      answers.leave()
       stop.abort()
     }
   })
 }
 
 interface Stream {
-  readonly first: IteratorResult<JsonUpdate>
-  readonly updates: AsyncIterator<JsonUpdate>
+  readonly updates: ReadAhead<JsonUpdate>
+  readonly answers: AnswerSharing
   /** Ends the watch. The client gets the reason as its error. */
   readonly stop: AbortController
   readonly log: Log
@@ -93,26 +99,25 @@ interface Stream {
   checkReadiness(): void
 }
 
-async function stream(response: ServerResponse, from: Stream): Promise<void> {
+async function stream(response: ClientStream, from: Stream): Promise<void> {
   const { updates, stop } = from
   const { signal } = stop
   const heartbeat = setInterval(() => {
     try {
       from.checkReadiness()
-      if (!response.writableNeedDrain) response.write(':\n\n')
+      if (response.isFlushed) response.write(':\n\n')
     } catch (error) {
       stop.abort(error)
     }
   }, streamHeartbeatMs)
   try {
-    for (let next = from.first; next.done !== true; next = await updates.next()) {
+    for (let next = await updates.next(); next.done !== true; next = await updates.next()) {
       from.checkAccess()
       const { json, token, isChanged } = next.value
-      const message = isChanged
-        ? `id: ${token}\ndata: ${json}\n\n`
-        : `event: token\nid: ${token}\ndata: {}\n\n`
+      if (!isChanged) response.write(`event: token\nid: ${token}\ndata: {}\n\n`)
+      else writeAnswer(response, `id: ${token}\n`, json, from.answers)
       // While the socket is full, newer answers replace each other in the watch.
-      if (!response.write(message)) await once(response, 'drain', { signal })
+      await response.flushed(signal)
     }
     signal.throwIfAborted()
   } catch (thrown) {
@@ -120,10 +125,18 @@ async function stream(response: ServerResponse, from: Stream): Promise<void> {
     if (!isGlynError(error)) from.log.warn({ err: error }, 'a live query failed')
     const body = toErrorBody(error)
     const id = body.retryable ? '' : `id: ${endId}\n`
-    if (!response.destroyed)
-      response.write(`event: failure\n${id}data: ${JSON.stringify({ error: body })}\n\n`)
+    response.write(`event: failure\n${id}data: ${JSON.stringify({ error: body })}\n\n`)
   } finally {
     clearInterval(heartbeat)
     response.end()
   }
+}
+
+/** `fields` are the lines of the event that precede its data. */
+function writeAnswer(response: ClientStream, fields: string, json: string, answers: AnswerSharing): void {
+  const parts =
+    json.length < sharedLengthMin
+      ? [`${fields}data: ${json}\n\n`]
+      : [`${fields}data: `, answers.share(json).bytes(), '\n\n']
+  for (const part of parts) response.write(part)
 }

@@ -209,7 +209,10 @@ t.test(
       message: /older glyn-node, whose subscriptions do not support upcast/,
     })
     const sent = { from: 'start', until: 'now', filter: types, ...one, waitMs: 15_000 }
-    t.strictSame(asked, [sent, { ...sent, upcast: true }])
+    t.strictSame(
+      asked.map(({ wait: _, ...known }) => known),
+      [sent, { ...sent, upcast: true }],
+    )
   },
 )
 

@@ -5,6 +5,7 @@ import type { Clock } from '../../core/clock.ts'
 import { formatToken } from '../../core/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
+import { interruptible } from '../../time/interruptible.ts'
 import { backupFrom, type RunningCopies, refusingOverlap } from '../retention/index.ts'
 import type { RestorePoints } from './restore-points.ts'
 import { readHeads, writeBackup } from './write-backup.ts'
@@ -29,25 +30,35 @@ export function createBackupApi(needs: BackupApiNeeds): Pick<NodeApi, 'heads' | 
   const untilClosed = (signal: AbortSignal | undefined): AbortSignal =>
     signal === undefined ? closed : AbortSignal.any([closed, signal])
 
+  async function* backup(ended: AbortSignal, left: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    const copy = backupFrom(needs.feed.heads())
+    const signal = AbortSignal.any([ended, left])
+    // An aborted backup must not block deletions until its reader asks for more bytes.
+    const release = (): void => needs.copies?.end(copy)
+    signal.addEventListener('abort', release)
+    try {
+      await needs.copies?.begin(copy, signal)
+      for await (const bytes of writeBackup({
+        sharedStoreLocation,
+        copy: refusingOverlap(needs.logCopy),
+        restorePoints: needs.restorePoints,
+        settings: () => ({ ...settings, ...needs.state().settings }),
+        timeMs: clock.wallTime(),
+        signal,
+      })) {
+        // A reader that has left does not get the frame that reports its own abort.
+        if (left.aborted) return
+        yield bytes
+      }
+    } finally {
+      signal.removeEventListener('abort', release)
+      release()
+    }
+  }
+
   return {
     heads: async ({ signal } = {}) =>
       formatToken(await readHeads(needs.logCopy, needs.dataPartitions(), untilClosed(signal))),
-    async *backup({ signal } = {}) {
-      const copy = backupFrom(needs.feed.heads())
-      const ended = untilClosed(signal)
-      try {
-        await needs.copies?.begin(copy, ended)
-        yield* writeBackup({
-          sharedStoreLocation,
-          copy: refusingOverlap(needs.logCopy),
-          restorePoints: needs.restorePoints,
-          settings: () => ({ ...settings, ...needs.state().settings }),
-          timeMs: clock.wallTime(),
-          signal: ended,
-        })
-      } finally {
-        needs.copies?.end(copy)
-      }
-    },
+    backup: ({ signal } = {}) => interruptible(left => backup(untilClosed(signal), left)),
   }
 }

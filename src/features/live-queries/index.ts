@@ -15,6 +15,7 @@ import { GlynError } from '../../core/errors.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken, packedLevel, packToken } from '../../core/token.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
+import { interruptible } from '../../time/interruptible.ts'
 import type { ResolveAfter } from '../queries/index.ts'
 import { QueryWatches } from './query-watches.ts'
 import { watchLimits } from './watch-limits.ts'
@@ -119,16 +120,23 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
     }
   }
 
-  async function* watchJson(...input: WatchArguments): AsyncGenerator<JsonUpdate> {
-    const [name, , , options] = input
+  /** `signal` replaces that of the options. It also aborts when the reader leaves. */
+  async function* open(
+    [name, question, parameters, options]: WatchArguments,
+    signal: AbortSignal,
+  ): AsyncGenerator<JsonUpdate> {
     try {
-      yield* follow(...input)
+      yield* follow(name, question, parameters, { ...options, signal })
     } catch (error) {
-      if (options?.signal?.aborted !== true) throw withSuggestion({ UNKNOWN_QUERY: name }, error)
+      throw withSuggestion({ UNKNOWN_QUERY: name }, error)
     }
   }
 
-  return { watchJson, watch: (...input) => parseUpdates(watchJson(...input)) }
+  return {
+    watchJson: (...input) => interruptible(signal => open(input, signal), { signal: input[3]?.signal }),
+    watch: (...input) =>
+      interruptible(signal => parseUpdates(open(input, signal)), { signal: input[3]?.signal }),
+  }
 }
 
 function lateError(name: string, question: string, timeoutMs: number, watcher: Watcher): GlynError {

@@ -7,6 +7,7 @@ import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
+import type { UnsentBytes } from '../../core/unsent-bytes.ts'
 import type { DataDirectory } from '../../platform/data-directory.ts'
 import { isTracing, traceBatch } from '../../platform/tracing.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
@@ -18,6 +19,7 @@ import type { ConnectReadModel } from '../../readers/query/thread/read-model.ts'
 import { watchQueries } from '../../readers/query/watch-queries.ts'
 import { type CurrentHeadsNeeds, createCurrentHeads } from './current-heads.ts'
 import { type EventSourceNeeds, eventSource } from './event-source.ts'
+import { createLargeAnswers } from './large-answers.ts'
 
 const askTimeoutMs = 10_000
 
@@ -60,6 +62,7 @@ export interface QueriesNeeds extends EventSourceNeeds, Omit<CurrentHeadsNeeds, 
   /** Identifies the event history that the read models are built from. */
   readonly history: string
   readonly startThread: StartThread
+  readonly unsent: UnsentBytes
   /** Opens the read models of queries that are passed in code. By default they are files in the data directory. */
   readonly readModels: { readonly directory: string; readonly connect: ConnectReadModel } | undefined
 }
@@ -93,6 +96,7 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
       ? undefined
       : watchQueries({ directory: queryDirectory, folder, host, clock, log })
   await watch?.ready
+  const askInTurn = createLargeAnswers({ host, clock, unsent: needs.unsent, closed: closing.signal })
   let waiting = 0
   return {
     names: () => host.status().map(({ name }) => name),
@@ -121,7 +125,7 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
       }
       waiting += 1
       try {
-        return await host.askJson(name, question, parameters, options)
+        return await askInTurn(name, question, parameters, options)
       } finally {
         waiting -= 1
       }

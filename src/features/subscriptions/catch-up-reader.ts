@@ -48,9 +48,6 @@ export interface CatchUpInit {
   readonly hasParts: () => boolean
   /** Aborted when the subscription ends for any reason. */
   readonly ended: AbortSignal
-  /** Whether the subscriber has ended the subscription, which is not an error. */
-  readonly isCancelled: () => boolean
-  readonly closed: AbortSignal | undefined
 }
 
 /** What happened in one round of reading. */
@@ -148,7 +145,7 @@ export class CatchUpReader {
 
   /** Reads one page of each partition, after its position and up to its goal. */
   async *#readPartitions(goal: Positions | undefined): AsyncGenerator<ReadEvents> {
-    const { feed, followed, ended, isCancelled, closed, paging } = this.#init
+    const { feed, followed, ended, paging } = this.#init
     const heads = [...restrictTo(followed, feed.heads())]
     const first = (paging?.rotation ?? 0) % heads.length
     for (const [partition, head] of [...heads.slice(first), ...heads.slice(0, first)]) {
@@ -160,8 +157,7 @@ export class CatchUpReader {
       await this.#yieldTurn()
       const range = { partition, afterIndex, limit: pageEvents, filter: this.#filter, signal: ended }
       const page = await readPage(feed, range, this.#onFailure)
-      if (isCancelled()) return
-      closed?.throwIfAborted()
+      if (ended.aborted) return
       if (page === undefined || page.throughIndex <= afterIndex) continue
       this.#round.isFarBehind ||= page.throughIndex < head
       const after = new Map(this.positions).set(partition, Math.min(page.throughIndex, endIndex))
@@ -170,8 +166,8 @@ export class CatchUpReader {
   }
 
   async #yieldTurn(): Promise<void> {
-    const { turns, isCancelled } = this.#init
-    while (turns.isOver() && !isCancelled()) await turns.next()
+    const { turns, ended } = this.#init
+    while (turns.isOver() && !ended.aborted) await turns.next()
   }
 
   readonly #onFailure = (error: unknown): void => {

@@ -17,6 +17,7 @@ import type { LiveTail } from '../../pubsub/live-tail.ts'
 import { createTurns, type Turns } from '../../pubsub/turns.ts'
 import { hasPassed } from '../../store/ordered-reader.ts'
 import type { Truncation } from '../../store/shared-log.ts'
+import { interruptible } from '../../time/interruptible.ts'
 import { createWaker } from '../../time/waker.ts'
 import type { OrderSource } from '../ordering/index.ts'
 import { CatchUpReader, type Paging } from './catch-up-reader.ts'
@@ -69,32 +70,25 @@ export function followFeed(feed: Feed, init: FollowInit): FollowedFeed {
   )
   // Capture the heads now, not when the iteration starts.
   const heads = restrictTo(followed, new Map(feed.heads()))
-  const left = new AbortController()
-  const batches = iterate(feed, init, { followed, heads, left: left.signal })
-  const leave = batches.return.bind(batches)
+  const batches = interruptible(ended => iterate(feed, init, { followed, heads, ended }), init)
   return Object.assign(batches, {
     start: from === 'start' ? '' : from === 'now' ? formatToken(heads) : (from.split('+')[0] ?? ''),
-    /** Without the abort, a waiting generator would notice the return only at the next event. */
-    return() {
-      left.abort()
-      return leave()
-    },
   })
 }
 
 interface Scope {
   readonly followed: FollowedAggregate | undefined
   readonly heads: Positions
-  /** Aborted when the reader stops iterating. */
-  readonly left: AbortSignal
+  /** Aborted when the subscription ends for any reason. */
+  readonly ended: AbortSignal
 }
 
 async function* iterate(
   feed: Feed,
   init: FollowInit,
-  { followed, heads, left }: Scope,
+  { followed, heads, ended }: Scope,
 ): AsyncGenerator<FeedBatch, void, undefined> {
-  const { filter, renamed, signal, closed, clock } = init
+  const { filter, renamed, clock } = init
   const { turns = createTurns(clock), isPacked = () => false, hasParts = () => false } = init
   if (filter !== undefined) checkEventFilter(filter)
   const storedFilter = filter && toStoredFilter(filter, renamed ?? new Map())
@@ -103,13 +97,12 @@ async function* iterate(
   // The events of a single aggregate are already totally ordered.
   const order = followed === undefined ? init.inOrder : undefined
   const tail = order === undefined ? init.tail : order.tail
-  const isCancelled = (): boolean => signal?.aborted === true || left.aborted
+  const isCancelled = (): boolean => ended.aborted
   const select = (batch: FeedBatch): FeedBatch => {
     const own = followed === undefined ? batch : batch.ofAggregate(followed)
     return filter === undefined ? own : own.select(filter, renamed)
   }
 
-  const { signal: ended, release } = anySignal([signal, closed, left])
   const waker = createWaker(ended, clock)
   const connection = new TailConnection(feed, waker.wake)
   const reader = new CatchUpReader({
@@ -124,8 +117,6 @@ async function* iterate(
     isPacked,
     hasParts,
     ended,
-    isCancelled,
-    closed,
   })
   let loss: Truncation | undefined
   const stopWatching = feed.onTruncated?.(truncation => {
@@ -142,7 +133,6 @@ async function* iterate(
   try {
     if (guard !== undefined) await guard.begin(ended)
     while (!isCancelled()) {
-      closed?.throwIfAborted()
       if (loss !== undefined) throw truncatedError(loss)
       const found = connection.peek()
       if (connection.kind === 'live') {
@@ -162,7 +152,7 @@ async function* iterate(
         guard?.add(page.events)
         yield select(reader.deliver(page))
         // The reader may have consumed only part of the batch.
-        closed?.throwIfAborted()
+        if (isCancelled()) return
       }
       if (isCancelled()) return
       if (ends !== null && hasPassed(reader.positions, ends)) {
@@ -184,24 +174,6 @@ async function* iterate(
     stopWatching?.()
     reader.close()
     waker.close()
-    release()
-  }
-}
-
-/** Like `AbortSignal.any`, but releasable: Node retains the result of that call and its listeners until it is aborted. */
-function anySignal(sources: readonly (AbortSignal | undefined)[]): {
-  readonly signal: AbortSignal
-  readonly release: () => void
-} {
-  const controller = new AbortController()
-  const abort = (): void => controller.abort()
-  for (const source of sources) source?.addEventListener('abort', abort)
-  if (sources.some(source => source?.aborted)) abort()
-  return {
-    signal: controller.signal,
-    release() {
-      for (const source of sources) source?.removeEventListener('abort', abort)
-    },
   }
 }
 

@@ -232,6 +232,8 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       peerListeners.push(listener)
     },
 
+    queuedBytes: (peer, channel) => links.queuedBytes(peer, channel),
+    hangUp,
     send: (peer, channel, frame) => {
       checkFrameSize(channel, frame)
       return links.send(peer, channel, frame)

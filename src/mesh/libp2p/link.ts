@@ -20,6 +20,7 @@ export interface Link {
   refresh(): void
   accept(channel: Channel, stream: Stream, connection: Connection): void
   send(channel: Channel, frame: Uint8Array): boolean
+  queuedBytes(channel: Channel): number
   /** Closes all streams, and returns the number of dropped frames. */
   close(): number
 }
@@ -179,6 +180,7 @@ export function createLink(init: LinkInit): Link {
       open()
       return queue.push(frame)
     },
+    queuedBytes: channel => outbound.get(channel)?.queue.waitingBytes() ?? 0,
     close: () => {
       isClosed = true
       repair?.()

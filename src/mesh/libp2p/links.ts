@@ -18,6 +18,7 @@ export interface Links {
   isUp(peerId: string): boolean
   upPeers(): readonly string[]
   send(peerId: string, channel: Channel, frame: Uint8Array): boolean
+  queuedBytes(peerId: string, channel: Channel): number
   /** Resolves when the link is up. Throws PEER_UNREACHABLE if it cannot come up or the signal aborts. */
   whenUp(peerId: string, signal: AbortSignal): Promise<void>
   /** Closes the link and aborts its connections. */
@@ -121,6 +122,7 @@ export function createLinks(init: LinksInit): Links {
       if (!sent) init.onDropped(1)
       return sent
     },
+    queuedBytes: (peerId, channel) => links.get(peerId)?.queuedBytes(channel) ?? 0,
     whenUp: (peerId, signal) =>
       new Promise((resolve, reject) => {
         const waiters = waiting.get(peerId) ?? new Set()

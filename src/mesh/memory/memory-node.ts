@@ -172,6 +172,8 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
       connection.carry(transfer, () => network.find(to)?.receiveFrame(peerId, channel, frame))
       return true
     },
+    queuedBytes: (to, channel) => connections.get(to)?.waitingBytes(peerId, channel) ?? 0,
+    hangUp: peer => self.disconnect(peer),
     handle: (channel, handler) => {
       if (channels.has(channel)) {
         throw new GlynError('INVALID_ARGUMENT', `channel ${channel} already has a handler`)

@@ -77,6 +77,8 @@ export type ToRunner =
       readonly parameters: string
       /** If true, the runner replies `answer-deferred` while the read model is marked as building. */
       readonly needsComplete: boolean
+      /** If true, a large answer fails with an error that states its size. */
+      readonly refusesLarge: boolean
     }
   /** Removes the building mark, unless the read model was replaced and has not reached these positions again. */
   | {

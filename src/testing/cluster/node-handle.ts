@@ -23,6 +23,7 @@ const synchronousMethods: ReadonlySet<PropertyKey> = new Set([
   'definitions',
   'accessTokens',
   'timings',
+  'unsentBytes',
 ])
 
 export function createNodeHandle({ current, call, next }: NodeHandleInit): GlynNode {
@@ -57,17 +58,18 @@ export function createNodeHandle({ current, call, next }: NodeHandleInit): GlynN
   }
 
   function wrapStream(stream: AsyncIterable<unknown>): AsyncIterable<unknown> {
-    return {
-      ...wrap(() => stream as unknown as Members, call),
-      [Symbol.asyncIterator]() {
-        const iterator = stream[Symbol.asyncIterator]()
-        return {
-          next: () => next(iterator.next()),
-          return: async value =>
-            (await next(Promise.resolve(iterator.return?.(value)))) ?? { done: true, value },
-        }
-      },
+    function iterate(): AsyncIterator<unknown> & AsyncDisposable {
+      const iterator = stream[Symbol.asyncIterator]()
+      const leave = async (value?: unknown): Promise<IteratorResult<unknown>> =>
+        (await next(Promise.resolve(iterator.return?.(value)))) ?? { done: true, value }
+      return {
+        next: () => next(iterator.next()),
+        return: leave,
+        throw: error => leave().then(() => Promise.reject(error)),
+        [Symbol.asyncDispose]: async () => void (await leave()),
+      }
     }
+    return { ...wrap(() => stream as unknown as Members, call), [Symbol.asyncIterator]: iterate }
   }
 
   return wrap(() => current() as unknown as Members, call) as unknown as GlynNode

@@ -81,7 +81,7 @@ t.test('a member stops running the watch of a client that has left or is gone', 
     const client = await connectTo(world, ['a'])
     for await (const _ of client.watch('totals', 'counted', { id: 'left' })) break
     await reader(client.watch('totals', 'counted', { id: 'gone' }))()
-    world.network.cut('a', 'client')
+    world.network.mute('client', 'a')
     const runsAfterWrite = async () => {
       runs.length = 0
       await add(a, 'c-1')

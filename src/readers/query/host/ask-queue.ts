@@ -24,6 +24,8 @@ export interface AskOptions {
   readonly partial?: boolean | undefined
   /** The caller retries, possibly on another node, so the request waits only briefly for a read model to be built. */
   readonly failover?: boolean | undefined
+  /** Refuses a large answer, so that the caller can ask again when it has room. See `thread/size-guard.ts`. */
+  readonly refusesLarge?: boolean
 }
 
 export interface AskQueueInit {
@@ -37,6 +39,7 @@ export interface AskQueueInit {
     readonly question: string
     readonly parameters: string
     readonly needsComplete: boolean
+    readonly refusesLarge: boolean
   }): void
   /** Returns null unless the read model is being built. */
   incomplete(): IncompleteReadModel | null
@@ -93,6 +96,7 @@ export interface Ask {
   readonly after: Positions
   /** Whether the request waits while the read model is being built. */
   readonly needsComplete: boolean
+  readonly refusesLarge: boolean
   /** Creates the error for a request that is waiting for the build. Returns null if the request is not. */
   buildingError: (ask: Ask) => GlynError | null
   phase: 'waiting' | 'sent' | 'begun'
@@ -157,7 +161,16 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     ask(
       question,
       parameters,
-      { timeoutMs, leftMs = timeoutMs, signal, after = noPositions, kind = 'question', partial, failover },
+      {
+        timeoutMs,
+        leftMs = timeoutMs,
+        signal,
+        after = noPositions,
+        kind = 'question',
+        partial,
+        failover,
+        refusesLarge = false,
+      },
     ) {
       return new Promise((resolve, reject) => {
         signal?.throwIfAborted()
@@ -181,6 +194,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
           parameters: toJson(parameters),
           after,
           needsComplete: (kind === 'question' || kind === 'watch' || kind === 'seen') && partial !== true,
+          refusesLarge,
           buildingError,
           phase: 'waiting',
           settle(result) {

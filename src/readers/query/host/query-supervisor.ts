@@ -62,8 +62,8 @@ class Supervisor implements QuerySupervisor {
       clock,
       asksMax: limits.asksMax,
       describe: () => describeQueryState(this.#aspects()),
-      send: ({ id, kind, question, parameters, needsComplete }) =>
-        post({ type: 'ask', id, kind, question, parameters, needsComplete }),
+      send: ({ id, kind, question, parameters, needsComplete, refusesLarge }) =>
+        post({ type: 'ask', id, kind, question, parameters, needsComplete, refusesLarge }),
       incomplete: () => completion.describe(),
       takesOperations: () => !identity.isServing && this.isOpen(),
       hasReached: (partition, index) => progress.indexOf(partition) >= index,

@@ -14,13 +14,12 @@ import {
   type ParkedSelection,
 } from './parked-operations.ts'
 import type { ReadModel } from './read-model.ts'
+import { createSizeGuard } from './size-guard.ts'
 
 export type AskMessage = Extract<ToRunner, { type: 'ask' }>
 type Reply = Extract<FromRunner, { type: 'answer' | 'answer-failed' }>
 
 type Json = Extract<FromRunner, { type: 'answer' }>['json']
-
-const encoder = new TextEncoder()
 
 export interface RunnerAsksInit extends Pick<ParkedOperationsInit, 'readAt'> {
   readonly query: NormalQuery
@@ -52,6 +51,7 @@ export interface RunnerAsks {
 
 export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
   const { query } = init
+  const withinSize = createSizeGuard(query.name, init.answerBytesMax)
 
   const operations = (ask: number | null): ParkedOperations =>
     createParkedOperations({
@@ -71,14 +71,16 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
       changed: init.changed,
     })
 
-  const answer = async ({ id, kind, question, parameters: text }: AskMessage): Promise<Json> => {
+  const answer = async (message: AskMessage): Promise<Json> => {
+    const { id, kind, question, parameters: text } = message
     const parameters: unknown = JSON.parse(text)
     switch (kind) {
       case 'question': {
         const end = init.begin(id)
         try {
-          const json = await answerQuestion({ query, model: init.model }, { question, parameters })
-          return checkSize(question, encoder.encode(json))
+          return await withinSize(message, () =>
+            answerQuestion({ query, model: init.model }, { question, parameters }),
+          )
         } finally {
           end()
         }
@@ -122,14 +124,6 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
     } finally {
       end()
     }
-  }
-
-  const checkSize = (question: string, json: Json): Json => {
-    const { answerBytesMax } = init
-    const bytes = json.length
-    if (bytes <= answerBytesMax) return json
-    const text = `query ${query.name}: the answer to ${question} has ${bytes} bytes; allowed: ${answerBytesMax}. Ask for less, or start the node with a higher --answer-mb-max`
-    throw new GlynError('QUERY_FAILED', text, { details: { bytes, allowed: answerBytesMax } })
   }
 
   const explain = ({ kind, question }: Pick<AskMessage, 'kind' | 'question'>, error: unknown): unknown => {

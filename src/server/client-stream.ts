@@ -1,0 +1,124 @@
+// Writes a response at the pace of its client. What the client has not read yet counts towards the node's unsent bytes.
+import type { ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import type { Cancel } from '../core/clock.ts'
+import type { StreamKind, UnsentAccount, UnsentBytes } from '../core/unsent-bytes.ts'
+import { onSocketClose } from './on-socket-close.ts'
+
+/** Long messages are written in slices, so that a slow client can be told from a stalled one. */
+const sliceBytes = 256 * 1024
+/** TLS makes an encrypted copy of each write, which watchers cannot share. This is the size of one TLS record. */
+const tlsSliceBytes = 16 * 1024
+
+interface Part {
+  readonly bytes: Uint8Array
+  readonly release: Cancel | undefined
+}
+
+export class ClientStream {
+  readonly #response: ServerResponse
+  readonly #socket: Socket
+  readonly #account: UnsentAccount | undefined
+  /** The first part is being written. Callers keep the queue short by awaiting `flushed`. */
+  readonly #queue: Part[] = []
+  /** The number of bytes of the first part that were passed to the socket. */
+  #offset = 0
+  #state: 'open' | 'ending' | 'closed' = 'open'
+  readonly #onFlushed = new Set<() => void>()
+  readonly #stopListening: Cancel = () => {}
+
+  /** The headers must have been written. Without `unsent`, nothing is counted. */
+  constructor(response: ServerResponse, kind: StreamKind, unsent: UnsentBytes | undefined) {
+    this.#response = response
+    this.#socket = response.req.socket
+    this.#account = unsent?.open(kind, () => this.destroy())
+    this.#stopListening = onSocketClose(this.#socket, () => this.#close())
+  }
+
+  /** Whether the socket has taken everything. Heartbeats and other optional messages are written only then. */
+  get isFlushed(): boolean {
+    return this.#queue.length === 0
+  }
+
+  get queuedMessages(): number {
+    return this.#queue.length
+  }
+
+  /** Bytes are not copied, so streams can share them. After the connection has closed, they are discarded. */
+  write(message: Uint8Array | string): void {
+    if (this.#state !== 'open' || message.length === 0) return
+    const bytes = typeof message === 'string' ? Buffer.from(message) : message
+    const release = this.#account?.hold(bytes, bytes.length)
+    if (this.#queue.push({ bytes, release }) === 1) this.#writeSlice()
+  }
+
+  /** Resolves when the socket has taken everything. Throws the reason of the signal, which must abort on a disconnect. */
+  flushed(signal: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const settle = (): void => {
+        if (!signal.aborted && (this.#state === 'closed' || !this.isFlushed)) return
+        this.#onFlushed.delete(settle)
+        signal.removeEventListener('abort', settle)
+        if (signal.aborted) reject(signal.reason)
+        else resolve()
+      }
+      this.#onFlushed.add(settle)
+      signal.addEventListener('abort', settle)
+      settle()
+    })
+  }
+
+  /** Ends the response after everything that was written. */
+  end(): void {
+    if (this.#state !== 'open') return
+    this.#state = 'ending'
+    if (this.isFlushed) this.#finish()
+  }
+
+  /** Cuts the connection. Clients treat that as a failure of the network, and retry or resume. */
+  destroy(): void {
+    this.#close()
+    this.#socket.destroy()
+  }
+
+  #writeSlice(): void {
+    const [part] = this.#queue
+    if (part === undefined) return
+    const start = this.#offset
+    this.#offset += 'encrypted' in this.#socket ? tlsSliceBytes : sliceBytes
+    this.#response.write(part.bytes.subarray(start, this.#offset), this.#onWritten)
+  }
+
+  readonly #onWritten = (error: Error | null | undefined): void => {
+    const [part] = this.#queue
+    if (part === undefined) return
+    if (error) {
+      this.destroy()
+      return
+    }
+    if (this.#offset >= part.bytes.length) {
+      this.#queue.shift()
+      this.#offset = 0
+      part.release?.()
+    }
+    this.#account?.progress()
+    if (!this.isFlushed) {
+      this.#writeSlice()
+      return
+    }
+    for (const settle of this.#onFlushed) settle()
+    if (this.#state === 'ending') this.#finish()
+  }
+
+  #finish(): void {
+    this.#close()
+    this.#response.end()
+  }
+
+  #close(): void {
+    this.#state = 'closed'
+    this.#queue.length = 0
+    this.#account?.end()
+    this.#stopListening()
+  }
+}
