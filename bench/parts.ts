@@ -42,6 +42,7 @@ export const parts: readonly Part[] = [
   { name: 'postgres-store', obstacle: postgresIsMissing, summary: 'appends of the PostgreSQL store alone' },
   { name: 'isolation', summary: 'commands while a query is in an endless loop' },
   { name: 'streams', summary: 'replays and followers of the event stream' },
+  { name: 'stalled-watchers', summary: 'memory with stalled watchers and large answers' },
   { name: 'timers', summary: 'start time and memory with many timers' },
   { name: 'joining', summary: 'latency while two nodes join' },
   { name: 'restore-points', summary: 'latency while restore points are made' },

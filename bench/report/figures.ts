@@ -15,6 +15,8 @@ export const tableHeadings = {
   rebuild: 'read model',
   queries: 'queries',
   watch: 'watchers',
+  'stalled-watchers': 'stalled watchers of a 900 KiB answer',
+  'large-answers': 'concurrent answers of 200 MB',
   visibility: 'query',
   projection: 'projection',
   orders: 'load',
