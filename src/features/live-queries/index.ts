@@ -17,6 +17,7 @@ import { findLoss } from '../../core/history-identity.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken, packedLevel, packToken, parseToken } from '../../core/token.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
+import { interruptible } from '../../time/interruptible.ts'
 import type { ResolveAfter } from '../queries/index.ts'
 import { QueryWatches } from './query-watches.ts'
 import { watchLimits } from './watch-limits.ts'
@@ -128,16 +129,23 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
     }
   }
 
-  async function* watchJson(...input: WatchArguments): AsyncGenerator<JsonUpdate> {
-    const [name, , , options] = input
+  /** `signal` replaces that of the options. It also aborts when the reader leaves. */
+  async function* open(
+    [name, question, parameters, options]: WatchArguments,
+    signal: AbortSignal,
+  ): AsyncGenerator<JsonUpdate> {
     try {
-      yield* follow(...input)
+      yield* follow(name, question, parameters, { ...options, signal })
     } catch (error) {
-      if (options?.signal?.aborted !== true) throw withSuggestion({ UNKNOWN_QUERY: name }, error)
+      throw withSuggestion({ UNKNOWN_QUERY: name }, error)
     }
   }
 
-  return { watchJson, watch: (...input) => parseUpdates(watchJson(...input)) }
+  return {
+    watchJson: (...input) => interruptible(signal => open(input, signal), { signal: input[3]?.signal }),
+    watch: (...input) =>
+      interruptible(signal => parseUpdates(open(input, signal)), { signal: input[3]?.signal }),
+  }
 }
 
 function hasSeenLostEntries({ after, history }: WatchOptions, current: string | undefined): boolean {
