@@ -5,6 +5,7 @@ import { createQuarantine } from '../aggregates/quarantine.ts'
 import { createClaimRegisters, createClaimReservations } from '../features/claims/index.ts'
 import { assembleErasure } from '../features/erasure/index.ts'
 import { assemblePubsub } from '../pubsub/assemble-pubsub.ts'
+import { assembleEventRouter } from '../readers/assemble-router.ts'
 import { assembleReactions } from '../readers/reactions/assemble-reactions.ts'
 import { createReactionLeadership } from '../readers/reactions/reaction-leadership.ts'
 import { createEventUpcaster } from '../readers/upcast-events.ts'
@@ -33,7 +34,11 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
   const erasure = assembleErasure(common)
   const { cipher, onForgotten } = erasure
   const isPersonal = (type: string): boolean => init.aggregates.get(type)?.definition.subject !== undefined
-  const reactions = assembleReactions({ ...common, isPersonal, cipher, onForgotten, upcaster })
+  const { engine } = kernel
+  const { clock, log } = init
+  const eventRouter = assembleEventRouter({ feed, sharedFeed, engine, erasure, upcaster, clock, log })
+  const readerParts = { isPersonal, cipher, onForgotten, upcaster, eventRouter }
+  const reactions = assembleReactions({ ...common, ...readerParts })
   const reactionLeadership = createReactionLeadership({ ...common, reactions })
   const quarantine = createQuarantine(common)
   const registers = createClaimRegisters(common)
@@ -52,6 +57,7 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
     inbox,
     upcaster,
     erasure,
+    eventRouter,
     reactions,
     reactionLeadership,
     quarantine,

@@ -32,6 +32,7 @@ import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { StartThread } from '../plugin/start-thread.ts'
 import type { assemblePubsub } from '../pubsub/assemble-pubsub.ts'
+import type { EventRouter } from '../pubsub/event-router.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import type { MessageInbox } from '../pubsub/message-inbox.ts'
 import type { Publisher } from '../pubsub/publisher.ts'
@@ -153,6 +154,8 @@ export interface EventParts {
   /** The same object as `feed` on a shared store, and otherwise undefined. */
   readonly sharedFeed: SharedFeed | undefined
   readonly inbox: MessageInbox
+  /** Delivers new commits to the queries and reactions that want them. */
+  readonly eventRouter: EventRouter
   readonly reactions: Reactions
   readonly reactionLeadership: ReactionLeadership
   /** Returns the aggregate's partition, whether or not the aggregate exists. */

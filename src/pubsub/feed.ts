@@ -391,7 +391,7 @@ interface FetchRequest {
 }
 
 /** Converts whole entries, up to about `limit` events. */
-function toPage(
+export function toPage(
   partition: number,
   entries: readonly Entry[],
   { limit, withOwn = false }: { readonly limit: number; readonly withOwn?: boolean | undefined },

@@ -22,6 +22,8 @@ export interface EventUpcaster {
   upcast(rows: readonly StoredEvent[]): readonly StoredEvent[]
   /** Call this after the aggregates' code was reloaded. */
   codeChanged(): void
+  /** Registers a listener that is called after `codeChanged` has updated `renamed`. */
+  onCodeChanged(listener: () => void): void
 }
 
 /** The page size after a page whose events were all dropped by upcasting. */
@@ -54,6 +56,7 @@ export function createEventUpcaster(init: {
   }
   findRenamed()
   const warned = new Set<string>()
+  const listeners: (() => void)[] = []
 
   function upcast(row: StoredEvent): StoredEvent | readonly StoredEvent[] {
     const definition = aggregates.get(row.aggregateType)?.definition
@@ -78,7 +81,11 @@ export function createEventUpcaster(init: {
     isNeeded,
     renamed,
     upcast: rows => (isNeeded ? rows.flatMap(upcast) : rows),
-    codeChanged: findRenamed,
+    codeChanged() {
+      findRenamed()
+      for (const listener of listeners) listener()
+    },
+    onCodeChanged: listener => void listeners.push(listener),
   }
 }
 

@@ -1,0 +1,369 @@
+// Routes each commit once per node. It decodes the new entries of a partition, looks up the readers by event kind, and
+// calls only those that want an event. The other readers are not woken, and ask later how far they may skip.
+//
+// The router keeps no events, and the log remains the source of truth. A reader that is behind a delivery reads the log.
+import { invariant } from '../core/assert.ts'
+import type { Cancel, Clock } from '../core/clock.ts'
+import { messageOf } from '../core/errors.ts'
+import type { RenamedTypes } from '../core/event-filter.ts'
+import type { Log } from '../core/log.ts'
+import type { EntryRef, StoredEvent } from '../core/record.ts'
+import { forgottenEventType } from '../core/system-types.ts'
+import { oncePerTurn, withHardDeadline } from '../time/waiting.ts'
+import { type EventKind, KindTable } from './kind-table.ts'
+
+/** A longer backlog is left to the readers, which read it from the log with their filters and at their own pace. */
+const backlogEntriesMax = 5000
+/** All readers of a partition wait for the router's read. After this time, each of them reads for itself. */
+const readMsMax = 1000
+
+/** The end of a range of a partition. */
+export interface RangeEnd {
+  readonly throughIndex: number
+  /** The entry at `throughIndex`. Present only if the store can lose entries. */
+  readonly last?: EntryRef | undefined
+}
+
+/** Whole entries in their stored form, including system events. */
+export interface StoredPage extends RangeEnd {
+  readonly events: readonly StoredEvent[]
+}
+
+/**
+ * `events` are all the events that the reader wants with `afterIndex` < index <= `throughIndex`. They are decrypted and
+ * upcast, and shared between readers. A reader whose position is below `afterIndex` must read the log up to there. A gap,
+ * that is, a range that could not be routed, is therefore delivered as an empty range at its end.
+ */
+export interface Delivery extends RangeEnd {
+  readonly partition: number
+  readonly afterIndex: number
+  readonly events: readonly StoredEvent[]
+}
+
+export interface RoutedReader {
+  /** Omitted by a reader of all partitions. */
+  readonly partition?: number
+  /** Receives the kind after decryption and upcasting. The result is cached until `invalidate` is called. */
+  wants(kind: EventKind): boolean
+  /** Each delivery for a partition starts at or after the end of the previous one, unless the store has lost entries. */
+  deliver(delivery: Delivery): void
+  /** Asks the reader to discard the delivered events that it still holds, and to read them from the log. */
+  discard?(): void
+}
+
+export interface Route {
+  /**
+   * Returns how far a reader that is done up to `index` may skip, because it wants nothing in between. Returns `index`
+   * itself if a delivery ends after it, or if it precedes the subscription. It takes constant time.
+   */
+  skip(partition: number, index: number): number
+  close(): void
+}
+
+export interface EventRouter {
+  /** Deliveries cover later commits only. The reader reads everything up to the current heads from the log. */
+  subscribe(reader: RoutedReader): Route
+  /** How far the partition has been routed. It may be below the partition's head for a moment. */
+  endOf(partition: number): RangeEnd
+  /** Routes the commits that are in memory now, instead of in the next turn of the event loop. */
+  flush(): void
+  /** Calls the listener after any partition was routed further, even if nothing matched. */
+  onRouted(listener: () => void): Cancel
+  /** Clears the cached results of `wants`, and calls `discard`. Call it after an erasure, and after a reload of upcasts. */
+  invalidate(): void
+}
+
+export interface RouterSource {
+  heads(): ReadonlyMap<number, number>
+  onAdvance(listener: () => void): Cancel
+  /** Reads the next entries if the local replica has them. */
+  readLocal(partition: number, afterIndex: number): StoredPage | undefined
+  /** Reads the entries after `end` from gossip, from another replica, or from a shared store. */
+  fetch(partition: number, end: RangeEnd, signal: AbortSignal): Promise<StoredPage>
+  /** Present only if the store can lose entries. */
+  onTruncated?(listener: (loss: { readonly partition: number }) => void): Cancel
+}
+
+export interface EventRouterInit {
+  readonly source: RouterSource
+  /** Decrypts and upcasts an event. Throws if it cannot be decrypted. */
+  open(row: StoredEvent): readonly StoredEvent[]
+  readonly renamed: RenamedTypes
+  readonly clock: Clock
+  readonly log: Log
+}
+
+/** A reader in one partition. */
+interface Subscription {
+  readonly reader: RoutedReader
+  /** Invariant: the reader wants no event between this index and the end of the partition's routed range. */
+  deliveredIndex: number
+}
+
+interface PartitionState {
+  readonly partition: number
+  readonly subscriptions: Map<RoutedReader, Subscription>
+  readonly kinds: KindTable<Subscription>
+  /**
+   * On a store that can lose entries, a new reader's checkpoint may belong to a lost history. Only a read of the log
+   * verifies it, so the first delivery to these readers is a gap.
+   */
+  readonly unverified: Set<Subscription>
+  end: RangeEnd
+  /** Defined while a fetch is in flight. The partition is not routed meanwhile. */
+  fetching: AbortController | undefined
+}
+
+export function createEventRouter(init: EventRouterInit): EventRouter {
+  return new Router(init)
+}
+
+class Router implements EventRouter {
+  readonly #init: EventRouterInit
+  readonly #partitions = new Map<number, PartitionState>()
+  readonly #readers = new Set<RoutedReader>()
+  readonly #listeners = new Set<() => void>()
+  readonly #flushSoon: () => void
+  /** Empty while there are no readers, so that commits cost nothing then. */
+  #unsubscribes: readonly (Cancel | undefined)[] = []
+  #isDelivering = false
+
+  constructor(init: EventRouterInit) {
+    this.#init = init
+    this.#flushSoon = oncePerTurn(init.clock, () => this.flush())
+  }
+
+  subscribe(reader: RoutedReader): Route {
+    invariant(!this.#readers.has(reader), 'a reader subscribes only once')
+    const { source } = this.#init
+    if (this.#readers.size === 0)
+      this.#unsubscribes = [
+        source.onAdvance(() => this.flush()),
+        source.onTruncated?.(({ partition }) => this.#truncated(partition)),
+      ]
+    for (const [partition, head] of source.heads()) {
+      if ((reader.partition ?? partition) !== partition) continue
+      const state = this.#stateOf(partition)
+      if (state.subscriptions.size === 0) state.end = { throughIndex: head }
+      this.#add(state, reader)
+    }
+    this.#readers.add(reader)
+    return {
+      skip: (partition, index) => this.#skip(reader, partition, index),
+      close: () => this.#unsubscribe(reader),
+    }
+  }
+
+  endOf(partition: number): RangeEnd {
+    return this.#partitions.get(partition)?.end ?? { throughIndex: 0 }
+  }
+
+  flush(): void {
+    if (this.#readers.size === 0) return
+    // A flush from within a delivery would overtake the deliveries to the remaining readers.
+    if (this.#isDelivering) {
+      this.#flushSoon()
+      return
+    }
+    let hasRouted = false
+    for (const [partition, head] of this.#init.source.heads()) {
+      const state = this.#stateOf(partition)
+      if (head <= state.end.throughIndex || state.subscriptions.size === 0 || state.fetching !== undefined)
+        continue
+      const before = state.end
+      this.#advance(state, head)
+      if (state.end === before) continue
+      hasRouted = true
+      if (state.end.throughIndex < head) this.#flushSoon()
+    }
+    if (hasRouted) this.#notify()
+  }
+
+  onRouted(listener: () => void): Cancel {
+    this.#listeners.add(listener)
+    return () => void this.#listeners.delete(listener)
+  }
+
+  invalidate(): void {
+    for (const { kinds } of this.#partitions.values()) kinds.clear()
+    for (const reader of [...this.#readers]) reader.discard?.()
+  }
+
+  #stateOf(partition: number): PartitionState {
+    const known = this.#partitions.get(partition)
+    if (known !== undefined) return known
+    const subscriptions = new Map<RoutedReader, Subscription>()
+    const state: PartitionState = {
+      partition,
+      subscriptions,
+      kinds: new KindTable(kind => [...subscriptions.values()].filter(({ reader }) => reader.wants(kind))),
+      unverified: new Set(),
+      end: { throughIndex: 0 },
+      fetching: undefined,
+    }
+    this.#partitions.set(partition, state)
+    // A joining node learns its partitions after its readers have subscribed.
+    for (const reader of this.#readers)
+      if ((reader.partition ?? partition) === partition) this.#add(state, reader)
+    return state
+  }
+
+  #add(state: PartitionState, reader: RoutedReader): void {
+    const subscription = { reader, deliveredIndex: state.end.throughIndex }
+    state.subscriptions.set(reader, subscription)
+    if (this.#init.source.onTruncated !== undefined) state.unverified.add(subscription)
+    state.kinds.clear()
+  }
+
+  #unsubscribe(reader: RoutedReader): void {
+    if (!this.#readers.delete(reader)) return
+    for (const state of this.#partitions.values()) {
+      const subscription = state.subscriptions.get(reader)
+      if (subscription === undefined) continue
+      state.subscriptions.delete(reader)
+      state.unverified.delete(subscription)
+      state.kinds.clear()
+      if (state.subscriptions.size === 0) this.#cancelFetch(state)
+    }
+    if (this.#readers.size === 0) for (const unsubscribe of this.#unsubscribes) unsubscribe?.()
+  }
+
+  #skip(reader: RoutedReader, partition: number, index: number): number {
+    const state = this.#partitions.get(partition)
+    const subscription = state?.subscriptions.get(reader)
+    if (state === undefined || subscription === undefined || index < subscription.deliveredIndex) return index
+    return Math.max(index, state.end.throughIndex)
+  }
+
+  #advance(state: PartitionState, head: number): void {
+    const afterIndex = state.end.throughIndex
+    if (head - afterIndex > backlogEntriesMax) {
+      this.#deliverGap(state, head)
+      return
+    }
+    let page: StoredPage | undefined
+    try {
+      page = this.#init.source.readLocal(state.partition, afterIndex)
+    } catch (error) {
+      this.#readFailed(state, head, error)
+      return
+    }
+    if (page === undefined) void this.#fetch(state, head)
+    else this.#route(state, page)
+  }
+
+  async #fetch(state: PartitionState, head: number): Promise<void> {
+    const { source, clock } = this.#init
+    const fetching = new AbortController()
+    state.fetching = fetching
+    const [result] = await Promise.allSettled([
+      withHardDeadline(clock, readMsMax, signal => source.fetch(state.partition, state.end, signal), {
+        late: () => new Error(`no answer within ${readMsMax} ms`),
+        outer: fetching.signal,
+      }),
+    ])
+    if (state.fetching !== fetching) return
+    state.fetching = undefined
+    if (result.status === 'rejected') this.#readFailed(state, head, result.reason)
+    else if (result.value.throughIndex > state.end.throughIndex) this.#route(state, result.value)
+    else this.#deliverGap(state, head)
+    this.#notify()
+    this.#flushSoon()
+  }
+
+  #cancelFetch(state: PartitionState): void {
+    state.fetching?.abort()
+    state.fetching = undefined
+  }
+
+  /** If the failure persists, the readers meet it in their own reads, and report it in their status. */
+  #readFailed(state: PartitionState, head: number, error: unknown): void {
+    const fields = { partition: state.partition, error: messageOf(error) }
+    this.#init.log.debug(fields, 'feed: new entries could not be routed, so each reader reads them')
+    this.#deliverGap(state, head)
+  }
+
+  #route(state: PartitionState, { events, throughIndex, last }: StoredPage): void {
+    invariant(throughIndex > state.end.throughIndex, 'a page continues the routed range')
+    /** Null stands for a gap. */
+    const matches = new Map<Subscription, StoredEvent[] | null>()
+    for (const subscription of state.unverified) matches.set(subscription, null)
+    state.unverified.clear()
+    for (const row of events) {
+      const opened = this.#open(row)
+      if (opened === undefined)
+        for (const kind of this.#possibleKinds(row))
+          for (const subscription of state.kinds.get(kind)) matches.set(subscription, null)
+      for (const event of opened ?? []) {
+        for (const subscription of state.kinds.get(event)) {
+          const matched = matches.get(subscription)
+          if (matched === undefined) matches.set(subscription, [event])
+          else matched?.push(event)
+        }
+      }
+    }
+    this.#deliver(state, { throughIndex, last }, matches)
+  }
+
+  /** Returns undefined if the event cannot be decrypted. Its readers then read it, and wait for the key or fail. */
+  #open(row: StoredEvent): readonly StoredEvent[] | undefined {
+    try {
+      return this.#init.open(row)
+    } catch {
+      return undefined
+    }
+  }
+
+  /** The kinds that an encrypted event can have after decryption and upcasting. */
+  #possibleKinds({ aggregateType, type }: StoredEvent): readonly EventKind[] {
+    const current = this.#init.renamed.get(aggregateType)?.get(type) ?? []
+    return [type, forgottenEventType, ...current].map(name => ({ aggregateType, type: name }))
+  }
+
+  #deliverGap(state: PartitionState, throughIndex: number): void {
+    const gaps = new Map(state.subscriptions.values().map(subscription => [subscription, null]))
+    this.#deliver(state, { throughIndex }, gaps)
+  }
+
+  #deliver(
+    state: PartitionState,
+    end: RangeEnd,
+    matches: ReadonlyMap<Subscription, StoredEvent[] | null>,
+  ): void {
+    const { partition } = state
+    const { throughIndex, last } = end
+    const deliveries: [RoutedReader, Delivery][] = []
+    // All state changes first, because a reader may ask how far another one may skip.
+    for (const [subscription, events] of matches) {
+      const afterIndex = events === null ? throughIndex : subscription.deliveredIndex
+      subscription.deliveredIndex = throughIndex
+      deliveries.push([
+        subscription.reader,
+        { partition, afterIndex, throughIndex, last, events: events ?? [] },
+      ])
+    }
+    state.end = end
+    this.#isDelivering = true
+    try {
+      for (const [reader, delivery] of deliveries)
+        if (state.subscriptions.has(reader)) reader.deliver(delivery)
+    } finally {
+      this.#isDelivering = false
+    }
+  }
+
+  /** The store reuses the indexes of lost entries, so nothing that is known about the partition holds any longer. */
+  #truncated(partition: number): void {
+    const state = this.#stateOf(partition)
+    this.#cancelFetch(state)
+    for (const subscription of state.subscriptions.values()) {
+      state.unverified.add(subscription)
+      subscription.reader.discard?.()
+    }
+    this.#deliverGap(state, this.#init.source.heads().get(partition) ?? 0)
+  }
+
+  #notify(): void {
+    for (const listener of this.#listeners) listener()
+  }
+}

@@ -1,0 +1,67 @@
+// Connects the event router of a node to its log, its keys and its upcasts.
+import type { Clock } from '../core/clock.ts'
+import type { Log } from '../core/log.ts'
+import { createEventRouter, type EventRouter, type RouterSource } from '../pubsub/event-router.ts'
+import { type Feed, toPage } from '../pubsub/feed.ts'
+import type { SharedFeed } from '../pubsub/shared-feed.ts'
+import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { SubjectCipher } from '../store/subject-cipher.ts'
+import type { EventUpcaster } from './upcast-events.ts'
+
+/** The limits of one page. They bound how long the router occupies the main thread. */
+const pageEventsMax = 2000
+const pageBytesMax = 1024 * 1024
+
+export function assembleEventRouter(init: {
+  readonly feed: Feed
+  /** Undefined if the nodes store the events. */
+  readonly sharedFeed: SharedFeed | undefined
+  readonly engine: Pick<RaftEngine, 'group'>
+  readonly erasure: { readonly cipher: SubjectCipher; onForgotten(listener: () => void): void }
+  readonly upcaster: EventUpcaster
+  readonly clock: Clock
+  readonly log: Log
+}): EventRouter {
+  const { feed, sharedFeed, engine, erasure, upcaster, clock, log } = init
+  const router = createEventRouter({
+    source: sharedFeed === undefined ? replicatedSource(feed, engine) : sharedSource(sharedFeed),
+    open: row => upcaster.upcast([erasure.cipher.open(row)]),
+    renamed: upcaster.renamed,
+    clock,
+    log,
+  })
+  erasure.onForgotten(() => router.invalidate())
+  upcaster.onCodeChanged(() => router.invalidate())
+  return router
+}
+
+function replicatedSource(feed: Feed, engine: Pick<RaftEngine, 'group'>): RouterSource {
+  const page = { limit: pageEventsMax, withOwn: true }
+  return {
+    heads: feed.heads,
+    onAdvance: feed.onAdvance,
+    readLocal(partition, afterIndex) {
+      const committed = feed.readableThrough(partition)
+      if (committed <= afterIndex) return undefined
+      // Raft still has new entries in memory, so this rarely reads the database.
+      const entries = engine.group(partition)?.entries(afterIndex + 1, committed, pageBytesMax) ?? []
+      return entries.length === 0 ? undefined : toPage(partition, entries, page)
+    },
+    fetch: (partition, { throughIndex }, signal) =>
+      feed.read(partition, { afterIndex: throughIndex, ...page }, { signal }),
+  }
+}
+
+function sharedSource(feed: SharedFeed): RouterSource {
+  return {
+    heads: feed.heads,
+    onAdvance: feed.onAdvance,
+    onTruncated: feed.onTruncated,
+    readLocal: () => undefined,
+    async fetch(partition, end) {
+      const range = { afterIndex: end.throughIndex, last: end.last, limit: pageEventsMax }
+      const { rows, last } = await feed.log.read(partition, range)
+      return { events: rows, throughIndex: last.index, last }
+    },
+  }
+}

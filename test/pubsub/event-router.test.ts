@@ -1,0 +1,157 @@
+// The router calls only the readers that want an event, and tells the others how far they may skip.
+import t from 'tap'
+import { silentLog } from '../../src/core/log.ts'
+import type { StoredEvent } from '../../src/core/record.ts'
+import { createEventRouter, type RoutedReader, type RouterSource } from '../../src/pubsub/event-router.ts'
+import { createManualClock } from '../mesh/manual-clock.ts'
+
+/** One partition whose entries have one event each. */
+function setUp({ isLocal = true, canLose = false } = {}) {
+  const clock = createManualClock()
+  const rows: StoredEvent[] = []
+  const renamed = new Map<string, ReadonlyMap<string, readonly string[]>>()
+  const state = { opened: 0, reads: 0, isHanging: false, hasKeys: true }
+  let onAdvance: (() => void) | undefined
+  let onTruncated: Parameters<NonNullable<RouterSource['onTruncated']>>[0] | undefined
+  const pageAfter = (index: number) => {
+    state.reads += 1
+    return { events: rows.slice(index), throughIndex: rows.length }
+  }
+  const source: RouterSource = {
+    heads: () => new Map([[1, rows.length]]),
+    onAdvance(listener) {
+      onAdvance = listener
+      return () => {
+        onAdvance = undefined
+      }
+    },
+    readLocal: (_partition, afterIndex) => (isLocal ? pageAfter(afterIndex) : undefined),
+    fetch: async (_partition, end) => (state.isHanging ? new Promise(() => {}) : pageAfter(end.throughIndex)),
+  }
+  if (canLose)
+    source.onTruncated = listener => {
+      onTruncated = listener
+      return () => {}
+    }
+  const router = createEventRouter({
+    source,
+    open(row) {
+      state.opened += 1
+      if (!state.hasKeys && row.type === 'Secret') throw new Error('the key is missing')
+      return (renamed.get('order')?.get(row.type) ?? [row.type]).map(type => ({ ...row, type }))
+    },
+    renamed,
+    clock,
+    log: silentLog,
+  })
+  return {
+    clock,
+    router,
+    renamed,
+    state,
+    async commit(...types: string[]) {
+      const common = { partition: 1, offset: 0, aggregateType: 'order', aggregateId: 'o-1', version: 1 }
+      const content = { data: '{}', metadata: '{}', commandId: 'c', timeMs: 0 }
+      for (const type of types)
+        rows.push({ ...common, ...content, index: rows.length + 1, sequence: 1, type })
+      onAdvance?.()
+      await clock.advance(0)
+    },
+    loseAfter(index: number) {
+      rows.length = index
+      onTruncated?.({ partition: 1 })
+    },
+    subscribe(type: string, more: Partial<RoutedReader> = {}) {
+      const seen: string[] = []
+      const route = router.subscribe({
+        wants: kind => kind.type === type,
+        deliver: ({ afterIndex, throughIndex, events }) =>
+          seen.push(`${afterIndex}-${throughIndex}:${events.map(({ index }) => index).join()}`),
+        discard: () => seen.push('discard'),
+        ...more,
+      })
+      return { seen, route }
+    },
+  }
+}
+
+for (const isLocal of [true, false]) {
+  t.test(`only matches are delivered, from ${isLocal ? 'a local replica' : 'another node'}`, async t => {
+    const { commit, subscribe, state } = setUp({ isLocal })
+    await commit('Paid')
+    const [paid, alsoPaid, sent] = [subscribe('Paid'), subscribe('Paid'), subscribe('Sent')]
+    const elsewhere = subscribe('Paid', { partition: 2 })
+    await commit('Placed', 'Paid', 'Placed')
+    await commit('Placed')
+    await commit('Paid')
+    t.same(paid.seen, ['1-4:3', '4-6:6'])
+    t.same(alsoPaid.seen, paid.seen)
+    t.same([sent.seen, elsewhere.seen], [[], []])
+    t.match(state, { opened: 5, reads: 3 }, 'each entry is read and opened once')
+    t.equal(sent.route.skip(1, 1), 6)
+    t.equal(sent.route.skip(1, 0), 0, 'entries before the subscription are not skipped')
+    t.equal(paid.route.skip(1, 4), 4, 'a delivered event is not skipped')
+  })
+}
+
+t.test('nothing is read without readers, and the readers are asked once per kind', async t => {
+  const { commit, subscribe, state } = setUp()
+  let asked = 0
+  const { route } = subscribe('', { wants: () => ++asked < 0 })
+  await commit('Paid', 'Paid', 'Sent')
+  await commit('Paid')
+  t.equal(asked, 2)
+  route.close()
+  await commit('Paid')
+  t.equal(state.reads, 2)
+  t.equal(route.skip(1, 4), 4)
+})
+
+t.test('renamed and split events reach the readers of their current types', async t => {
+  const { commit, subscribe, renamed, router } = setUp()
+  const wanted = new Set(['Paid'])
+  const [paid, sent] = [subscribe('', { wants: ({ type }) => wanted.has(type) }), subscribe('Sent')]
+  renamed.set('order', new Map([['Settled', ['Paid', 'Sent']]]))
+  await commit('Settled', 'Placed')
+  t.same([paid.seen, sent.seen], [['0-2:1'], ['0-2:1']])
+  wanted.add('Placed')
+  router.invalidate()
+  await commit('Placed')
+  t.same(paid.seen, ['0-2:1', 'discard', '2-3:3'])
+})
+
+t.test('an event without its key is a gap for its own readers only', async t => {
+  const { commit, subscribe, state } = setUp()
+  const [secret, erased, paid] = [subscribe('Secret'), subscribe('glyn.Forgotten'), subscribe('Paid')]
+  state.hasKeys = false
+  await commit('Secret', 'Paid')
+  t.same([secret.seen, erased.seen, paid.seen], [['2-2:'], ['2-2:'], ['0-2:2']])
+  t.equal(secret.route.skip(1, 0), 0)
+})
+
+t.test('a long backlog and a fetch that hangs are gaps for all readers', async t => {
+  const { commit, subscribe, state, clock } = setUp({ isLocal: false })
+  const { seen } = subscribe('Paid')
+  await commit(...Array.from({ length: 6000 }, () => 'Placed'))
+  t.equal(state.reads, 0)
+  state.isHanging = true
+  await commit('Paid')
+  state.isHanging = false
+  await commit('Paid')
+  await clock.advance(1000)
+  t.same(seen, ['6000-6000:', '6001-6001:', '6001-6002:6002'])
+})
+
+t.test(
+  'on a store that can lose entries, a reader verifies its checkpoint at first and after a loss',
+  async t => {
+    const { commit, subscribe, loseAfter } = setUp({ isLocal: false, canLose: true })
+    const { seen } = subscribe('Paid')
+    await commit('Placed')
+    await commit('Placed', 'Paid')
+    loseAfter(1)
+    await commit('Placed')
+    await commit('Paid')
+    t.same(seen, ['1-1:', '1-3:3', 'discard', '1-1:', '2-2:', '2-3:3'])
+  },
+)
