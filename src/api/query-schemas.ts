@@ -38,6 +38,18 @@ export const queryStatus = schemaOf<QueryStatus>()(
     lag: count().describe('The number of committed entries that the query has not processed.'),
     lagSeconds: z.number().describe('The approximate age of the oldest unprocessed entry.'),
     ratePerSecond: z.number().describe('Events processed per second, over the last few seconds.'),
+    busyMs: z
+      .number()
+      .exactOptional()
+      .describe('The time for which the query has worked since the node started.'),
+    busyShare: z
+      .number()
+      .exactOptional()
+      .describe('The share of the last ten seconds in which it worked, from 0 to 1.'),
+    eventsPerSecond: z
+      .number()
+      .exactOptional()
+      .describe('Events that its versions handled per second, in the last ten seconds.'),
     parked: count().describe('The number of entries that were parked because `handle` failed.'),
     held: count().describe('The number of entries held back behind parked ones.'),
     progress: progress.nullable().describe('Set while the query catches up for the first time.'),

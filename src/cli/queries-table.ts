@@ -10,12 +10,12 @@ const barWidth = 20
 const errorLengthDefault = 160
 const errorLengthMin = 40
 /** The approximate total width of the other columns. */
-const otherColumns = 100
+const otherColumns = 108
 
 export function formatQueries(io: Io, queries: readonly QueryStatus[]): string {
   if (queries.length === 0) return 'no queries; add a file to the queries folder of the config directory\n'
   const rows = queries.flatMap(query => [ownRow(io, query), ...buildRow(io, query)])
-  const head = ['query', 'version', 'state', 'behind', 'seconds', 'events/s', 'parked', 'last error']
+  const head = ['query', 'version', 'state', 'behind', 'seconds', 'events/s', 'busy', 'parked', 'last error']
   return formatTable(io, head, rows)
 }
 
@@ -37,6 +37,7 @@ function ownRow(io: Io, query: QueryStatus): string[] {
     formatCount(lag),
     lag === 0 ? '0' : formatSeconds(lagSeconds),
     formatCount(ratePerSecond),
+    formatBusy(query.busyShare),
     parked === 0 ? '0' : createPaint(io, io.stdout)('yellow', formatCount(parked)),
     formatError(io, query, lastError),
   ]
@@ -57,10 +58,15 @@ function buildRow(io: Io, query: QueryStatus): string[][] {
       '',
       formatCount(ratePerSecond),
       '',
+      '',
       formatError(io, query, lastError),
     ],
   ]
 }
+
+/** An older node does not report the share. */
+const formatBusy = (share: number | undefined): string =>
+  share === undefined ? '' : `${(share * 100).toFixed(1)}%`
 
 function paintState(io: Io, state: string): string {
   const paint = createPaint(io, io.stdout)

@@ -207,7 +207,7 @@ t.test('queries are listed, paused, resumed and built again', async t => {
   const { cli } = await setUp(t)
   t.match(
     (await cli('queries')).out,
-    /^query +version +state +behind +seconds +events\/s +parked +last error\nsum +1 +running +0 /,
+    /^query +version +state +behind +seconds +events\/s +busy +parked +last error\nsum +1 +running +0 /,
   )
   t.match(JSON.parse((await cli('queries --json')).out), [
     { name: 'sum', state: 'running', building: null, progress: null },

@@ -30,6 +30,7 @@ t.test('a query that catches up, and a version that is built beside', async t =>
       lag: 1500,
       lagSeconds: 62,
       ratePerSecond: 210_000,
+      busyShare: 0.875,
       progress: { done: 500, total: 2000 },
     }),
     status({
@@ -47,7 +48,7 @@ t.test('a query that catches up, and a version that is built beside', async t =>
     }),
   ])
   const lines = text.split('\n')
-  t.match(lines[1], /^balance +1 +catching-up █████░{15} +25% +1,500 +62 +210,000 +0$/)
+  t.match(lines[1], /^balance +1 +catching-up █████░{15} +25% +1,500 +62 +210,000 +87\.5% +0$/)
   t.match(lines[2], /^totals +2 +running +0 +0 +0 +3$/)
   t.match(
     lines[3],

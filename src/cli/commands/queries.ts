@@ -34,8 +34,8 @@ Examples:
   $ glyn-node queries parked
 
 The column "behind" is the lag: the number of log entries (one per command) that
-the query has not processed. "seconds" is the age of the oldest of them. See
-docs/queries.md.`
+the query has not processed. "seconds" is the age of the oldest of them. "busy" is
+the share of the last ten seconds in which the query worked. See docs/queries.md.`
 
 type QueriesFlags = TargetFlags & { readonly json?: boolean; readonly watch?: boolean }
 

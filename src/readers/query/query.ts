@@ -7,6 +7,7 @@ import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { EventPage } from '../../store/event-page.ts'
+import type { ReaderCost } from '../../time/work-meter.ts'
 
 /**
  * The read model of a query: a SQLite database. It is a named interface so that inferred types can be emitted in
@@ -199,8 +200,11 @@ export interface MessageCounts {
   readonly dropped: number
 }
 
-/** The state and progress of a query on the node that was asked. */
-export interface QueryStatus {
+/**
+ * The state and progress of a query on the node that was asked. Its cost covers `handle`, the transactions, the answers
+ * and the messages of all its versions.
+ */
+export interface QueryStatus extends Partial<ReaderCost> {
   readonly name: string
   /** The original name, if the query was renamed. */
   readonly formerly?: string

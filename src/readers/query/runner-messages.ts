@@ -153,7 +153,8 @@ export type FromRunner =
       /** True if the call handles a published message. */
       readonly isMessage?: boolean
     }
-  | { readonly type: 'end'; readonly work: number }
+  /** `busyMs` is the working time that no earlier report has covered. */
+  | { readonly type: 'end'; readonly work: number; readonly busyMs: number }
   | {
       readonly type: 'read'
       readonly id: number

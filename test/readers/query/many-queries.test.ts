@@ -7,6 +7,7 @@ import type { QuerySupervisor } from '../../../src/readers/query/host/supervisor
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import type { FromRunner, ToRunner } from '../../../src/readers/query/runner-messages.ts'
 import { createHeadHistory } from '../../../src/time/head-history.ts'
+import { WorkMeter } from '../../../src/time/work-meter.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 import { createMemorySource } from './memory-source.ts'
 
@@ -35,6 +36,7 @@ function createQueries(count: number) {
       parkedAlongside: () => null,
       onChange: none,
       source,
+      meter: new WorkMeter(clock),
       headHistory: createHeadHistory({ clock, heads: () => source.heads() }),
       clock,
       log: { debug: none, info: none, warn: none, error: none },

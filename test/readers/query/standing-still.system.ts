@@ -7,6 +7,7 @@ import { createQuerySupervisor } from '../../../src/readers/query/host/query-sup
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import type { FromRunner, ToRunner } from '../../../src/readers/query/runner-messages.ts'
 import { createHeadHistory } from '../../../src/time/head-history.ts'
+import { WorkMeter } from '../../../src/time/work-meter.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 import { createMemorySource } from './memory-source.ts'
 import { until, withHost } from './with-host.ts'
@@ -33,6 +34,7 @@ async function supervised(t: Test) {
     parkedAlongside: () => null,
     onChange() {},
     source,
+    meter: new WorkMeter(clock),
     headHistory: createHeadHistory({ clock, heads: () => source.heads() }),
     clock,
     log: { debug() {}, info: write, warn: write, error: write },

@@ -8,6 +8,7 @@ import type { Log } from '../../../core/log.ts'
 import type { ErrorMemory, ErrorText, LastError } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import { throttledLog } from '../../../time/throttled-log.ts'
+import type { WorkMeter } from '../../../time/work-meter.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { BatchInProgress, FromRunner, ToRunner } from '../runner-messages.ts'
 import type { AskQueue } from './ask-queue.ts'
@@ -25,6 +26,7 @@ export interface QueryFailuresInit {
   isIdle(): boolean
   readonly asks: Pick<AskQueue, 'workOf'>
   readonly thread: Pick<PluginThread<ToRunner>, 'phase' | 'post' | 'restart' | 'stop'>
+  readonly meter: Pick<WorkMeter, 'add'>
   readonly clock: Clock
   readonly log: Log
   readonly limits: QueryLimits
@@ -72,6 +74,8 @@ class Failures implements QueryFailures {
   readonly #watchdog: Watchdog
   /** Calls into the plugin that have started and not returned. */
   readonly #begun = new Map<number, { readonly cancel: Cancel; readonly batch: BatchInProgress | null }>()
+  /** When the runner last reported its busy time, or began to work after being idle. */
+  #busySinceMs = 0
 
   constructor(init: QueryFailuresInit) {
     this.#init = init
@@ -118,12 +122,14 @@ class Failures implements QueryFailures {
         batch,
       )
     })
+    if (this.#begun.size === 0) this.#busySinceMs = clock.now()
     this.#begun.set(work, { cancel, batch })
   }
 
   end(work: number): void {
     this.#begun.get(work)?.cancel()
     this.#begun.delete(work)
+    this.#busySinceMs = this.#init.clock.now()
   }
 
   failed({ partition, by, error }: Extract<FromRunner, { type: 'failed' }>): void {
@@ -218,6 +224,9 @@ class Failures implements QueryFailures {
   pause(): void {
     this.#watchdog.stop()
     this.#retries.pause()
+    // A call that hangs or crashes never reports its time.
+    const { meter, clock } = this.#init
+    if (this.#begun.size > 0) meter.add({ busyMs: clock.now() - this.#busySinceMs, events: 0 })
     for (const { cancel } of this.#begun.values()) cancel()
     this.#begun.clear()
   }

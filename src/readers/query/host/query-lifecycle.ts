@@ -6,6 +6,7 @@ import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { within } from '../../../time/waiting.ts'
+import { WorkMeter } from '../../../time/work-meter.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryStatus } from '../query.ts'
@@ -28,6 +29,7 @@ export interface QueryLifecycleInit {
     plugin: QueryPlugin | null,
     options: {
       readonly isServing: boolean
+      readonly meter: WorkMeter
       claim(names: QueryNames): ClaimedPaths
       parkedAlongside(): number | null
       onChange(): void
@@ -122,6 +124,7 @@ class Lifecycle implements QueryLifecycle {
   /** Serializes slow operations, so that one version has closed before the next one opens the same file. */
   #work: Promise<void> = Promise.resolve()
   readonly #versionSwap
+  readonly #meter: WorkMeter
   /** Whether the query has loaded in an earlier run of the node. A query that is passed in code always loads. */
   readonly #hasLoadedBefore: boolean
   /** The code that was stored last. */
@@ -131,6 +134,7 @@ class Lifecycle implements QueryLifecycle {
   constructor(init: QueryLifecycleInit) {
     this.#init = init
     const { clock, limits, plugin, codeStore } = init
+    this.#meter = new WorkMeter(clock)
     this.#versionSwap = createVersionSwap({ clock, limits, isClosed: () => this.#isClosed })
     this.#hasLoadedBefore = plugin === null || codeStore?.hasLoaded(plugin) === true
     const stored = plugin === null ? null : (codeStore?.findOutdated(plugin) ?? null)
@@ -181,7 +185,7 @@ class Lifecycle implements QueryLifecycle {
     const building = this.#building === null ? null : buildStatus(this.#building, this.#init.file)
     const serving = this.#serving.supervisor.status()
     const { parked, held } = this.#blockedBuild()?.supervisor.status() ?? serving
-    return { ...serving, parked, held, building }
+    return { ...serving, ...this.#meter.read(), parked, held, building }
   }
 
   revision(): symbol {
@@ -372,6 +376,7 @@ class Lifecycle implements QueryLifecycle {
   ): QueryVersion {
     const supervisor = this.#init.createVersion(plugin, {
       isServing,
+      meter: this.#meter,
       claim: names => this.#claim(version, names),
       parkedAlongside: () =>
         version === this.#building ? this.#serving.supervisor.completion.parkedAllowed() : null,

@@ -106,7 +106,12 @@ class Supervisor implements QuerySupervisor {
     })
     this.#holds = holds
     this.#thread = thread
-    this.#failures = createQueryFailures({ ...shared, thread, isIdle: () => this.#heads.isIdle() })
+    this.#failures = createQueryFailures({
+      ...shared,
+      thread,
+      meter: init.meter,
+      isIdle: () => this.#heads.isIdle(),
+    })
     this.#reports = new RunnerReports(init, {
       ...this.#aspects(),
       asks,

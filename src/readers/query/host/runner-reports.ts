@@ -80,6 +80,7 @@ export class RunnerReports {
         return
       case 'end':
         failures.end(message.work)
+        this.#init.meter.add({ busyMs: message.busyMs, events: 0 })
         return
       case 'read':
       case 'read-cuts':
@@ -87,6 +88,7 @@ export class RunnerReports {
         return
       case 'progress':
         progress.move(message)
+        this.#init.meter.add({ busyMs: 0, events: message.events })
         this.parked = message.parked ?? this.parked
         if (message.traces !== undefined) {
           const { partition, events } = message

@@ -4,6 +4,7 @@ import type { Log } from '../../../core/log.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import type { PluginThreadInit } from '../../../plugin/plugin-thread.ts'
 import type { HeadHistory } from '../../../time/head-history.ts'
+import type { WorkMeter } from '../../../time/work-meter.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
 import type { EventSource } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
@@ -51,6 +52,8 @@ export interface SupervisorInit {
   onChange(): void
   readonly source: EventSource
   readonly headHistory: HeadHistory
+  /** All versions of the query share it. */
+  readonly meter: WorkMeter
   readonly tracing?: BatchTracing | undefined
   readonly clock: Clock
   readonly log: Log

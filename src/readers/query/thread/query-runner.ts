@@ -121,6 +121,8 @@ class Runner {
   readonly #order: ClusterOrder | undefined
   /** The slices of watched questions that are running. No batch is applied meanwhile, so each sees one state. */
   readonly #slices = new Set<Promise<unknown>>()
+  /** Async answers may overlap, and their time counts once. */
+  #calls = { running: 0, countedUntilMs: 0 }
   #lastId = 0
   #isPumping = false
   #isClosed = false
@@ -455,7 +457,14 @@ class Runner {
   #begin(what: Work): () => void {
     const work = this.#nextId()
     this.#post({ type: 'begin', work, ...what })
-    return () => this.#post({ type: 'end', work })
+    if (this.#calls.running === 0) this.#calls.countedUntilMs = this.#init.now()
+    this.#calls.running += 1
+    return () => {
+      const nowMs = this.#init.now()
+      const busyMs = nowMs - this.#calls.countedUntilMs
+      this.#calls = { running: this.#calls.running - 1, countedUntilMs: nowMs }
+      this.#post({ type: 'end', work, busyMs })
+    }
   }
 
   #reportParked(note: string | null = null): void {
