@@ -361,9 +361,10 @@ class Router implements EventRouter {
       subscription.reader.discard?.()
     }
     this.#deliverGap(state, this.#init.source.heads().get(partition) ?? 0)
+    this.#notify()
   }
 
   #notify(): void {
-    for (const listener of this.#listeners) listener()
+    for (const listener of [...this.#listeners]) if (this.#listeners.has(listener)) listener()
   }
 }

@@ -6,7 +6,7 @@ import type { StoredEvent } from '../core/record.ts'
 export interface ReadPage {
   readonly events: readonly StoredEvent[]
   readonly throughIndex: number
-  readonly renamed?: RenamedTypes
+  readonly renamed?: RenamedTypes | undefined
 }
 
 export interface KeptPages {

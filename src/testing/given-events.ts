@@ -175,7 +175,8 @@ async function handleAll(
     const throughIndex = events.at(-1)?.position.index
     if (throughIndex === undefined) continue
     const run = { query, model, budget, parkedMax, time: () => new Date(0).toISOString() }
-    const { index, failure } = await applyBatch(run, { partition, events, throughIndex })
+    const afterIndex = model.positions.get(partition) ?? 0
+    const { index, failure } = await applyBatch(run, { partition, afterIndex, events, throughIndex })
     if (failure === null) continue
     const event = events.find(({ position }) => position.index > index)
     const why = messageOf(failure.error)
@@ -203,9 +204,10 @@ async function handleTwice(
         },
       },
     }
-    const throughIndex = events.at(-1)?.position.index ?? 0
+    const throughIndex = events.at(-1)?.position.index
+    if (throughIndex === undefined) continue
     const run = { query, model: dying, budget, parkedMax, time: () => new Date(0).toISOString() }
-    await applyBatch(run, { partition, events, throughIndex })
+    await applyBatch(run, { partition, afterIndex: positions.get(partition) ?? 0, events, throughIndex })
     model.positions.clear()
     for (const [id, index] of positions) model.positions.set(id, index)
     await handleAll(query, model, [events])

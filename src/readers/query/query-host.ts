@@ -146,6 +146,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const codeStore = realFolder === null ? null : openCodeStore({ folder: realFolder, history, log })
   const headHistory = createHeadHistory({ clock, heads: () => source.heads() })
   const lifecycles = new Set<QueryLifecycle>()
+  const lastFound = new Map<string, QueryLifecycle>()
   const names = new NameClaims()
   /** The hashes of the queries that were passed in code. Unlike their content hashes, these cover the answers too. */
   const inlineHashes = new WeakMap<QueryLifecycle, string>()
@@ -259,6 +260,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     const own = names.of(lifecycle)
     const { name } = own ?? lifecycle
     lifecycles.delete(lifecycle)
+    lastFound.clear()
     notifyChanged()
     names.stopWaiting(lifecycle)
     await lifecycle.close('its file was deleted')
@@ -296,7 +298,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   }
 
   /** Also matches the original name, which clients may still use, and a new name whose version is still being built. */
-  const find = (name: string): QueryLifecycle => {
+  const search = (name: string): QueryLifecycle => {
     const own = [...lifecycles].filter(lifecycle => lifecycle.name === name)
     const found =
       own.length > 0
@@ -313,6 +315,15 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     })
   }
 
+  /** Every question looks up its query, so the lookup must not depend on the number of queries. */
+  const find = (name: string): QueryLifecycle => {
+    const known = lastFound.get(name)
+    if (known?.name === name && known.isEstablished()) return known
+    const found = search(name)
+    lastFound.set(name, found)
+    return found
+  }
+
   const askJson: QueryHost['askJson'] = async (name, question, parameters, options) => {
     const caughtUp = closing === undefined ? find(name).catchUp() : undefined
     if (caughtUp !== undefined) await caughtUp
@@ -325,11 +336,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       const begun = init.queries.map(begin)
       starting = new Set(begun)
       deleteUnusedCode()
-      const onAdvance = (): void => {
-        headHistory.advance()
-        for (const lifecycle of lifecycles) lifecycle.advance()
-      }
-      unsubscribes.push(source.onAdvance(onAdvance))
+      unsubscribes.push(source.onAdvance(() => headHistory.advance()))
       const stop = source.onTruncated?.(({ partition, keptIndex }) => {
         for (const lifecycle of lifecycles) lifecycle.truncated(partition, keptIndex)
       })

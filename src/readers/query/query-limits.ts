@@ -21,13 +21,12 @@ export interface QueryLimits extends ThreadLimits {
    * milliseconds of each other, and each would otherwise cost its own batch.
    */
   readonly paceMs: number
-  /** The interval grows up to this limit while events keep arriving and the query is not asked. */
-  readonly relaxedPaceMsMax: number
-  /** How long entries that a query filters out are deferred. Skipping them costs as much as a small batch. */
-  readonly passOverMs: number
-  /** For each query beyond this number, the interval between the batches of all queries grows by `paceMsPerQuery`. */
-  readonly unpacedMax: number
-  readonly paceMsPerQuery: number
+  /** The minimum interval between the batches of a query that was not asked in the last second. */
+  readonly unreadPaceMs: number
+  /** The longest delay before entries that a query filters out are checkpointed. That costs as much as a small batch. */
+  readonly checkpointMs: number
+  /** The same delay while the query is watched, because the position token of a watch is its checkpoint. */
+  readonly watchedCheckpointMs: number
   /** The deadline for one read from the source, which may have to find a remote replica first. */
   readonly readMsMax: number
   /** How long `start()` waits for slow queries. They continue to load in the background. */
@@ -65,10 +64,9 @@ export const queryLimits: QueryLimits = {
   openMsMax: 60_000,
   firstLookMs: 1000,
   paceMs: 10,
-  relaxedPaceMsMax: 100,
-  passOverMs: 200,
-  unpacedMax: 10,
-  paceMsPerQuery: 2,
+  unreadPaceMs: 100,
+  checkpointMs: 5000,
+  watchedCheckpointMs: 200,
   readMsMax: 30_000,
   startMsMax: 3000,
   stallMsMax: 60_000,

@@ -6,6 +6,7 @@ import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
 import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
+import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import type { ReaderCost } from '../../time/work-meter.ts'
 
@@ -278,12 +279,10 @@ export interface EventSource {
      */
     readonly last?: EntryRef
   }>
-  /** Returns false only if it is known, without reading the log, that the filter excludes everything in this range. */
-  mayHold?(
-    filter: EventFilter,
-    partition: number,
-    range: { readonly afterIndex: number; readonly throughIndex: number },
-  ): boolean
+  /** Delivers new events. `read` serves catching up, and whatever the router could not deliver. */
+  readonly router: EventRouter
+  /** The renamed event types. The map changes when the aggregates are reloaded. */
+  readonly renamed: RenamedTypes
   /**
    * For queries with `order: 'cluster'`: returns the cuts (ordering barriers) after this index of partition 1, and the
    * index up to which the log was scanned. See `core/event-order.ts`. Absent if the source has no global order.

@@ -13,7 +13,18 @@ export interface Head {
   readonly partition: number
   readonly index: number
   readonly readable: number
+  /** All wanted events after `afterIndex` and up to `index`. The runner reads anything earlier from the log. */
+  readonly routed?: {
+    readonly afterIndex: number
+    readonly events: readonly StoredEvent[]
+    /** The entry at `index`, if the source can lose entries. */
+    readonly last: EntryRef | undefined
+  }
 }
+
+/** The limits on the routed events that wait for one runner. Beyond them, it reads the log. */
+export const routedEventsMax = 2000
+export const routedCharactersMax = 1024 * 1024
 
 /**
  * The kind of a request: a question for the plugin, a slice of watched questions, a wait for a position, or an operation on
@@ -48,8 +59,10 @@ export type ToRunner =
       /** The size of the read model's page cache. */
       readonly cacheBytes: number
     }
-  /** The heads that changed. Sent when the runner is idle. */
-  | { readonly type: 'heads'; readonly heads: readonly Head[] }
+  /** Heads that changed, with their events. Sent when the runner is idle. */
+  | { readonly type: 'heads'; readonly heads: readonly Head[]; readonly renamed?: RenamedTypes }
+  /** The runner drops the routed events that it still holds, because they may contain erased data. */
+  | { readonly type: 'discard' }
   | {
       readonly type: 'events'
       readonly id: number

@@ -14,7 +14,7 @@ import { createMemorySource } from './memory-source.ts'
 /** Queries whose threads do what the test says, two of them at a time. */
 function createQueries(count: number) {
   const clock = createManualClock()
-  const source = createMemorySource()
+  const source = createMemorySource(null, clock)
   const turns = createStartTurns(2)
   /** Threads that have started and did not end, by name, in that order. */
   const threads = new Map<string, ThreadEvents<FromRunner>>()
@@ -79,13 +79,9 @@ function createQueries(count: number) {
     thread.onMessage({ type: 'idle' })
   }
   const stateOf = (name: string): string | undefined => queries.get(name)?.status().state
-  const onAdvance = (): void => {
-    for (const query of queries.values()) query.advance()
-  }
   /** One entry, and 10 ms. Returns the name of a query's messages about it. */
   const commit = async (restMs = 10): Promise<void> => {
     source.append(1, { id: 'a', events: [['CustomerDepositedCash', { amount: 1 }]] })
-    onAdvance()
     await clock.advance(restMs)
   }
   return { clock, queries, threads, heard, open, stateOf, commit }
@@ -129,8 +125,8 @@ t.test('one that ends or is closed gives its turn to the next', async t => {
 
 for (const [count, kind, batches] of [
   [2, 'recently asked', 50],
-  [2, 'unread', 8],
-  [60, 'recently asked', 6],
+  [2, 'unread', 6],
+  [60, 'unread', 6],
 ] as const) {
   t.test(`${count} ${kind} queries get 50 events in half a second in ${batches} batches each`, async t => {
     const { clock, queries, threads, heard, open, commit } = createQueries(count)

@@ -1,5 +1,9 @@
 // A history in memory behind the port that queries read through.
+import type { Clock } from '../../../src/core/clock.ts'
+import { silentLog } from '../../../src/core/log.ts'
 import type { StoredEvent } from '../../../src/core/record.ts'
+import { systemClock } from '../../../src/platform/system-clock.ts'
+import { createEventRouter } from '../../../src/pubsub/event-router.ts'
 import type { EventSource, LocalLog } from '../../../src/readers/query/query.ts'
 
 export interface MemorySource extends EventSource {
@@ -22,7 +26,10 @@ export interface MemorySource extends EventSource {
   all(): readonly StoredEvent[]
 }
 
-export function createMemorySource(localLog: LocalLog | null = null): MemorySource {
+export function createMemorySource(
+  localLog: LocalLog | null = null,
+  clock: Clock = systemClock,
+): MemorySource {
   const logs = new Map<number, (readonly StoredEvent[])[]>()
   const sequences = new Map<string, number>()
   const listeners = new Set<() => void>()
@@ -31,7 +38,7 @@ export function createMemorySource(localLog: LocalLog | null = null): MemorySour
   const advance = (): void => {
     if (isTold) return
     isTold = true
-    setImmediate(() => {
+    clock.soon(() => {
       isTold = false
       for (const listener of listeners) listener()
     })
@@ -41,7 +48,26 @@ export function createMemorySource(localLog: LocalLog | null = null): MemorySour
     logs.set(partition, log)
     return log
   }
-  return {
+  const renamed = new Map<string, ReadonlyMap<string, readonly string[]>>()
+  const router = createEventRouter({
+    source: {
+      heads: () => source.heads(),
+      onAdvance: listener => source.onAdvance(listener),
+      readLocal(partition, afterIndex) {
+        if (source.failure !== null) throw source.failure
+        const log = logOf(partition)
+        return { events: log.slice(afterIndex).flat(), throughIndex: log.length }
+      },
+      fetch: () => Promise.reject(new Error('every partition is local')),
+    },
+    open: row => [row],
+    renamed,
+    clock,
+    log: silentLog,
+  })
+  const source: MemorySource = {
+    router,
+    renamed,
     reads,
     failure: null,
     append(partition, { id, type = 'bank_account', events, key }) {
@@ -95,4 +121,5 @@ export function createMemorySource(localLog: LocalLog | null = null): MemorySour
     },
     localLog,
   }
+  return source
 }

@@ -1,7 +1,7 @@
 // A query that stands still while the log moves is noticed, said, and started again; one that has a reason is left alone.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import t, { type Test } from 'tap'
+import t from 'tap'
 import type { ThreadEvents } from '../../../src/plugin/start-thread.ts'
 import { createQuerySupervisor } from '../../../src/readers/query/host/query-supervisor.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
@@ -15,9 +15,9 @@ import { until, withHost } from './with-host.ts'
 const deposit = ['CustomerDepositedCash', { amount: 1 }] as const
 
 /** A supervisor whose runner says what the test says. */
-async function supervised(t: Test) {
+async function supervised() {
   const clock = createManualClock()
-  const source = createMemorySource()
+  const source = createMemorySource(null, clock)
   const runners: { readonly events: ThreadEvents<FromRunner>; readonly heard: ToRunner[] }[] = []
   const lines: string[] = []
   const write = (_: object, message: string): void => void lines.push(message)
@@ -45,8 +45,6 @@ async function supervised(t: Test) {
       return { post: message => void heard.push(message), terminate: () => events.onExit(null) }
     },
   })
-  const stopListening = source.onAdvance(() => supervisor.advance())
-  t.teardown(stopListening)
   const say = (message: FromRunner): void => runners.at(-1)?.events.onMessage(message)
   const open = (): void => {
     const reads = { form: 'definition', filter: {}, questions: [] } as const
@@ -75,7 +73,7 @@ async function supervised(t: Test) {
 }
 
 t.test('a thread that says nothing more is started again, and sees what it has missed', async t => {
-  const { clock, supervisor, runners, lines, open, commit } = await supervised(t)
+  const { clock, supervisor, runners, lines, open, commit } = await supervised()
   await commit()
   await clock.advance(queryLimits.stallMsMax - 2)
   t.equal(runners.length, 1, 'not before its time')
@@ -94,7 +92,7 @@ t.test('a thread that says nothing more is started again, and sees what it has m
 })
 
 t.test('one that gets further, is idle, paused, at work or waits to retry is left alone', async t => {
-  const { clock, runners, say, commit, progress, supervisor } = await supervised(t)
+  const { clock, runners, say, commit, progress, supervisor } = await supervised()
   for (let round = 0; round < 5; round += 1) {
     const index = await commit()
     await clock.advance(queryLimits.stallMsMax * 0.8)
@@ -121,7 +119,7 @@ t.test('one that gets further, is idle, paused, at work or waits to retry is lef
 })
 
 t.test('how far behind it is, in seconds too, and how fast', async t => {
-  const { clock, supervisor, commit, progress, say } = await supervised(t)
+  const { clock, supervisor, commit, progress, say } = await supervised()
   t.match(supervisor.status(), { lag: 0, lagSeconds: 0, ratePerSecond: 0 })
   const index = await commit()
   await clock.advance(30_000)
@@ -137,7 +135,7 @@ t.test('how far behind it is, in seconds too, and how fast', async t => {
 })
 
 t.test('it is as late as the partition that stands still, however well the others do', async t => {
-  const { clock, source, supervisor, say } = await supervised(t)
+  const { clock, source, supervisor, say } = await supervised()
   const see = (partition: number): void => {
     const index = source.append(partition, { id: 'a', events: [deposit] })
     say({ type: 'progress', partition, index, events: 1, timeMs: clock.wallTime() })

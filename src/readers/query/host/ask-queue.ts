@@ -42,7 +42,7 @@ export interface AskQueueInit {
   incomplete(): IncompleteReadModel | null
   /** Whether the runner accepts operations on dead letters although the queue is not open. */
   takesOperations(): boolean
-  hasReached(partition: number, index: number): boolean
+  hasReached(partition: number, index: number, kind: AskKind): boolean
 }
 
 export interface AskQueue {
@@ -60,8 +60,8 @@ export interface AskQueue {
   open(): void
   /** Sends the requests whose positions the query has reached. Call it when positions advance. */
   maybeSend(): void
-  /** Whether a request is waiting for the query to advance or to open. */
-  isWaitedFor(): boolean
+  /** Whether a request, of any kind or of this one, is waiting for the query to advance or to open. */
+  isWaitedFor(kind?: AskKind): boolean
   /** Records that the query has started to work on this request. */
   begin(id: number): void
   /** Returns a sent request to the waiting ones. */
@@ -107,9 +107,9 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
   let name = ''
   let questions: readonly string[] | undefined
 
-  const firstUnreached = (after: Positions): string | undefined => {
+  const firstUnreached = ({ after, kind }: Ask): string | undefined => {
     for (const [partition, index] of after) {
-      if (!init.hasReached(partition, index)) return `${partition}:${index}`
+      if (!init.hasReached(partition, index, kind)) return `${partition}:${index}`
     }
     return undefined
   }
@@ -121,7 +121,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
       if (ask.phase !== 'waiting' || !(isOpen || (isOperation(ask.kind) && init.takesOperations()))) continue
       if (ask.kind === 'question' && questions?.includes(ask.question) === false) {
         ask.settle({ error: unknownQuestion(name, ask.question, questions) })
-      } else if ((isComplete || !ask.needsComplete) && firstUnreached(ask.after) === undefined) {
+      } else if ((isComplete || !ask.needsComplete) && firstUnreached(ask) === undefined) {
         ask.phase = 'sent'
         init.send(ask)
       }
@@ -138,7 +138,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
   const timeoutError = (ask: Ask, timeoutMs: number): GlynError => {
     const building = buildingError(ask)
     if (building !== null) return building
-    const position = firstUnreached(ask.after)
+    const position = firstUnreached(ask)
     if (position !== undefined && ask.phase === 'waiting') {
       const text = `query ${name} has not seen ${position} within ${timeoutMs} ms; it is ${init.describe()}`
       return new GlynError('QUERY_LAGGING', text, { details: { missing: position } })
@@ -216,8 +216,9 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
       maybeSend()
     },
     maybeSend,
-    isWaitedFor() {
-      for (const { phase } of asks.values()) if (phase === 'waiting') return true
+    isWaitedFor(kind) {
+      for (const ask of asks.values())
+        if (ask.phase === 'waiting' && (kind ?? ask.kind) === ask.kind) return true
       return false
     },
     begin(id) {

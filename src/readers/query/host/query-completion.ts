@@ -19,7 +19,7 @@ const retryDelayMs = 500
 
 export interface QueryCompletionInit {
   readonly source: Pick<EventSource, 'heads' | 'currentHeads'>
-  readonly progress: Pick<QueryProgress, 'indexOf' | 'done'>
+  readonly progress: Pick<QueryProgress, 'checkpointOf' | 'done'>
   readonly clock: Clock
   parked(): ParkedCounts
   /** The number of parked entries in the read model that this one is built alongside, or null if there is none. */
@@ -145,7 +145,7 @@ export class QueryCompletion {
   #hasReached(target: ReadonlyMap<number, number>): boolean {
     const { source, progress } = this.#init
     for (const [partition, index] of target) {
-      const position = progress.indexOf(partition)
+      const position = progress.checkpointOf(partition)
       // A head falls if a shared store loses entries.
       if (position < index && position < (source.heads().get(partition) ?? 0)) return false
     }

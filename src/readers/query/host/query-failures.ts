@@ -57,7 +57,7 @@ export interface QueryFailures {
   last(): LastError | null
   /** See {@link PartitionRetries.suspects}. */
   suspects(): ReturnType<PartitionRetries['suspects']>
-  /** Resumes retries after the thread has opened. `before` holds the positions that the host knew until now. */
+  /** Resumes retries after the thread has opened. `before` holds the checkpoints that the host knew until now. */
   resume(before: ReadonlyMap<number, number>): void
   /** Cancels all timers after the thread has exited. The failure counts are kept. */
   pause(): void
@@ -91,7 +91,7 @@ class Failures implements QueryFailures {
         thread.post({
           type: 'park',
           partition,
-          afterIndex: progress.indexOf(partition),
+          afterIndex: progress.checkpointOf(partition),
           failure: { message, stack, time, attempts },
         }),
     })
@@ -215,7 +215,7 @@ class Failures implements QueryFailures {
   resume(before: ReadonlyMap<number, number>): void {
     for (const partition of this.backingOff()) {
       // The thread may have exited between a commit and its progress message.
-      const hasMoved = this.#init.progress.indexOf(partition) !== (before.get(partition) ?? 0)
+      const hasMoved = this.#init.progress.checkpointOf(partition) !== (before.get(partition) ?? 0)
       if (hasMoved) this.#retries.moved(partition)
     }
     this.#retries.resume()

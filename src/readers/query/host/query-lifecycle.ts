@@ -83,7 +83,6 @@ export interface QueryLifecycle extends QueryNames {
   failing(): readonly FailingPartition[]
   /** Retries or parks the failing entry now. Returns false if nothing is failing, or if the entry is not known yet. */
   skipBackoff(partition: number, action: 'retry' | 'park'): boolean
-  advance(): void
   /** Reports that the store lost the entries of a partition after this index. */
   truncated(partition: number, keptIndex: number): void
   /** Delivers a message to the `onMessage` of both versions. */
@@ -221,18 +220,11 @@ class Lifecycle implements QueryLifecycle {
 
   failing(): readonly FailingPartition[] {
     const { supervisor } = this.#serving
-    return supervisor
-      .failing()
-      .map(one => ({ ...one, afterIndex: supervisor.positions().get(one.partition) ?? 0 }))
+    return supervisor.failing().map(one => ({ ...one, afterIndex: supervisor.checkpointOf(one.partition) }))
   }
 
   skipBackoff(partition: number, action: 'retry' | 'park'): boolean {
     return this.#serving.supervisor.skipBackoff(partition, action)
-  }
-
-  advance(): void {
-    this.#serving.supervisor.advance()
-    this.#building?.supervisor.advance()
   }
 
   truncated(partition: number, keptIndex: number): void {

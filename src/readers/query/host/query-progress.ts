@@ -1,4 +1,8 @@
 // The progress of one query version relative to the partition heads.
+//
+// A checkpoint is what the runner has stored. A position also includes the entries after the checkpoint that the query
+// does not want. Those count as done: after a crash, the query reads them again and finds nothing to handle.
+import { invariant } from '../../../core/assert.ts'
 import type { Clock } from '../../../core/clock.ts'
 import type { HeadHistory } from '../../../time/head-history.ts'
 import type { BuildProgress, EventSource } from '../query.ts'
@@ -13,13 +17,25 @@ export interface QueryProgressInit {
   readonly source: Pick<EventSource, 'heads'>
   readonly headHistory: HeadHistory
   readonly clock: Clock
+  /** Returns how far a query that is done up to this index may skip. */
+  skip(partition: number, index: number): number
+  /** A held version skips nothing, so that the next version can reach its positions. */
+  isHeld(): boolean
 }
 
 export interface QueryProgress {
-  /** The last processed index, by partition. */
+  /** The last index that is processed or skipped, by partition. */
   readonly positions: ReadonlyMap<number, number>
-  /** Returns 0 if the query has processed nothing in the partition. */
+  /** Returns the position, or 0 if the query has processed nothing in the partition. */
   indexOf(partition: number): number
+  readonly checkpoints: ReadonlyMap<number, number>
+  readonly checkpointOf: (partition: number) => number
+  /** Records that the query wants nothing in this range. It counts only if the query has reached its start. */
+  skipRange(partition: number, range: { readonly afterIndex: number; readonly throughIndex: number }): void
+  /** Advances all positions over the ranges that can be skipped now. */
+  skipAll(): void
+  /** Returns the position to the checkpoint, because the store has lost entries. */
+  forgetSkipped(partition: number): void
   /** Whether the query has caught up at least once since it was opened. */
   readonly hasCaughtUp: boolean
   /** Sets the positions from the checkpoints of a newly opened read model. */
@@ -45,14 +61,40 @@ export interface QueryProgress {
   hasReached(positions: ReadonlyMap<number, number>): boolean
 }
 
-export function createQueryProgress({ source, headHistory, clock }: QueryProgressInit): QueryProgress {
+export function createQueryProgress({
+  source,
+  headHistory,
+  clock,
+  skip,
+  isHeld,
+}: QueryProgressInit): QueryProgress {
   const rate = createRateMeter(clock)
+  let checkpoints = new Map<number, number>()
+  /** Invariant: no position is below its checkpoint. */
   let positions = new Map<number, number>()
   /** The wall time of the last processed event, by partition. */
   const lastSeenMs = new Map<number, number>()
   let hasCaughtUp = false
-  const lag = (): number => lagOf(source.heads(), positions)
-  const done = (): BuildProgress => progressOf(source.heads(), positions)
+  const checkpointOf = (partition: number): number => checkpoints.get(partition) ?? 0
+
+  /** The result is remembered, so that a position does not fall back when the next match arrives. */
+  function indexOf(partition: number): number {
+    const known = positions.get(partition) ?? 0
+    const index = isHeld() ? known : skip(partition, known)
+    if (index > 0) positions.set(partition, index)
+    return index
+  }
+
+  /** Brings all positions up to date, and compares them with the heads. */
+  function compare<Result>(measure: (heads: Indexes, positions: Indexes) => Result): Result {
+    const heads = source.heads()
+    for (const partition of heads.keys()) indexOf(partition)
+    return measure(heads, positions)
+  }
+
+  const currentPositions = (): Indexes => compare(() => positions)
+  const lag = (): number => compare(lagOf)
+  const done = (): BuildProgress => compare(progressOf)
 
   /**
    * Estimates the age of the oldest committed event in this partition that is not processed yet. The estimate is an
@@ -72,18 +114,34 @@ export function createQueryProgress({ source, headHistory, clock }: QueryProgres
 
   return {
     get positions() {
-      return positions
+      return currentPositions()
     },
-    indexOf: partition => positions.get(partition) ?? 0,
+    indexOf,
+    get checkpoints() {
+      return checkpoints
+    },
+    checkpointOf,
+    skipRange(partition, { afterIndex, throughIndex }) {
+      const known = positions.get(partition) ?? 0
+      if (!isHeld() && known >= afterIndex && known < throughIndex) positions.set(partition, throughIndex)
+    },
+    skipAll: () => void currentPositions(),
+    forgetSkipped: partition => void positions.set(partition, checkpointOf(partition)),
     get hasCaughtUp() {
       return hasCaughtUp
     },
     open(found) {
+      checkpoints = new Map(found)
       positions = new Map(found)
       hasCaughtUp = false
     },
     move({ partition, index, events, timeMs }) {
-      positions.set(partition, index)
+      invariant(
+        index >= checkpointOf(partition),
+        'G4: a checkpoint never moves back while its read model is open',
+      )
+      checkpoints.set(partition, index)
+      positions.set(partition, Math.max(index, positions.get(partition) ?? 0))
       rate.handled(events)
       if (timeMs !== null) lastSeenMs.set(partition, timeMs)
     },
@@ -92,7 +150,7 @@ export function createQueryProgress({ source, headHistory, clock }: QueryProgres
     },
     lag,
     // Use the maximum: one stalled partition makes the query late, however well the others do.
-    lagSeconds: () => Math.max(0, ...partitionsBehind(source.heads(), positions).map(secondsBehind)),
+    lagSeconds: () => Math.max(0, ...compare(partitionsBehind).map(secondsBehind)),
     ratePerSecond: () => rate.perSecond(),
     done,
     isUpToDate: () => lag() <= (hasCaughtUp ? catchingUpLag : 0),
@@ -103,8 +161,8 @@ export function createQueryProgress({ source, headHistory, clock }: QueryProgres
       const { done: seen, total } = done()
       return total - seen <= Math.min(catchingUpLag, total * nearlyShare)
     },
-    partitionsBehind: () => partitionsBehind(source.heads(), positions),
-    hasReached: other => hasReached(positions, other),
+    partitionsBehind: () => compare(partitionsBehind),
+    hasReached: other => hasReached(currentPositions(), other),
   }
 }
 

@@ -1,4 +1,4 @@
-// Supervises one query version from the main thread. It sends heads, questions and messages to the runner.
+// Supervises one query version from the main thread. It sends events, questions and messages to the runner.
 // `runner-reports.ts` handles what the runner sends back.
 import { GlynError } from '../../../core/errors.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
@@ -6,12 +6,12 @@ import { createErrorMemory, type ErrorMemory } from '../../../plugin/error-text.
 import { createPluginThread, type PluginThread } from '../../../plugin/plugin-thread.ts'
 import { within } from '../../../time/waiting.ts'
 import type { QueryReads } from '../define-query.ts'
-import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import type { AskKind, FromRunner, ToRunner } from '../runner-messages.ts'
 import { type AskOptions, type AskQueue, createAskQueue } from './ask-queue.ts'
-import { createHeadsToSend, type HeadsToSend } from './heads-to-send.ts'
 import { createMessageQueue, type MessageQueue } from './message-queue.ts'
 import { QueryCompletion } from './query-completion.ts'
 import { createQueryFailures, type QueryFailures } from './query-failures.ts'
+import { QueryFeed } from './query-feed.ts'
 import { createQueryHolds, type HoldReason, type QueryHolds } from './query-holds.ts'
 import { type CodeParts, createQueryIdentity, type QueryIdentity } from './query-identity.ts'
 import { createQueryProgress, type QueryProgress } from './query-progress.ts'
@@ -31,7 +31,7 @@ class Supervisor implements QuerySupervisor {
   readonly #lastError: ErrorMemory
   readonly #asks: AskQueue
   readonly #messages: MessageQueue
-  readonly #heads: HeadsToSend
+  readonly #feed: QueryFeed
   readonly #holds: QueryHolds
   readonly #thread: PluginThread<ToRunner>
   readonly #failures: QueryFailures
@@ -48,7 +48,13 @@ class Supervisor implements QuerySupervisor {
       init.onChange()
     }
     const identity = createQueryIdentity(init)
-    const progress = createQueryProgress(init)
+    const progress = createQueryProgress({
+      source,
+      headHistory: init.headHistory,
+      clock,
+      skip: (partition, index) => this.#feed.skip(partition, index),
+      isHeld: () => holds.isHeld(),
+    })
     const lastError = createErrorMemory(clock)
     const completion = new QueryCompletion({
       source,
@@ -66,7 +72,7 @@ class Supervisor implements QuerySupervisor {
         post({ type: 'ask', id, kind, question, parameters, needsComplete }),
       incomplete: () => completion.describe(),
       takesOperations: () => !identity.isServing && this.isOpen(),
-      hasReached: (partition, index) => progress.indexOf(partition) >= index,
+      hasReached: (partition, index, kind) => this.#hasReached(partition, index, kind),
     })
     const holds = createQueryHolds({ isOpen: () => this.#thread.phase === 'open', post })
     const shared = { identity, progress, lastError, holds, asks, clock, log, limits, onChange }
@@ -90,19 +96,16 @@ class Supervisor implements QuerySupervisor {
     this.#lastError = lastError
     this.#asks = asks
     this.#messages = createMessageQueue({ clock, log, limits, fields: () => identity.fields(), post })
-    this.#heads = createHeadsToSend({
+    this.#feed = new QueryFeed({
       source,
       mayReadLog,
+      progress,
+      asks,
       clock,
+      limits,
+      isBuilding: () => completion.isBuilding || !identity.isServing,
+      onWork: () => this.#failures.watch(),
       post,
-      isWanted: (partition, range) =>
-        (identity.reads?.order === 'cluster' ||
-          source.mayHold?.(identity.reads?.filter ?? {}, partition, range)) ??
-        true,
-      paceMs: () => this.#paceMs(),
-      relaxedPaceMsMax: limits.relaxedPaceMsMax,
-      catchUpMsMax: limits.batchMs,
-      passOverMs: limits.passOverMs,
     })
     this.#holds = holds
     this.#thread = thread
@@ -110,13 +113,13 @@ class Supervisor implements QuerySupervisor {
       ...shared,
       thread,
       meter: init.meter,
-      isIdle: () => this.#heads.isIdle(),
+      isIdle: () => this.#feed.isIdle,
     })
     this.#reports = new RunnerReports(init, {
       ...this.#aspects(),
       asks,
       messages: this.#messages,
-      heads: this.#heads,
+      feed: this.#feed,
       fail: message => this.fail(message),
       onOpened: () => this.#onSettled?.(),
     })
@@ -136,13 +139,14 @@ class Supervisor implements QuerySupervisor {
       throw new GlynError('QUERY_FAILED', what)
     }
     const answer = this.#asks.ask(question, parameters, options)
-    // The question may wait for events whose heads were not sent to the runner yet.
-    this.#heads.advance()
+    if (options.kind === 'watch') this.#feed.watched()
+    // The question may wait for events that were not sent to the runner yet.
+    this.#feed.update()
     return answer
   }
 
   catchUp(): Promise<void> | undefined {
-    return this.#heads.catchUp()
+    return this.#feed.catchUp()
   }
 
   status(): VersionStatus {
@@ -197,6 +201,10 @@ class Supervisor implements QuerySupervisor {
     return this.#progress.positions
   }
 
+  checkpointOf(partition: number): number {
+    return this.#progress.checkpointOf(partition)
+  }
+
   failing(): ReturnType<QueryFailures['failing']> {
     return this.#failures.failing()
   }
@@ -226,21 +234,19 @@ class Supervisor implements QuerySupervisor {
     this.#reports.truncated(partition, keptIndex)
   }
 
-  advance(): void {
-    this.#heads.advance()
-    this.#failures.watch()
-  }
-
   deliver(message: QueryMessage): void {
     this.#messages.deliver(message, { isPaused: this.#holds.has('pause') })
   }
 
   hold(why: HoldReason): Promise<void> {
+    this.#progress.skipAll()
     return this.#holds.hold(why)
   }
 
   release(why: HoldReason): void {
-    if (this.#holds.release(why)) this.#failures.watch()
+    if (!this.#holds.release(why)) return
+    this.#failures.watch()
+    this.#asks.maybeSend()
   }
 
   serve(): void {
@@ -272,6 +278,7 @@ class Supervisor implements QuerySupervisor {
 
   accept(queue: AskQueue): void {
     queue.moveWaiting(this.#asks)
+    this.#feed.update()
   }
 
   whenAnswered(): Promise<void> {
@@ -296,19 +303,20 @@ class Supervisor implements QuerySupervisor {
   }
 
   #onComplete(): void {
-    this.#thread.post({ type: 'complete', positions: [...this.#progress.positions] })
+    this.#thread.post({ type: 'complete', positions: [...this.#progress.checkpoints] })
     this.#asks.maybeSend()
     this.#init.onChange()
   }
 
   /**
-   * A short delay between batches is noticeable only to a client that reads its own writes, so there is none while a
-   * request waits.
+   * A skipped range counts as reached, with two exceptions. The position token of a watch is the checkpoint. In the
+   * global order, a position also stands for the events that precede it in other partitions.
    */
-  #paceMs(): number {
-    const { count, limits } = this.#init
-    if (this.#asks.isWaitedFor()) return 0
-    return Math.max(limits.paceMs, (count() - limits.unpacedMax) * limits.paceMsPerQuery)
+  #hasReached(partition: number, index: number, kind: AskKind): boolean {
+    const needsCheckpoint = kind === 'watch' || this.identity.reads?.order === 'cluster'
+    return (
+      (needsCheckpoint ? this.#progress.checkpointOf(partition) : this.#progress.indexOf(partition)) >= index
+    )
   }
 
   #mayOpen(): boolean {

@@ -1,4 +1,5 @@
 // Handles the reports of a query version's runner, from loading its code and opening its read model to its exit.
+import { invariant } from '../../../core/assert.ts'
 import type { Cancel } from '../../../core/clock.ts'
 import { fromErrorBody } from '../../../core/errors.ts'
 import { noOrder } from '../../../core/event-order.ts'
@@ -7,10 +8,10 @@ import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
 import type { AskQueue } from './ask-queue.ts'
-import type { HeadsToSend } from './heads-to-send.ts'
 import type { MessageQueue } from './message-queue.ts'
 import type { QueryCompletion } from './query-completion.ts'
 import type { QueryFailures } from './query-failures.ts'
+import type { QueryFeed } from './query-feed.ts'
 import type { QueryHolds } from './query-holds.ts'
 import type { QueryIdentity } from './query-identity.ts'
 import type { QueryProgress } from './query-progress.ts'
@@ -25,7 +26,7 @@ export interface SupervisorParts {
   readonly lastError: ErrorMemory
   readonly asks: AskQueue
   readonly messages: MessageQueue
-  readonly heads: HeadsToSend
+  readonly feed: QueryFeed
   readonly holds: QueryHolds
   readonly thread: PluginThread<ToRunner>
   readonly failures: QueryFailures
@@ -60,7 +61,7 @@ export class RunnerReports {
   }
 
   receive(message: FromRunner): void {
-    const { identity, completion, progress, lastError, asks, messages, heads, holds, thread, failures } =
+    const { identity, completion, progress, lastError, asks, messages, feed, holds, thread, failures } =
       this.#parts
     if (revisingMessages.has(message.type)) this.revision = Symbol()
     switch (message.type) {
@@ -88,6 +89,7 @@ export class RunnerReports {
         return
       case 'progress':
         progress.move(message)
+        feed.progressed()
         this.#init.meter.add({ busyMs: 0, events: message.events })
         this.parked = message.parked ?? this.parked
         if (message.traces !== undefined) {
@@ -118,7 +120,7 @@ export class RunnerReports {
         return
       case 'idle':
         thread.endTurn()
-        if (heads.becomeIdle() && message.isEarly !== true) {
+        if (feed.becomeIdle() && message.isEarly !== true) {
           progress.catchUp()
           this.#takeQuestions()
         }
@@ -186,12 +188,14 @@ export class RunnerReports {
   }
 
   #onOpened({ positions, note, parked, hasNext, mark }: Extract<FromRunner, { type: 'opened' }>): void {
-    const { identity, completion, progress, asks, messages, heads, holds, thread, failures } = this.#parts
+    const { identity, completion, progress, asks, messages, feed, holds, thread, failures } = this.#parts
     this.hasNext = hasNext
     this.parked = parked
     if (note === null) this.#init.log.debug(identity.fields(), `${identity.label()} runs`)
     else this.#log('warn', note)
-    const before = progress.positions
+    const before = progress.checkpoints
+    // The old subscription says nothing about the checkpoints of this read model.
+    feed.close()
     progress.open(positions)
     completion.open(mark)
     thread.becomeOpen()
@@ -201,7 +205,8 @@ export class RunnerReports {
       for (const [partition, head] of source.heads()) this.truncated(partition, head)
     failures.resume(before)
     if (holds.isHeld()) thread.post({ type: 'hold' })
-    heads.open()
+    invariant(identity.reads !== null, 'a query is loaded before it is opened')
+    feed.open(identity.name, identity.reads)
     // A version that has just taken over was held for the swap. Release it after sending the heads, or it would report
     // that it has caught up.
     if (!holds.isHeld()) thread.post({ type: 'release' })
@@ -219,7 +224,9 @@ export class RunnerReports {
 
   /** Reports that the store lost the entries of a partition after this index. */
   truncated(partition: number, keptIndex: number): void {
-    if (this.#parts.progress.indexOf(partition) > keptIndex) this.#truncate()
+    const { progress } = this.#parts
+    progress.forgetSkipped(partition)
+    if (progress.checkpointOf(partition) > keptIndex) this.#truncate()
   }
 
   /** Starts sending questions, once the query has caught up or the initial wait has expired. */
@@ -241,7 +248,7 @@ export class RunnerReports {
 
   /** Cleans up when the thread has exited or was asked to exit. */
   down(): void {
-    const { identity, completion, messages, heads, holds, thread, failures } = this.#parts
+    const { identity, completion, messages, feed, holds, thread, failures } = this.#parts
     this.revision = Symbol()
     this.#cancelFirst?.()
     this.#cancelFirst = undefined
@@ -250,7 +257,7 @@ export class RunnerReports {
     messages.close()
     holds.settle()
     failures.pause()
-    heads.close()
+    feed.close()
   }
 
   #read(request: ReadRequest, ended: AbortSignal): Promise<ToRunner | null> {

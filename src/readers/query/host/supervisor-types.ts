@@ -69,7 +69,7 @@ export interface QuerySupervisor extends QueryNames {
     parameters: Readonly<Record<string, unknown>>,
     options: AskOptions,
   ): Promise<Uint8Array>
-  /** See {@link HeadsToSend.catchUp}. */
+  /** See {@link QueryFeed.catchUp}. */
   catchUp(): Promise<void> | undefined
   status(): VersionStatus
   /** Changes whenever the read model may have changed, and when the runner exits. No two versions share a revision. */
@@ -93,7 +93,9 @@ export interface QuerySupervisor extends QueryNames {
   isCaughtUp(): boolean
   /** Whether this version has reached the positions of the other one. */
   hasReached(other: QuerySupervisor): boolean
+  /** The positions include skipped ranges, which the checkpoints may not include yet. */
   positions(): ReadonlyMap<number, number>
+  checkpointOf(partition: number): number
   /** The partitions in which this version is failing. */
   failing(): ReturnType<QueryFailures['failing']>
   skipBackoff(partition: number, action: 'retry' | 'park'): boolean
@@ -124,8 +126,6 @@ export interface QuerySupervisor extends QueryNames {
    * Stops the runner, because the query cannot run for a reason outside its code. It is retried after the long backoff.
    */
   fail(message: string): void
-  /** Call this when the heads have advanced. */
-  advance(): void
   /** Reports that the store lost the entries of a partition after this index. */
   truncated(partition: number, keptIndex: number): void
   /** Delivers a message to `onMessage`. The message is dropped and counted if the query cannot accept it now. */

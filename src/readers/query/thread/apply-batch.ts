@@ -4,7 +4,15 @@ import { InvariantError } from '../../../core/assert.ts'
 import { passesFilter } from '../../../core/event-filter.ts'
 import { type Forgotten, forgottenEventType } from '../../../core/system-types.ts'
 import type { AnyQuery, AnyQueryFunction, NormalQuery } from '../define-query.ts'
-import { type Applied, type Batch, type BatchFailure, type Budget, entryOf, failureOf } from './batch.ts'
+import {
+  type Applied,
+  assertExactlyOnce,
+  type Batch,
+  type BatchFailure,
+  type Budget,
+  entryOf,
+  failureOf,
+} from './batch.ts'
 import { type EventGroup, entriesOf, groupByAggregate, positionOfEntry } from './event-groups.ts'
 import type { ParkedFailure } from './parked-entries.ts'
 import type { ReadModel } from './read-model.ts'
@@ -59,8 +67,9 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
   const { model, budget } = run
   const { db, transaction } = model
   const reached = new Map<number, number>()
-  let lastPartition = 0
+  let lastPartition = batches[0]?.partition ?? 0
   let failure: BatchFailure | null = null
+  assertExactlyOnce(batches, model.positions)
   try {
     transaction.begin()
     const untilMs = budget.now() + budget.batchMs
@@ -190,6 +199,7 @@ export function parkBatch(run: Run, batch: Batch, why: ParkedFailure): BatchFail
   const { db, transaction, parked } = model
   const { definition } = query
   if (definition === null) throw new InvariantError('a function has no dead letters')
+  assertExactlyOnce([batch], model.positions)
   try {
     transaction.begin()
     for (const group of groupsFor(definition, batch)) {
@@ -266,6 +276,7 @@ async function applyCalls(
 ): Promise<Applied> {
   const { call, model, budget } = run
   const { partition } = batch
+  assertExactlyOnce([batch], model.positions)
   let saved = model.positions.get(partition) ?? 0
   let index = saved
   const save = (): void => {

@@ -1,11 +1,14 @@
 // A batch of events from one partition, and the result of applying it.
+import { InvariantError, invariant } from '../../../core/assert.ts'
 import type { EventEnvelope } from '../../../core/event.ts'
-import type { RenamedTypes } from '../../../core/event-filter.ts'
+import { type EventFilter, passesFilter, type RenamedTypes } from '../../../core/event-filter.ts'
 import { type EntryRef, entryRefOf } from '../../../core/record.ts'
 import { isReadModelFailure } from './read-model.ts'
 
 export interface Batch {
   readonly partition: number
+  /** The checkpoint from which the batch continues. */
+  readonly afterIndex: number
   readonly events: readonly EventEnvelope[]
   /** The checkpoint after the whole batch is handled. */
   readonly throughIndex: number
@@ -13,6 +16,28 @@ export interface Batch {
   readonly renamed?: RenamedTypes | undefined
   /** The last entry that was read. Present only if the source can lose entries. */
   readonly last?: EntryRef | undefined
+}
+
+/**
+ * Asserts guarantee G4 for batches that are about to be applied in sequence. Each must begin exactly at the checkpoint,
+ * or events would be lost or repeated, and must hold events of its own range only, in the order of the partition.
+ */
+export function assertExactlyOnce(batches: readonly Batch[], checkpoints: ReadonlyMap<number, number>): void {
+  const reached = new Map<number, number>()
+  for (const { partition, afterIndex, throughIndex, events } of batches) {
+    const checkpoint = reached.get(partition) ?? checkpoints.get(partition) ?? 0
+    const batch = (): string =>
+      `G4: the batch of entries ${afterIndex + 1} to ${throughIndex} of partition ${partition}`
+    invariant(afterIndex === checkpoint, () => `${batch()} does not continue at the checkpoint ${checkpoint}`)
+    invariant(throughIndex > afterIndex, () => `${batch()} is empty`)
+    let lowest = afterIndex + 1
+    for (const { position } of events) {
+      if (position.partition !== partition || position.index < lowest || position.index > throughIndex)
+        throw new InvariantError(`${batch()} has entry ${position.partition}:${position.index} out of order`)
+      lowest = position.index
+    }
+    reached.set(partition, throughIndex)
+  }
 }
 
 /** Returns a reference to the entry at this index, if the source can lose entries and the entry is known. */
@@ -61,10 +86,20 @@ export function traceparentsOf({ events }: Batch, index: number): readonly strin
   return [...found]
 }
 
-/** Returns the number of events up to `index`, and the time of the last of them. */
-export function handledOf({ events }: Batch, index: number): { events: number; timeMs: number | null } {
-  const isWhole = (events.at(-1)?.position.index ?? 0) <= index
-  const count = isWhole ? events.length : events.findLastIndex(({ position }) => position.index <= index) + 1
-  const last = events[count - 1]
+/** Returns the number of events up to `index` that pass the filter, and the time of the last event up to there. */
+export function handledOf(
+  batches: readonly Batch[],
+  index: number,
+  filter: EventFilter | undefined,
+): { events: number; timeMs: number | null } {
+  let count = 0
+  let last: EventEnvelope | undefined
+  for (const { events, renamed } of batches) {
+    for (const event of events) {
+      if (event.position.index > index) break
+      if (filter === undefined || passesFilter(filter, event, renamed)) count += 1
+      last = event
+    }
+  }
   return { events: count, timeMs: last === undefined ? null : Date.parse(last.time) }
 }

@@ -20,6 +20,7 @@ import { type ClusterOrder, createClusterOrder, turnsMax } from './cluster-order
 import type { ParkedFailure } from './parked-entries.ts'
 import { nameOf } from './parked-operations.ts'
 import type { ConnectReadModel, ReadModel } from './read-model.ts'
+import { RoutedPages } from './routed-pages.ts'
 import { type AskMessage, createRunnerAsks, type RunnerAsks } from './runner-asks.ts'
 import { createRunnerModel, type RunnerModel } from './runner-model.ts'
 import { createRunnerPartitions, type RunnerPartitions } from './runner-partitions.ts'
@@ -115,6 +116,7 @@ class Runner {
   readonly #settings: Open
   readonly #model: RunnerModel
   readonly #partitions: RunnerPartitions
+  readonly #routed = new RoutedPages()
   readonly #reads: RunnerReads
   readonly #asks: RunnerAsks
   /** Undefined if the query reads its partitions independently. */
@@ -155,6 +157,7 @@ class Runner {
     this.#reads = createRunnerReads({
       post,
       nextId: () => this.#nextId(),
+      routed: this.#routed,
       eventsMax: settings.batchEventsMax,
       filter: query.definition?.filter,
     })
@@ -202,7 +205,11 @@ class Runner {
     switch (message.type) {
       case 'heads':
         this.#partitions.learn(message.heads)
+        this.#routed.add(message.heads, message.renamed)
         void this.#pump()
+        break
+      case 'discard':
+        this.#routed.clear()
         break
       case 'events':
       case 'read-failed':
@@ -263,6 +270,8 @@ class Runner {
       if (this.#isClosed) return
     }
     this.#isPumping = false
+    // What is left belongs to partitions that have failed or are done. Only the global order waits with routed events.
+    if (this.#order === undefined) this.#routed.clear()
     this.#post(
       this.#isHeld
         ? { type: 'held' }
@@ -290,7 +299,6 @@ class Runner {
   async #advance(partition: number, throughIndex: number): Promise<void> {
     const model = this.#model.current
     if (model === undefined) return
-    const afterIndex = this.#model.positionOf(partition)
     const parking = this.#partitions.toPark(partition)
     const limit = this.#partitions.limitOf(partition)
     let batch: Batch
@@ -301,12 +309,38 @@ class Runner {
       return
     }
     while (this.#slices.size > 0) await Promise.all(this.#slices)
-    if (this.#isClosed) return
+    if (!this.#isCurrent(model)) return
     const { definition } = this.#query
     if (parking !== undefined) this.#park(model, batch, parking)
-    else if (this.#order === undefined || definition === null || limit === 1 || this.#isTakingSteps())
-      await this.#apply(model, batch, afterIndex)
-    else await this.#applyInTurn({ ...this.#run(model), definition }, batch, this.#order)
+    else if (definition === null || limit === 1 || this.#isTakingSteps()) await this.#apply(model, batch)
+    else if (this.#order !== undefined)
+      await this.#applyInOrder({ ...this.#run(model), definition }, batch, this.#order)
+    else {
+      const others = this.#takeRouted(batch)
+      if (others.length === 0) await this.#apply(model, batch)
+      else this.#applyTogether({ ...this.#run(model), definition }, batch, others)
+    }
+  }
+
+  /** A question may have found the read model damaged and replaced it while a batch was being read. */
+  #isCurrent(model: ReadModel): boolean {
+    return !this.#isClosed && this.#model.current === model
+  }
+
+  /** Returns the routed batches of the other partitions. One that is limited to a single entry is left for its own turn. */
+  #takeRouted(first: Batch): readonly Batch[] {
+    const batches: Batch[] = []
+    let room = this.#settings.batchEventsMax - first.events.length
+    for (const partition of this.#routed.partitions()) {
+      if (partition === first.partition || !this.#partitions.isDue(partition)) continue
+      const limit = Math.min(room, this.#partitions.limitOf(partition))
+      const afterIndex = this.#model.positionOf(partition)
+      const batch = limit > 1 ? this.#reads.readRouted(partition, { afterIndex, limit }) : undefined
+      if (batch === undefined) continue
+      batches.push(batch)
+      room -= batch.events.length
+    }
+    return batches
   }
 
   #read([partition, throughIndex]: Reach, limit: number): Promise<Batch> {
@@ -326,30 +360,37 @@ class Runner {
   }
 
   /** Turns in the global order are short, so many of them share a transaction and a progress report. */
-  async #applyInTurn(run: FullRun, first: Batch, order: ClusterOrder): Promise<void> {
+  async #applyInOrder(run: FullRun, first: Batch, order: ClusterOrder): Promise<void> {
     const batches = await order.gather(first)
     while (this.#slices.size > 0) await Promise.all(this.#slices)
-    if (this.#isClosed) return
+    const [head = first, ...others] = batches
+    if (this.#isCurrent(run.model)) this.#applyTogether(run, head, others)
+    order.settle(batches)
+  }
+
+  /**
+   * Applies the batches in one transaction. If the thread crashes, the host suspects the first of them. The next runner
+   * then takes steps, which finds the entry that is really to blame.
+   */
+  #applyTogether(run: FullRun, first: Batch, others: readonly Batch[]): void {
+    const batches = [first, ...others]
     const { partition, throughIndex } = first
     const end = this.#begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
     const { parked, db } = run.model
     const { held } = parked.counts()
     const { reached, failure, lastPartition } = applyInTurn(run, batches)
     end()
-    order.settle(batches)
     for (const [id, index] of reached) {
       const own = batches.filter(batch => batch.partition === id)
-      const events = own.flatMap(batch => batch.events)
-      const handled = handledOf({ partition: id, throughIndex: index, events }, index)
-      this.#post({ type: 'progress', partition: id, index, ...handled })
+      this.#post({ type: 'progress', partition: id, index, ...this.#handledOf(own, index) })
     }
     if (db.open && parked.counts().held !== held) this.#reportParked()
     if (failure === null) for (const id of reached.keys()) this.#partitions.grow(id)
     else this.#failAt(lastPartition, failure)
   }
 
-  async #apply(model: ReadModel, batch: Batch, afterIndex: number): Promise<void> {
-    const { partition, throughIndex, events } = batch
+  async #apply(model: ReadModel, batch: Batch): Promise<void> {
+    const { partition, afterIndex, throughIndex, events } = batch
     const isAlone = events.every(({ position }) => position.index === events[0]?.position.index)
     const held = model.parked.counts().held
     const end = this.#begin({ batch: { partition, throughIndex, isAlone }, ask: null })
@@ -366,7 +407,7 @@ class Runner {
       const traceparents = this.#settings.isTracing ? traceparentsOf(batch, index) : []
       const traces =
         traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: this.#init.now() - begunAt } }
-      this.#post({ type: 'progress', partition, index, ...handledOf(batch, index), ...traces })
+      this.#post({ type: 'progress', partition, index, ...this.#handledOf([batch], index), ...traces })
     }
     if (model.db.open && model.parked.counts().held !== held) this.#reportParked()
     if (failure === null) {
@@ -390,13 +431,17 @@ class Runner {
       type: 'progress',
       partition,
       index: throughIndex,
-      ...handledOf(batch, throughIndex),
+      ...this.#handledOf([batch], throughIndex),
       parked,
     })
     const first = events[0]
     const name = nameOf({ partition, index: throughIndex })
     const of = first === undefined ? '' : ` of ${first.aggregate.type} ${first.aggregate.id}`
     this.#reportParked(`${name}${of} is parked after ${counted(why.attempts, 'attempt')}: ${why.message}`)
+  }
+
+  #handledOf(batches: readonly Batch[], index: number): ReturnType<typeof handledOf> {
+    return handledOf(batches, index, this.#query.definition?.filter)
   }
 
   #run(model: ReadModel) {

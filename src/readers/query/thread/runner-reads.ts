@@ -1,4 +1,5 @@
-// Reads batches for a runner: directly from the log file if possible, and otherwise through the host.
+// Reads batches for a runner: from the routed events if they continue at its checkpoint, otherwise directly from the log
+// file if possible, and otherwise through the host.
 
 import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../../core/event-filter.ts'
 import { HistoryOffloaded } from '../../../core/history-offloaded.ts'
@@ -9,6 +10,7 @@ import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import type { Batch } from './batch.ts'
 import { createBatchSize } from './batch-size.ts'
+import type { RoutedPages } from './routed-pages.ts'
 
 export interface RunnerReads {
   /** Uses this reader for everything that the log file holds. `close` also closes the reader. */
@@ -29,6 +31,11 @@ export interface RunnerReads {
       readonly turn?: Turn | undefined
     },
   ): Promise<Batch>
+  /** Like `read`, but returns undefined unless the routed events continue at `afterIndex`. */
+  readRouted(
+    partition: number,
+    range: { readonly afterIndex: number; readonly limit: number },
+  ): Batch | undefined
   /** The number of events that fit in memory at once, based on their recent size. */
   eventsMax(): number
   /** Reads the cuts after this index of partition 1. */
@@ -50,8 +57,8 @@ export interface Turn {
 interface Range {
   readonly events: readonly StoredEvent[]
   readonly throughIndex: number
-  readonly renamed?: RenamedTypes
-  readonly last?: EntryRef
+  readonly renamed?: RenamedTypes | undefined
+  readonly last?: EntryRef | undefined
 }
 
 /** The maximum number of events per request to the host, which may have to fetch them from another node. */
@@ -68,6 +75,7 @@ const filteredEntriesMax = 100_000
 export function createRunnerReads(init: {
   post(message: FromRunner): void
   nextId(): number
+  readonly routed: Pick<RoutedPages, 'take'>
   /** Per batch; fewer where they are large. */
   readonly eventsMax: number
   /** Of the query: what it keeps out need not be read. */
@@ -90,6 +98,8 @@ export function createRunnerReads(init: {
     partition: number,
     { afterIndex, readable, limit, last }: Parameters<RunnerReads['read']>[1],
   ): Promise<Range> => {
+    const routed = init.routed.take(partition, afterIndex, limit)
+    if (routed !== undefined) return routed
     if (reader !== undefined && readable > afterIndex) {
       const throughIndex =
         filter === undefined ? readable : Math.min(readable, afterIndex + filteredEntriesMax)
@@ -127,9 +137,13 @@ export function createRunnerReads(init: {
           : await kept.take(partition, { ...range, ...turn, limit }, () =>
               readMore(partition, { ...range, limit: keptLimit }),
             )
-      const batch = toBatch(partition, found, limit)
+      const batch = toBatch({ partition, afterIndex: range.afterIndex }, found, limit)
       if (batch.throughIndex > range.afterIndex) return batch
       throw new Error(`nothing beyond ${range.afterIndex} can be read, though more is committed`)
+    },
+    readRouted(partition, { afterIndex, limit }) {
+      const page = init.routed.take(partition, afterIndex, limit)
+      return page && toBatch({ partition, afterIndex }, page, limit)
     },
     eventsMax: size.limit,
     readCuts(afterIndex) {
@@ -151,12 +165,17 @@ export function createRunnerReads(init: {
 }
 
 /** With a limit of 1, the batch is cut to one entry even if the source returned more. */
-function toBatch(partition: number, { events, throughIndex, renamed, last }: Range, limit: number): Batch {
+function toBatch(
+  { partition, afterIndex }: Pick<Batch, 'partition' | 'afterIndex'>,
+  { events, throughIndex, renamed, last }: Range,
+  limit: number,
+): Batch {
   const firstIndex = events[0]?.index
   const isCut = limit === 1 && firstIndex !== undefined
   const own = isCut ? events.filter(({ index }) => index === firstIndex) : events
   return {
     partition,
+    afterIndex,
     events: own.map(toEventEnvelope),
     throughIndex: isCut ? firstIndex : throughIndex,
     renamed,

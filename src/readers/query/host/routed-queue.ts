@@ -1,0 +1,153 @@
+// The events that the router has delivered for one query version, until they are sent to its runner.
+import { invariant } from '../../../core/assert.ts'
+import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../../core/event-filter.ts'
+import type { StoredEvent } from '../../../core/record.ts'
+import { forgottenEventType, isForReaders } from '../../../core/system-types.ts'
+import type { Delivery, RangeEnd, Route } from '../../../pubsub/event-router.ts'
+import type { EventKind } from '../../../pubsub/kind-table.ts'
+import { charactersOf } from '../../../store/event-page.ts'
+import type { EventSource } from '../query.ts'
+import { type Head, routedCharactersMax, routedEventsMax } from '../runner-messages.ts'
+
+export interface RoutedQueueInit {
+  readonly source: Pick<EventSource, 'heads' | 'router' | 'renamed'>
+  readonly filter: EventFilter
+  /** The index up to which the runner may read the log file. */
+  readableOf(partition: number): number
+  /** Called after a delivery was queued. */
+  onDelivery(delivery: Delivery): void
+  /** Called when the events that were sent earlier must no longer be used. */
+  onDiscard(): void
+}
+
+/** Invariant: `events` are all wanted events after `afterIndex` that the router has delivered. */
+interface PartitionQueue {
+  afterIndex: number
+  events: StoredEvent[]
+  /** The end of the last delivery, or of the range that preceded the subscription. */
+  delivered: RangeEnd
+  /** The head that the runner knows. */
+  sentIndex: number | undefined
+}
+
+export class RoutedQueue {
+  readonly #init: RoutedQueueInit
+  readonly #route: Route
+  readonly #partitions = new Map<number, PartitionQueue>()
+  /** The partitions with a delivery that the runner does not know of. */
+  readonly #due = new Set<number>()
+  #events = 0
+  #characters = 0
+
+  constructor(init: RoutedQueueInit) {
+    this.#init = init
+    const { source, filter } = init
+    source.router.flush()
+    this.#route = source.router.subscribe({
+      wants: kind => wants(filter, kind, source.renamed),
+      deliver: delivery => this.#add(delivery),
+      discard: () => {
+        this.#dropEvents()
+        init.onDiscard()
+      },
+    })
+    for (const partition of source.heads().keys()) {
+      const queue = this.#queueOf(partition)
+      queue.delivered = source.router.endOf(partition)
+      queue.afterIndex = queue.delivered.throughIndex
+    }
+  }
+
+  /** Whether there are events to handle, or gaps to read from the log. */
+  get isDue(): boolean {
+    return this.#due.size > 0
+  }
+
+  /** Whether the events should be sent now, because waiting for more might overflow the queue. */
+  get isFilling(): boolean {
+    return this.#events >= routedEventsMax / 4 || this.#characters >= routedCharactersMax / 4
+  }
+
+  /** See {@link Route.skip}. */
+  skip(partition: number, index: number): number {
+    return this.#route.skip(partition, index)
+  }
+
+  /** Whether a runner with these checkpoints has handled every delivery. */
+  isHandled(checkpointOf: (partition: number) => number): boolean {
+    for (const [partition, { delivered }] of this.#partitions)
+      if (checkpointOf(partition) < delivered.throughIndex) return false
+    return true
+  }
+
+  /** Empties the queue. `all` adds the partitions that have advanced without a match. */
+  take(scope: 'due' | 'all'): readonly Head[] {
+    const heads: Head[] = []
+    for (const partition of scope === 'all' ? this.#init.source.heads().keys() : this.#due) {
+      const queue = this.#queueOf(partition)
+      const { afterIndex, events, delivered } = queue
+      // The router's own end may cover a delivery that is about to arrive, so only `skip` is safe here.
+      const index = this.skip(partition, delivered.throughIndex)
+      if (index === queue.sentIndex && !this.#due.has(partition)) continue
+      const { last } =
+        index === delivered.throughIndex ? delivered : this.#init.source.router.endOf(partition)
+      const head = { partition, index, readable: this.#init.readableOf(partition) }
+      heads.push(index > afterIndex ? { ...head, routed: { afterIndex, events, last } } : head)
+      queue.afterIndex = index
+      queue.events = []
+      queue.sentIndex = index
+    }
+    this.#due.clear()
+    this.#events = 0
+    this.#characters = 0
+    return heads
+  }
+
+  close(): void {
+    this.#route.close()
+  }
+
+  #queueOf(partition: number): PartitionQueue {
+    const known = this.#partitions.get(partition)
+    if (known !== undefined) return known
+    const queue = { afterIndex: 0, events: [], delivered: { throughIndex: 0 }, sentIndex: undefined }
+    this.#partitions.set(partition, queue)
+    return queue
+  }
+
+  #add(delivery: Delivery): void {
+    const { partition, afterIndex, throughIndex, events, last } = delivery
+    const queue = this.#queueOf(partition)
+    if (afterIndex === throughIndex) this.#restartAfter(queue, throughIndex)
+    else invariant(afterIndex === queue.delivered.throughIndex, 'a delivery continues the previous one')
+    for (const event of events) {
+      queue.events.push(event)
+      this.#events += 1
+      this.#characters += charactersOf(event)
+    }
+    queue.delivered = { throughIndex, last }
+    this.#due.add(partition)
+    if (this.#events > routedEventsMax || this.#characters > routedCharactersMax) this.#dropEvents()
+    this.#init.onDelivery(delivery)
+  }
+
+  /** The partitions stay due, so the runner reads the dropped events from the log. */
+  #dropEvents(): void {
+    for (const queue of this.#partitions.values())
+      if (queue.events.length > 0) this.#restartAfter(queue, queue.delivered.throughIndex)
+  }
+
+  #restartAfter(queue: PartitionQueue, index: number): void {
+    this.#events -= queue.events.length
+    for (const event of queue.events) this.#characters -= charactersOf(event)
+    queue.events = []
+    queue.afterIndex = index
+  }
+}
+
+/** An erasure notice also erases the query's dead letters, so it is wanted whichever event types the filter lists. */
+function wants(filter: EventFilter, kind: EventKind, renamed: RenamedTypes): boolean {
+  if (!isForReaders(kind)) return false
+  if (kind.type === forgottenEventType) return filter.aggregateTypes?.includes(kind.aggregateType) ?? true
+  return passesSinceRenamed(filter, kind, renamed)
+}
