@@ -39,6 +39,7 @@ export const simulateFields = {
   projections: true,
   watches: true,
   forgets: true,
+  reloads: true,
   clockJumps: true,
   upgrades: true,
   standstill: true,

@@ -117,6 +117,11 @@ export interface SimulateOptions {
    */
   readonly forgets?: boolean
   /**
+   * Reloads aggregates and replaces query versions during the faults, and checks that no query counts an event as done
+   * before it has handled it. Defaults to false.
+   */
+  readonly reloads?: boolean
+  /**
    * Wall clocks jump by seconds, hours and years under load. If omitted, it is enabled in some seeds with `ordered`.
    */
   readonly clockJumps?: boolean
@@ -354,6 +359,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
       options.aggregates === undefined &&
       (options.ends ?? (hasOnlySeed(options) && dice.apart('what goes').chance(0.1))),
     consumers: options.consumers ?? (hasOnlySeed(options) && dice.apart('consumers').chance(0.25)),
+    reloads: options.reloads ?? false,
     projections: options.projections ?? false,
     watches: options.watches ?? false,
     forgets:

@@ -1,5 +1,6 @@
 // Planted bugs in encryption, named consumers, dead letters, read models and `status`.
 import type { PlantedBug } from './planted-bugs.ts'
+import { routingBugs } from './planted-routing-bugs.ts'
 
 const smallWorld: PlantedBug['world'] = {
   nodes: 3,
@@ -19,6 +20,7 @@ const consumerWorld: PlantedBug['world'] = { ...smallWorld, consumers: true }
 const failingWorld: PlantedBug['world'] = { ...smallWorld, reacts: true, faults: ['plugin'] }
 
 export const featureBugs: readonly PlantedBug[] = [
+  ...routingBugs,
   {
     name: 'projection-ignores-conflict',
     what: 'a projection handles events although another instance has moved the checkpoint',

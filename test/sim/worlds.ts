@@ -18,12 +18,14 @@ function smallCluster(seed: number): SimulateOptions {
 
 import { activityWorld } from './activity-world.ts'
 import { archiveWorld } from './archive-world.ts'
+import { routingWorld } from './routing-world.ts'
 
 export const worlds = {
   /** The seed chooses every option. */
   any: (seed: number): SimulateOptions => ({ seed }),
   activities: activityWorld,
   archive: archiveWorld,
+  routing: routingWorld,
   /** Global order, with every fault that could disturb it. The cluster is small, so a seed takes about a second. */
   order(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')

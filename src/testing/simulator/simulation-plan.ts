@@ -64,6 +64,8 @@ export interface SimulationPlan {
   readonly watches: boolean
   /** Whether clients write personal data, and subjects are forgotten during the faults. */
   readonly forgets: boolean
+  /** Whether code is reloaded during the faults. */
+  readonly reloads?: boolean
   /** Whether wall clocks jump by seconds, hours and years under load. */
   readonly clockJumps: boolean
   /** Whether the nodes start on a release without global order, and are upgraded before the fault phase. */

@@ -47,6 +47,7 @@ import { RaftWatch } from './raft-watch.ts'
 import { ReactionWatch } from './reaction-watch.ts'
 import { runRemovalPhases } from './removal-phases.ts'
 import { createRemovalWatch } from './removal-watch.ts'
+import { startRoutingWatch } from './routing-watch.ts'
 import { createSimulatedConsumers, type SimulatedConsumers } from './simulated-consumers.ts'
 import { createSimulatedNetwork } from './simulated-network.ts'
 import { firstWallTimeMs, type SimulatedWorld } from './simulated-node.ts'
@@ -435,6 +436,18 @@ export async function runSimulation(
       isOver: () => isEnding,
     })
     startAnswerWatch({ time, nodes: ready, violated, isOver: () => isEnding })
+    if (plan.reloads === true)
+      startRoutingWatch({
+        partitions: plan.partitions,
+        time,
+        dice: dice.apart('reloads'),
+        oracle,
+        nodes: ready,
+        queries: init.queries,
+        queriesOf: world.queriesOf,
+        violated,
+        isOver: () => isEnding,
+      })
     const watches = startSimulatedWatches({
       names: plan.watches ? init.queries.map(({ name }) => name) : [],
       partitions: plan.partitions,
