@@ -13,12 +13,17 @@ export const routingBugs: readonly PlantedBug[] = [
   {
     ...common,
     name: 'router-forgets-new-reader',
-    what: 'the table of event kinds is not cleared when a reloaded query subscribes',
+    what: 'the table of event kinds is not cleared when a new version replaces a query',
     changes: [
       {
         file: 'src/pubsub/event-router.ts',
         find: 'state.unverified.add(subscription)\n    state.kinds.clear()',
         replace: 'state.unverified.add(subscription)',
+      },
+      {
+        file: 'src/pubsub/event-router.ts',
+        find: 'state.unverified.delete(subscription)\n      state.kinds.clear()',
+        replace: 'state.unverified.delete(subscription)',
       },
     ],
   },

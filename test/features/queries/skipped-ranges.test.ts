@@ -3,7 +3,9 @@ import t, { type Test } from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
 import { coversToken } from '../../../src/core/token.ts'
 import type { AnyQuery } from '../../../src/readers/query/define-query.ts'
+import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
 import { counter } from '../../support/counter.ts'
+import { loseEntries } from '../../support/lose-entries.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 import { add, reader, record, totals } from '../live-queries/totals.ts'
 
@@ -87,5 +89,50 @@ t.test('after a crash, a query continues from its checkpoint and repeats nothing
     await world.kill('a')
     const again = await world.start('a', { aggregates, queries: [totals({}, { filter })], partitions: 4 })
     t.equal(await again.query('totals', 'of', { id: 'c-1' }, { after: 'now' }), 2)
+  }),
+)
+
+t.test('a shared store reuses the indexes of lost entries that a query had skipped', t =>
+  onVirtualTime(t, async world => {
+    const memory = createSharedMemory()
+    const store = createMemorySharedStore({ memory })
+    const node = await world.start('a', {
+      aggregates,
+      queries: [totals({}, { filter })],
+      partitions: 1,
+      store,
+    })
+    await add(node, 'c-1')
+    await world.advance(6000)
+    const keptIndex = memory.logs.get(1)?.length ?? 0
+    for (const id of ['u-1', 'u-2']) await addUnread(node, id)
+    await world.advance(1)
+    t.match(await node.queries.list(), [{ positions: { 1: keptIndex + 2 } }])
+    loseEntries(memory, 1, keptIndex)
+    await world.advance(1500)
+    await add(node, 'c-2', 5)
+    t.equal(await node.query('totals', 'of', { id: 'c-2' }, { after: 'now' }), 5)
+    t.match(await node.queries.list(), [{ state: 'running', lastError: null }], 'nothing is rebuilt')
+  }),
+)
+
+t.test('an upcast that renames an event reaches the queries of both names', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', { aggregates, partitions: 1 })
+    await world.until(() => node.readiness().isReady, 'the node is ready')
+    const received: string[] = []
+    const reading = (type: string): AnyQuery => ({
+      name: type.toLowerCase(),
+      filter: { eventTypes: [type] },
+      handle: (_id, events) => void received.push(...events.map(event => `${type} got ${event.type}`)),
+    })
+    // Only the second node has the new code, as during a rolling deployment.
+    const renamed = { ...counter, events: ['Increased'], upcast: { Added: { to: 'Increased' } } }
+    const queries = ['Added', 'Increased', 'Other'].map(reading)
+    await world.start('b', { aggregates: [renamed], queries, role: 'query' })
+    await world.advance(3000)
+    await add(node, 'c-1')
+    await world.advance(500)
+    t.same(received.sort(), ['Added got Increased', 'Increased got Increased'])
   }),
 )

@@ -20,6 +20,7 @@ export interface MemorySource extends EventSource {
   ): number
   /** Commits an entry without events. */
   appendNoop(partition: number): number
+  readonly renamed: Map<string, ReadonlyMap<string, readonly string[]>>
   readonly reads: { count: number }
   /** Thrown by reads, when set. */
   failure: Error | null

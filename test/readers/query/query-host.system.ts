@@ -399,7 +399,7 @@ t.test('what a full disk did not write down is written when it is asked for agai
 
 t.test('a filter that knows a type by a former name gets its events, on a thread, too', async t => {
   const source = createMemorySource()
-  const renamed = new Map([['bank_account', new Map([['Deposited', ['CashDeposited']]])]])
+  const renamed = source.renamed.set('bank_account', new Map([['Deposited', ['CashDeposited']]]))
   const read = source.read.bind(source)
   source.read = async (...range) => ({ ...(await read(...range)), renamed })
   const file = countingQuery('late').replace('init(', "filter: { eventTypes: ['Deposited'] }, init(")
