@@ -322,7 +322,7 @@ class Runner {
     }
   }
 
-  /** A question may have found the read model damaged and replaced it while a batch was being read. */
+  /** A question may have found the read model damaged and replaced it while a batch was being read or applied. */
   #isCurrent(model: ReadModel): boolean {
     return !this.#isClosed && this.#model.current === model
   }
@@ -403,7 +403,7 @@ class Runner {
       return
     }
     end()
-    if (index > afterIndex) {
+    if (index > afterIndex && this.#isCurrent(model)) {
       const traceparents = this.#settings.isTracing ? traceparentsOf(batch, index) : []
       const traces =
         traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: this.#init.now() - begunAt } }
