@@ -40,6 +40,7 @@ export const simulateFields = {
   projections: true,
   watches: true,
   forgets: true,
+  reloads: true,
   clockJumps: true,
   upgrades: true,
   standstill: true,

@@ -6,7 +6,9 @@ import type { DomainEvent, EnvelopeOf } from '../../core/event.ts'
 import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
+import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { EventPage } from '../../store/event-page.ts'
+import type { ReaderCost } from '../../time/work-meter.ts'
 
 /**
  * The read model of a query: a SQLite database. It is a named interface so that inferred types can be emitted in
@@ -199,8 +201,11 @@ export interface MessageCounts {
   readonly dropped: number
 }
 
-/** The state and progress of a query on the node that was asked. */
-export interface QueryStatus {
+/**
+ * The state and progress of a query on the node that was asked. Its cost covers `handle`, the transactions, the answers
+ * and the messages of all its versions.
+ */
+export interface QueryStatus extends Partial<ReaderCost> {
   readonly name: string
   /** The original name, if the query was renamed. */
   readonly formerly?: string
@@ -274,12 +279,10 @@ export interface EventSource {
      */
     readonly last?: EntryRef
   }>
-  /** Returns false only if it is known, without reading the log, that the filter excludes everything in this range. */
-  mayHold?(
-    filter: EventFilter,
-    partition: number,
-    range: { readonly afterIndex: number; readonly throughIndex: number },
-  ): boolean
+  /** Delivers new events. `read` serves catching up, and whatever the router could not deliver. */
+  readonly router: EventRouter
+  /** The renamed event types. The map changes when the aggregates are reloaded. */
+  readonly renamed: RenamedTypes
   /**
    * For queries with `order: 'cluster'`: returns the cuts (ordering barriers) after this index of partition 1, and the
    * index up to which the log was scanned. See `core/event-order.ts`. Absent if the source has no global order.

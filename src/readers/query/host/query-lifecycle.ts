@@ -6,6 +6,7 @@ import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { within } from '../../../time/waiting.ts'
+import { WorkMeter } from '../../../time/work-meter.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryStatus } from '../query.ts'
@@ -28,6 +29,7 @@ export interface QueryLifecycleInit {
     plugin: QueryPlugin | null,
     options: {
       readonly isServing: boolean
+      readonly meter: WorkMeter
       claim(names: QueryNames): ClaimedPaths
       parkedAlongside(): number | null
       onChange(): void
@@ -81,7 +83,6 @@ export interface QueryLifecycle extends QueryNames {
   failing(): readonly FailingPartition[]
   /** Retries or parks the failing entry now. Returns false if nothing is failing, or if the entry is not known yet. */
   skipBackoff(partition: number, action: 'retry' | 'park'): boolean
-  advance(): void
   /** Reports that the store lost the entries of a partition after this index. */
   truncated(partition: number, keptIndex: number): void
   /** Delivers a message to the `onMessage` of both versions. */
@@ -122,6 +123,7 @@ class Lifecycle implements QueryLifecycle {
   /** Serializes slow operations, so that one version has closed before the next one opens the same file. */
   #work: Promise<void> = Promise.resolve()
   readonly #versionSwap
+  readonly #meter: WorkMeter
   /** Whether the query has loaded in an earlier run of the node. A query that is passed in code always loads. */
   readonly #hasLoadedBefore: boolean
   /** The code that was stored last. */
@@ -131,6 +133,7 @@ class Lifecycle implements QueryLifecycle {
   constructor(init: QueryLifecycleInit) {
     this.#init = init
     const { clock, limits, plugin, codeStore } = init
+    this.#meter = new WorkMeter(clock)
     this.#versionSwap = createVersionSwap({ clock, limits, isClosed: () => this.#isClosed })
     this.#hasLoadedBefore = plugin === null || codeStore?.hasLoaded(plugin) === true
     const stored = plugin === null ? null : (codeStore?.findOutdated(plugin) ?? null)
@@ -181,7 +184,7 @@ class Lifecycle implements QueryLifecycle {
     const building = this.#building === null ? null : buildStatus(this.#building, this.#init.file)
     const serving = this.#serving.supervisor.status()
     const { parked, held } = this.#blockedBuild()?.supervisor.status() ?? serving
-    return { ...serving, parked, held, building }
+    return { ...serving, ...this.#meter.read(), parked, held, building }
   }
 
   revision(): symbol {
@@ -217,18 +220,11 @@ class Lifecycle implements QueryLifecycle {
 
   failing(): readonly FailingPartition[] {
     const { supervisor } = this.#serving
-    return supervisor
-      .failing()
-      .map(one => ({ ...one, afterIndex: supervisor.positions().get(one.partition) ?? 0 }))
+    return supervisor.failing().map(one => ({ ...one, afterIndex: supervisor.checkpointOf(one.partition) }))
   }
 
   skipBackoff(partition: number, action: 'retry' | 'park'): boolean {
     return this.#serving.supervisor.skipBackoff(partition, action)
-  }
-
-  advance(): void {
-    this.#serving.supervisor.advance()
-    this.#building?.supervisor.advance()
   }
 
   truncated(partition: number, keptIndex: number): void {
@@ -372,6 +368,7 @@ class Lifecycle implements QueryLifecycle {
   ): QueryVersion {
     const supervisor = this.#init.createVersion(plugin, {
       isServing,
+      meter: this.#meter,
       claim: names => this.#claim(version, names),
       parkedAlongside: () =>
         version === this.#building ? this.#serving.supervisor.completion.parkedAllowed() : null,
