@@ -97,6 +97,19 @@ export interface NodeStatus {
     readonly certificateEnds: string | null
     /** `failed` means that the store failed. The node transfers its leaderships and stops. */
     readonly state: 'starting' | 'joining' | 'ready' | 'stopping' | 'failed'
+    /** Where the files of queries, handlers and activities run. Absent without the option `sharedThreads`. */
+    readonly sharedThreads?: {
+      /** The number of shared threads that are running. */
+      readonly threads: number
+      /** The number of files that run on them. */
+      readonly files: number
+      /** The files that have a thread to themselves. `detail` describes the failure, or names the CommonJS module. */
+      readonly alone: readonly {
+        readonly file: string
+        readonly reason: 'new' | 'building' | 'failed' | 'commonjs'
+        readonly detail: string | null
+      }[]
+    }
   }
   /** Where events are stored: on the nodes or in a shared store. Contains no secrets. */
   readonly store: {

@@ -52,6 +52,22 @@ export const nodeStatus = schemaOf<NodeStatus>()(
       uptimeSeconds: z.number(),
       certificateEnds: time().nullable().describe('When the HTTPS certificate expires. Null without TLS.'),
       state: z.enum(['starting', 'joining', 'ready', 'stopping', 'failed']),
+      sharedThreads: z
+        .object({
+          threads: count().describe('The number of shared threads that are running.'),
+          files: count().describe('The number of files that run on them.'),
+          alone: z
+            .array(
+              z.object({
+                file: z.string(),
+                reason: z.enum(['new', 'building', 'failed', 'commonjs']),
+                detail: z.string().nullable(),
+              }),
+            )
+            .describe('The files that have a thread to themselves.'),
+        })
+        .describe('Where the files of queries, handlers and activities run. Absent without --shared-threads.')
+        .exactOptional(),
     }),
     store: z.object({
       type: z.enum(['local', 'shared']),

@@ -8,6 +8,7 @@ import type { AggregateKey } from '../core/command.ts'
 import { checkAggregateKey } from '../core/names.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { packageVersion } from '../platform/version.ts'
+import type { PluginThreads } from '../plugin/sharing/plugin-threads.ts'
 import type { RaftStatus } from '../raft/raft.ts'
 import type { RaftEngine } from '../replication/raft-engine.ts'
 import { toStatus } from './cluster-problems.ts'
@@ -31,6 +32,7 @@ export type StatusNeeds = HealthNeeds & {
   /** Monotonic time. */
   readonly startedAt: number
   readonly isServing: () => boolean
+  readonly sharedThreads: PluginThreads['status']
 }
 
 export function createStatusApi(needs: StatusNeeds): StatusApi {
@@ -59,6 +61,7 @@ export function createStatusApi(needs: StatusNeeds): StatusApi {
         health.check({ own }),
         own ? null : needs.controller.levelLeftMs(),
       ])
+      const sharedThreads = needs.sharedThreads()
       const node = {
         ...identity,
         addresses: needs.mesh.addresses(),
@@ -66,6 +69,7 @@ export function createStatusApi(needs: StatusNeeds): StatusApi {
         uptimeSeconds: uptimeSeconds(),
         certificateEnds: needs.certificateEnds()?.toISOString() ?? null,
         state: needs.failure() !== undefined ? 'failed' : needs.isServing() ? 'ready' : 'stopping',
+        ...(sharedThreads === null ? {} : { sharedThreads }),
       } as const
       return nodeStatus({ ...sources, levelLeftMs }, node, toStatus(problems), brief)
     },

@@ -1,5 +1,6 @@
 // Internal limits and intervals that tests and the simulator reduce, so that a short run reaches what takes months in production.
 import type { ReleaseLevels } from '../core/level.ts'
+import type { PoolLimits } from '../plugin/sharing/pool-limits.ts'
 import type { NodePartsInit } from './node-parts.ts'
 
 export interface NodeTuning {
@@ -13,6 +14,7 @@ export interface NodeTuning {
   readonly newestEntries?: number
   /** False makes a node accept expired requests after a pause. Refusing them is best effort, so the simulator runs without it. */
   readonly refusesLateRequests?: boolean
+  readonly sharedThreads?: Partial<PoolLimits>
   readonly limits?: Pick<
     NodePartsInit,
     'replacing' | 'copyLimits' | 'paceLimits' | 'caughtUpEntriesMax' | 'actorsMax' | 'checkpointsPerPartMax'

@@ -37,6 +37,7 @@ import { createSubscriptionsApi } from '../features/subscriptions/index.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
+import type { PluginThreads } from '../plugin/sharing/plugin-threads.ts'
 import { createReaderView, type ReaderView } from '../readers/reader-view.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { LocalStore } from '../store/store.ts'
@@ -84,6 +85,7 @@ export interface FeatureInputs {
   readonly offloadedHistory: OffloadedHistory | undefined
   readonly code: Pick<ApplicationCode, 'pluginProblems' | 'historyProblems'>
   readonly readiness: NodeApi['readiness']
+  readonly threads: Pick<PluginThreads, 'status'>
   /** When the node began to start, by the clock's `now`. */
   readonly startedAt: number
 }
@@ -159,6 +161,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
     consumers: listConsumers,
     loadEvents: commands.loadEvents,
     questionTimings: queries.timings,
+    sharedThreads: inputs.threads.status,
   })
 
   return {

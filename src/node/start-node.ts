@@ -41,6 +41,7 @@ import type { NodeOptions } from '../options/node-options.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import { freeReserve, keepReserve } from '../platform/disk-reserve.ts'
 import { limitHeapGrowth, releaseMemoryWhenIdle } from '../plugin/release-memory.ts'
+import { openPluginThreads, type PluginThreads } from '../plugin/sharing/plugin-threads.ts'
 import { learnHeads } from '../pubsub/learn-heads.ts'
 import { defaultTiming } from '../replication/raft-engine.ts'
 import { levelSetting } from '../store/check-write.ts'
@@ -77,6 +78,7 @@ interface Storage {
   readonly keysTo: ObjectStore | undefined
   readonly offloadedHistory: OffloadedHistory | undefined
   readonly sharing: SharedStart
+  readonly threads: PluginThreads
 }
 
 /** Implements `createNode`. Tests pass `tuning` to shorten intervals, and `ports` to run on virtual time. */
@@ -165,13 +167,22 @@ async function openStorage(start: Start, shared: SharedStore | undefined): Promi
   }
   // A node that joins must first learn the number of partitions.
   if (settings !== undefined || !waitsForOthers(options)) await connect(settings ?? options)
-  return { directory, archive, keysTo, offloadedHistory, sharing: { ...sharing, connect } }
+  const threads = openPluginThreads({
+    sharedThreads: options.sharedThreads,
+    dataDirectory: directory.path,
+    startThread: ports.startThread,
+    limits: tuning.sharedThreads,
+    clock,
+    log,
+  })
+  shutdown.onClose(() => threads.close())
+  return { directory, archive, keysTo, offloadedHistory, sharing: { ...sharing, connect }, threads }
 }
 
 /** Listens on the mesh, and starts the parts that run before the node belongs to a cluster. */
 async function startParts(
   start: Start,
-  { directory, sharing: { gate } }: Storage,
+  { directory, threads, sharing: { gate } }: Storage,
 ): Promise<{
   readonly mesh: Mesh
   readonly parts: NodeParts
@@ -200,7 +211,7 @@ async function startParts(
     ...(ports.claimSecret === undefined ? {} : { claimSecret: ports.claimSecret }),
     log,
     timing: options.timing ?? defaultTiming,
-    startThread: ports.startThread,
+    startThread: threads.start,
     ...tuning.limits,
     ...(tuning.release === undefined ? {} : { release: tuning.release }),
     topic: options.topic,
@@ -285,7 +296,7 @@ async function enterCluster(
 /** Starts the queries, which most features read, and gathers what features can ask for. */
 async function createContext(
   { options, ports, shutdown, code }: Start,
-  { directory, sharing: { gate } }: Storage,
+  { directory, threads, sharing: { gate } }: Storage,
   { mesh, parts, settings }: Pick<BaseContext, 'mesh' | 'parts' | 'settings'>,
 ): Promise<BaseContext> {
   const { store, keys } = directory
@@ -297,7 +308,7 @@ async function createContext(
     history,
     log: options.log,
     clock: ports.clock,
-    startThread: ports.startThread,
+    startThread: threads.start,
     readModels: ports.readModels,
   })
   shutdown.onClose(() => queries.close())

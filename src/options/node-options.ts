@@ -115,6 +115,12 @@ export interface NodeOptions {
   /** The maximum size of a query result as JSON, in MiB. Defaults to 512, the memory limit of the query's thread. */
   readonly answerMbMax?: number
   /**
+   * Lets query files share this many threads, and the files of handlers and activities as many others: 1 to 64. That
+   * saves about 15 MiB per file, but a file that loops, leaks or crashes then briefly interrupts its neighbours. New,
+   * rebuilding and once-failed code still runs alone. If omitted, every file has its own thread. The setting is per node.
+   */
+  readonly sharedThreads?: number
+  /**
    * Set this if nothing else runs in the OS process, as `glyn-node start` does. The node then releases memory after a
    * few idle seconds, which pauses the process for about 100 ms. It also makes V8 collect garbage earlier under load.
    */

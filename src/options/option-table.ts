@@ -44,6 +44,7 @@ const expectMax = 100
 const keepAliveMsMax = 86_400_000
 /** The memory limit of a thread. */
 const answerMbHighest = 512
+const sharedThreadsMax = 64
 /** Matches a path with leftover quotes, a trailing newline or an unexpanded `~`. */
 const malformedPath = /^~(?=$|[/\\])|^(["']).*\1$|[\r\n]$/s
 
@@ -118,6 +119,26 @@ export const optionTable = {
         }),
       },
     ],
+  },
+  sharedThreads: {
+    check(count) {
+      if (Number.isInteger(count) && count >= 1 && count <= sharedThreadsMax) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `sharedThreads is ${count}; allowed: a whole number from 1 to ${sharedThreadsMax}, or left out`,
+      )
+    },
+    setting: {
+      group: 'Node',
+      flag: [
+        '--shared-threads <count>',
+        'let queries share this many threads, such as 2, and handlers as many others; this saves memory, but isolates them less (default: a thread per file)',
+      ],
+      value: ({ wholeNumber }) => ({
+        schema: wholeNumber(1, sharedThreadsMax).optional(),
+        allowed: `a whole number from 1 to ${sharedThreadsMax}`,
+      }),
+    },
   },
   listen: {
     default: ['/ip4/127.0.0.1/tcp/0'],

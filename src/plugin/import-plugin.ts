@@ -6,6 +6,7 @@ import { showValue } from '../core/format.ts'
 import { errorLocationOf } from '../core/upcast.ts'
 import { realTimers, withHardDeadline } from '../time/waiting.ts'
 import { importHint } from './import-hint.ts'
+import { inScope, noScope, type ScopeId } from './module-scope.ts'
 import { contentParameter, type PluginFile, plainStack } from './plugin-files.ts'
 import type { CodePart } from './plugin-parts.ts'
 import { installPluginResolution, markPlugin, partsLoadedFor, useTypeStripper } from './resolve-hook.ts'
@@ -25,14 +26,16 @@ export async function importPlugin(
   plugin: PluginFile,
   options: {
     readonly timeoutMs?: number
-    /** The shared type stripper, for a thread that loads only this plugin. */
+    /** The shared type stripper, for a thread or a scope that loads only this plugin. */
     readonly types?: TypeStripper
+    readonly scope?: ScopeId
   } = {},
 ): Promise<unknown> {
   const { file } = plugin
+  const { scope = noScope } = options
   installPluginResolution()
-  useTypeStripper(options.types)
-  const url = urlOf(plugin)
+  useTypeStripper(options.types, scope)
+  const url = inScope(urlOf(plugin), scope)
   markPlugin(url, { isRenewed: plugin.generation !== undefined })
   const timeoutMs = options.timeoutMs ?? importTimeoutMsDefault
   const late = new GlynError('PLUGIN_FAILED', `${file}: its import did not finish within ${timeoutMs} ms`)
@@ -45,11 +48,11 @@ export async function importPlugin(
     if (cause === late) throw late
     throw new GlynError(
       'PLUGIN_FAILED',
-      `${file}: ${describeImportError(cause, file, partsOfImported(plugin))}${cause instanceof Error ? importHint(cause, file) : ''}`,
+      `${file}: ${describeImportError(cause, file, partsOfImported(plugin, scope))}${cause instanceof Error ? importHint(cause, file) : ''}`,
       { cause },
     )
   } finally {
-    useTypeStripper(undefined)
+    useTypeStripper(undefined, scope)
     options.types?.port.close()
   }
   if (!('default' in loaded)) {
@@ -86,8 +89,8 @@ export function urlOf({ file, contentHash, generation }: PluginFile): string {
  * Returns the files that this thread loaded when it tried to import the plugin (see `plugin-parts.ts`). Returns only
  * the plugin's own file if another loader supplied the code.
  */
-export function partsOfImported(plugin: PluginFile): readonly CodePart[] {
-  const parts = partsLoadedFor(urlOf(plugin))
+export function partsOfImported(plugin: PluginFile, scope: ScopeId = noScope): readonly CodePart[] {
+  const parts = partsLoadedFor(inScope(urlOf(plugin), scope))
   return parts.length === 0 ? [{ file: plugin.file, hash: plugin.contentHash, isLinked: false }] : parts
 }
 

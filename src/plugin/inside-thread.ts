@@ -1,51 +1,81 @@
 // The worker side of a plugin thread, used by the entry file of each kind of plugin. See start-thread.ts.
-import { parentPort, workerData } from 'node:worker_threads'
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { InvariantError } from '../core/assert.ts'
 import { hashOfFiles } from './code-hash.ts'
 import { useGuard } from './end-thread.ts'
 import { checkDefinition, importPlugin, partsOfImported } from './import-plugin.ts'
+import { noScope, type ScopeId } from './module-scope.ts'
 import { stemOf } from './plugin-files.ts'
 import { hashLinked, hashParts } from './plugin-parts.ts'
 import { collectOnRequest } from './release-memory.ts'
-import type { ThreadData } from './start-thread.ts'
+import { type KeptCode, recordParts, unscopedFileOf } from './resolve-hook.ts'
+import { type PluginChannel, receivePlugins } from './sharing/receive-plugins.ts'
+import type { PluginLoad, ThreadData } from './start-thread.ts'
 import { type OutputMessage, takeOutput } from './thread-output.ts'
 
-export interface InsideThread<ToThread, FromThread> {
+/** What one plugin sees of its thread. */
+export interface InsideThread<ToThread, FromThread> extends PluginChannel<ToThread, FromThread> {
   /**
    * Imports the plugin and returns its normalized definition. `normalize` throws for an invalid one, and `kind` names
    * the expected kind in messages.
    */
   load<Definition>(kind: string, normalize: (value: unknown, name: string) => Definition): Promise<Definition>
+  /** Returns a function that returns a copy of the files that `load` has imported. Call it before `load`. */
+  recordCode(): () => KeptCode
   /** The hash of the files that `load` has imported. */
   codeHash(): string
-  post(message: FromThread, transferred?: readonly ArrayBuffer[]): void
-  onMessage(listener: (message: ToThread) => void): void
-  /** Lets the thread exit. If a timer of the plugin keeps it alive, it is terminated after a while. */
-  close(): void
 }
 
-/** Call this once, before any plugin code runs. `data` is the input that the plugin's kind passes to its threads. */
-export function insideThread<ToThread, FromThread, Data = object>(): InsideThread<ToThread, FromThread> & {
-  readonly data: Data
-} {
+/** Calls `run` for the one plugin of this thread, or for each plugin that the pool sends to it. Call it once. */
+export function runPlugins<ToThread, FromThread>(
+  run: (thread: InsideThread<ToThread, FromThread>) => void,
+): void {
   if (parentPort === null) throw new InvariantError('this is the code of a thread')
-  const port = parentPort
-  const { plugin, importTimeoutMs, types, guard, collector, data } = workerData as ThreadData<Data>
-  useGuard(guard)
-  collectOnRequest(collector)
+  const data = workerData as ThreadData
+  useGuard(data.guard)
+  collectOnRequest(data.collector)
+  if ('load' in data) {
+    run({ ...loaderOf(data.load, noScope), ...channelOf(parentPort) })
+    return
+  }
+  receivePlugins<ToThread, FromThread>(parentPort, data.activity, ({ id, load, channel, onLoaded }) => {
+    const loader = loaderOf(load, id)
+    const code = loader.recordCode()
+    run({
+      ...loader,
+      ...channel,
+      async load(kind, normalize) {
+        const definition = await loader.load(kind, normalize)
+        onLoaded({ code: code(), unscopedFile: unscopedFileOf(id) })
+        return definition
+      },
+    })
+  })
+}
+
+function channelOf<ToThread, FromThread>(port: MessagePort): PluginChannel<ToThread, FromThread> {
   takeOutput(output => port.postMessage({ output } satisfies OutputMessage))
   return {
-    data,
-    async load(kind, normalize) {
-      const value = await importPlugin(plugin, { timeoutMs: importTimeoutMs, types })
-      return checkDefinition(plugin.file, kind, () => normalize(value, stemOf(plugin.file)))
-    },
-    codeHash() {
-      const parts = partsOfImported(plugin)
-      return hashOfFiles({ contentHash: hashParts(parts), linkedHash: hashLinked(parts) })
-    },
     post: (message, transferred = []) => port.postMessage(message, transferred),
     onMessage: listener => void port.on('message', listener),
     close: () => port.close(),
+  }
+}
+
+function loaderOf(
+  { plugin, kept, importTimeoutMs, types }: PluginLoad,
+  scope: ScopeId,
+): Pick<InsideThread<never, never>, 'load' | 'recordCode' | 'codeHash'> {
+  let recorded = kept === null ? undefined : recordParts(kept, scope)
+  return {
+    async load(kind, normalize) {
+      const value = await importPlugin(plugin, { timeoutMs: importTimeoutMs, types, scope })
+      return checkDefinition(plugin.file, kind, () => normalize(value, stemOf(plugin.file)))
+    },
+    recordCode: () => (recorded ??= recordParts(null, scope)),
+    codeHash() {
+      const parts = partsOfImported(plugin, scope)
+      return hashOfFiles({ contentHash: hashParts(parts), linkedHash: hashLinked(parts) })
+    },
   }
 }

@@ -2,6 +2,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, extname, join, resolve } from 'node:path'
 import { messageOf } from '../core/errors.ts'
+import { withoutScope } from './module-scope.ts'
 import { hashBytes } from './plugin-parts.ts'
 
 export interface PluginFile {
@@ -105,7 +106,7 @@ export const contentParameter = 'content'
 /** Returns the error's stack without the URL query of plugin paths, or null if it has none. */
 export function plainStack(error: unknown): string | null {
   if (!(error instanceof Error) || error.stack === undefined) return null
-  return error.stack.replaceAll(contentSuffix, '')
+  return withoutScope(error.stack).replaceAll(contentSuffix, '')
 }
 
 const contentSuffix = new RegExp(`\\?${contentParameter}=[0-9a-f]{16}`, 'g')

@@ -6,8 +6,9 @@ import type { Log, LogFields } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { type Backoff, backoffMs, within } from '../time/waiting.ts'
 import { type ErrorMemory, type ErrorText, toErrorText } from './error-text.ts'
-import type { ThreadEvents, ThreadHandle } from './start-thread.ts'
-import type { StartTurns } from './start-turns.ts'
+import type { KeptCode } from './resolve-hook.ts'
+import type { Movable, ThreadEvents, ThreadHandle, Workload } from './start-thread.ts'
+import { moveTurns, type StartTurns } from './start-turns.ts'
 import { linesPerSecondMax, type Output } from './thread-output.ts'
 
 /** Times are in milliseconds. */
@@ -70,17 +71,29 @@ export interface PluginThreadInit<ToThread, FromThread> {
   onDown(reason: GlynError, options: { readonly isBrief: boolean }): void
   /** Called when the thread has exited after a failed load, or was stopped. */
   onChange?(): void
+  /** Without it, the plugin never shares a thread. */
+  readonly moves?: PluginMoves<ToThread>
+}
+
+/** What it takes to move a plugin to another thread. See sharing/README.md. */
+export interface PluginMoves<ToThread> {
+  /** Makes the plugin release its resources and call `close`. */
+  readonly closeMessage: ToThread
+  workload(): Extract<Workload, 'building' | 'busy' | 'idle'>
+  /** Called before the `onDown` of a move. The work in progress is not to blame, and must wait for the next thread. */
+  onMove?(): void
 }
 
 /**
  * A thread normally goes from `loading` to `open`. After an unexpected exit it is `restarting`, and starts again after
  * a backoff. If it does not load it is `failed`, and is retried after a longer backoff. `stopped` is final.
+ * A plugin that moves to another thread is `loading` again.
  */
 export type ThreadPhase = 'loading' | 'open' | 'restarting' | 'failed' | 'stopped'
 
 export interface PluginThread<ToThread> {
   readonly phase: ThreadPhase
-  /** The state for status reports. During a reload after a failure, it still shows that failure. */
+  /** The state for status reports. During a reload after a failure, it still shows that failure. A move does not show. */
   readonly state: 'loading' | 'running' | 'retrying' | 'failed' | 'stopped'
   /** Resolves when the first load has succeeded or failed. */
   start(): Promise<void>
@@ -99,6 +112,11 @@ export interface PluginThread<ToThread> {
   endTurn(): void
   /** Resets the crash backoff, because the thread has made progress. */
   forgetCrashes(): void
+  /**
+   * Call this before blaming any work for a hang. Returns true if the plugin shares its thread. It then moves to a thread of its
+   * own, where the work is repeated, and the caller must do nothing more.
+   */
+  isolate(error: ErrorText): boolean
   /** Terminates the dead or unusable thread and starts another one, by default after the backoff. */
   restart(error: ErrorText, options?: { readonly delayMs?: number; readonly fields?: object }): void
   /** Terminates the thread because it does not load, and retries after the long backoff. */
@@ -120,11 +138,18 @@ export function createPluginThread<ToThread, FromThread>(
   return new Thread(init)
 }
 
+interface Move {
+  readonly code: KeptCode | null
+  readonly wasOpen: boolean
+}
+
 class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
   readonly #init: PluginThreadInit<ToThread, FromThread>
   #phase: ThreadPhase = 'loading'
   #trouble: 'retrying' | 'failed' | undefined
   #crashes = 0
+  /** Set from the start of a move until the plugin has opened again, or has failed to. */
+  #move: Move | undefined
   #handle: ThreadHandle<ToThread> | undefined
   /** Resolves when the most recently started thread has exited. */
   #gone: Promise<void> = Promise.resolve()
@@ -147,7 +172,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
   }
 
   get state(): PluginThread<ToThread>['state'] {
-    if (this.#phase === 'open') return 'running'
+    if (this.#phase === 'open' || this.#move?.wasOpen === true) return 'running'
     return this.#phase === 'stopped' ? 'stopped' : (this.#trouble ?? 'loading')
   }
 
@@ -178,6 +203,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
   becomeOpen(): void {
     this.#openDeadline?.()
     this.#phase = 'open'
+    this.#move = undefined
     this.#trouble = undefined
     this.#firstLoad.resolve()
   }
@@ -188,6 +214,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
 
   forgetCrashes(): void {
     this.#crashes = 0
+  }
+
+  isolate(error: ErrorText): boolean {
+    return this.#handle?.isolate?.(error) === true
   }
 
   restart(error: ErrorText, options: { readonly delayMs?: number; readonly fields?: object } = {}): void {
@@ -256,11 +286,11 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#aborter = new AbortController()
     const { turns, clock } = this.#init
     if (turns === null) this.#load()
-    else this.#endTurn = turns.take(clock, () => this.#load())
+    else this.#endTurn = (this.#move?.wasOpen === true ? moveTurns : turns).take(clock, () => this.#load())
   }
 
   #load(): void {
-    const { limits, clock } = this.#init
+    const { limits, clock, moves } = this.#init
     this.#generation += 1
     const generation = this.#generation
     const isCurrent = (): boolean => generation === this.#generation
@@ -282,6 +312,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
           onGone()
           if (isCurrent()) this.#onExit(error)
         },
+        ...(moves === undefined ? {} : { movable: this.#movable(moves, isCurrent) }),
       })
     } catch (error) {
       // The system may have run out of threads.
@@ -291,6 +322,35 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
         if (isCurrent()) this.failToLoad({ message: `its thread cannot start: ${message}`, stack })
       })
     }
+  }
+
+  #movable(moves: PluginMoves<ToThread>, isCurrent: () => boolean): Movable {
+    return {
+      movedCode: this.#move?.code ?? null,
+      workload: () => {
+        if (this.#phase === 'failed') return 'failed'
+        if (!isCurrent()) return 'busy'
+        const workload = moves.workload()
+        return this.#phase === 'open' || workload === 'building' ? workload : 'loading'
+      },
+      move: code => {
+        if (isCurrent()) this.#moveWith(moves, code)
+      },
+    }
+  }
+
+  #moveWith(moves: PluginMoves<ToThread>, code: KeptCode | null): void {
+    const { owner, clock, limits } = this.#init
+    const reason = new GlynError('UNAVAILABLE', `${owner.label()}: it is moving to another thread`)
+    moves.onMove?.()
+    this.#leave('loading', reason, { isBrief: true, move: { code, wasOpen: this.state === 'running' } })
+    this.post(moves.closeMessage)
+    const generation = this.#generation
+    const closed = within(clock, limits.closeMsMax, this.#gone)
+    this.#startWhen(
+      closed.then(() => (generation === this.#generation ? this.#end() : undefined)),
+      0,
+    )
   }
 
   #onExit(error: ErrorText | null): void {
@@ -311,8 +371,13 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
   }
 
   /** Stops listening to the current thread, and cancels any planned start. */
-  #leave(phase: ThreadPhase, reason: GlynError, { isBrief } = { isBrief: false }): void {
+  #leave(
+    phase: ThreadPhase,
+    reason: GlynError,
+    { isBrief = false, move }: { readonly isBrief?: boolean; readonly move?: Move } = {},
+  ): void {
     this.#phase = phase
+    this.#move = move
     this.#generation += 1
     this.#aborter.abort()
     this.#openDeadline?.()
@@ -341,6 +406,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
 
   #reportStuck(): void {
     const { owner, lastError, log } = this.#init
+    if (this.#move !== undefined) {
+      this.#move = undefined
+      this.#trouble = 'retrying'
+    }
     const before = lastError.last?.message ?? 'it was terminated'
     const message =
       `${before}; its thread cannot be terminated, because it is running an SQL statement: ${owner.label()} continues when ` +

@@ -14,9 +14,12 @@ let collect: Collect | undefined
 const waitMs = 1000
 const attemptsMax = 100
 
-/** Schedules a collection, which blocks this thread for about 50 ms. */
+let planned: NodeJS.Timeout | undefined
+
+/** Schedules a collection, which blocks this thread for about 50 ms. Calls in close succession share one collection. */
 export function releaseMemory(): void {
-  setTimeout(collectGarbage, waitMs).unref()
+  clearTimeout(planned)
+  planned = setTimeout(collectGarbage, waitMs).unref()
 }
 
 /** Answers each message with this thread's heap statistics after a collection. See memory-limit.ts. */

@@ -6,6 +6,7 @@ import { type LoadFnOutput, registerHooks } from 'node:module'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { clientEntryPoint, entryPointUrl, ownFileUrl } from '../core/entry-points.ts'
+import { inScope, noScope, type ScopeId, scopeIdOf, withoutScope } from './module-scope.ts'
 import { type CodePart, hashBytes, type PluginPart } from './plugin-parts.ts'
 import { stripTypes, type TypeStripper } from './type-stripper.ts'
 
@@ -37,27 +38,34 @@ export function installResolveHook(): void {
       if (chunk !== undefined) return { url: chunk, format: 'module', shortCircuit: true }
       const installed = installation.get(specifier)
       if (installed !== undefined && !isInPackage(parent)) return nextResolve(installed, context)
-      const kept = keptPart(specifier, parent)
+      const scope = scopeOf(scopeIdOf(parent) || scopeIdOf(specifier))
+      const kept = keptPart(scope, specifier, parent)
       if (kept !== undefined) return { ...kept, shortCircuit: true }
       const resolved = nextResolve(specifier, context)
       const isImported = parent !== undefined && pluginParts.has(parent)
+      // `createRequire` drops the scope from the URL of the importer.
+      const requiring = parent === undefined ? undefined : scopeOfPart.get(parent)
+      if (requiring !== undefined && isProjectFile(resolved.url)) requiring.unscopedFile = resolved.url
       // Check the specifier too, because a symbolic link makes the resolved URL differ.
       if (!isImported && !pluginParts.has(specifier) && !pluginParts.has(resolved.url)) return resolved
-      if (!resolved.url.startsWith('file:') || isInPackage(resolved.url)) return resolved
-      const isOwn = !isImported || (isOwnPart(parent) && /^\.{0,2}\//.test(specifier))
+      if (!isProjectFile(resolved.url)) return resolved
+      const isOwn = !isImported || (scope.ownFiles.has(fileURLToPath(parent)) && /^\.{0,2}\//.test(specifier))
       const known = formats.get(extname(new URL(resolved.url).pathname))
       // A package declares the format of its own files.
       const format = isOwn ? known : known === resolved.format ? known : undefined
+      if (format === undefined) scope.unscopedFile = resolved.url
       if (isOwn && format === undefined) return resolved
-      if (isOwn) ownFiles.add(fileURLToPath(resolved.url))
+      if (isOwn) scope.ownFiles.add(fileURLToPath(resolved.url))
       if (format === undefined) {
         pluginParts.add(resolved.url)
         recordImport(specifier, parent, resolved.url)
         return resolved
       }
-      const url = isImported && renewed.has(parent) ? renewedUrl(resolved.url, parent) : resolved.url
+      const found = isImported && renewed.has(parent) ? renewedUrl(resolved.url, parent) : resolved.url
+      const url = inScope(found, scope.id)
       pluginParts.add(url)
-      recorder?.requested.set(absolute(specifier, parent), url)
+      if (scope.id !== noScope) scopeOfPart.set(withoutScope(url), scope)
+      scope.recorder?.requested.set(absolute(specifier, parent), withoutScope(url))
       recordImport(specifier, parent, url)
       return { ...resolved, url, format }
     },
@@ -67,6 +75,8 @@ export function installResolveHook(): void {
 function installLoadHook(): void {
   registerHooks({
     load(url, context, nextLoad) {
+      const scope = scopeOf(scopeIdOf(url))
+      const { recorder } = scope
       // Under node_modules, let Node report the files that it refuses to run.
       if (!pluginParts.has(url) || (recorder === undefined && isInPackage(url)))
         return loadWithSource(url, () => nextLoad(url, context))
@@ -79,7 +89,7 @@ function installLoadHook(): void {
       // The file belongs to a package that is not an ES module, or does not declare its format.
       if (!plainFormats.has(context.format ?? '')) return loadWithSource(url, () => nextLoad(url, context))
       const isTyped = context.format === 'module-typescript' && !isInPackage(url)
-      const plain = isTyped ? withoutTypes(source) : null
+      const plain = isTyped ? withoutTypes(scope, source) : null
       if (plain !== null) return { format: 'module', source: plain, shortCircuit: true }
       return { format: context.format, source, shortCircuit: true } as LoadFnOutput
     },
@@ -112,17 +122,30 @@ export interface KeptCode {
 
 /**
  * Records the plugin files that this thread loads from now on, byte for byte. With `kept`, they come from that copy
- * instead of the disk. Call it before any import, in a thread that loads only one plugin.
+ * instead of the disk. Call it before any import. A thread that loads several plugins needs a scope for each.
  */
-export function recordParts(kept: KeptCode | null): () => KeptCode {
+export function recordParts(kept: KeptCode | null, scopeId: ScopeId = noScope): () => KeptCode {
+  const scope = scopeOf(scopeId)
   const recording: Recorder = {
     parts: new Map(),
     requested: new Map(kept?.requested),
     keptSources: new Map(kept?.parts.map(({ file, source }) => [file, source])),
   }
-  recorder = recording
-  for (const { file, isLinked } of kept?.parts ?? []) if (!isLinked) ownFiles.add(file)
-  return () => ({ parts: [...recording.parts.values()].map(withLink), requested: recording.requested })
+  scope.recorder = recording
+  for (const { file, isLinked } of kept?.parts ?? []) if (!isLinked) scope.ownFiles.add(file)
+  return () => ({
+    parts: [...recording.parts.values()].map(part => withLink(scope, part)),
+    requested: recording.requested,
+  })
+}
+
+/**
+ * Returns a file of the project that the plugin loaded outside its scope, or null. Node caches CommonJS modules by path, so other
+ * plugins of the thread would get the same instance, even after the file has changed.
+ */
+export function unscopedFileOf(scopeId: ScopeId): string | null {
+  const { unscopedFile } = scopeOf(scopeId)
+  return unscopedFile === undefined ? null : fileURLToPath(unscopedFile)
 }
 
 /**
@@ -133,13 +156,15 @@ export function partsLoadedFor(url: string): readonly CodePart[] {
   const seen = new Set([url])
   // Iterating over a Set also visits the entries that are added meanwhile.
   for (const each of seen) for (const imported of importedBy.get(each) ?? []) seen.add(imported)
-  return [...seen].flatMap(each => loadedParts.get(each) ?? []).map(withLink)
+  const scope = scopeOf(scopeIdOf(url))
+  return [...seen].flatMap(each => loadedParts.get(each) ?? []).map(part => withLink(scope, part))
 }
 
 /**
  * `isLinked` is known only after loading, because a file may be imported first by name and later by a relative path.
  */
 const withLink = <Part extends { readonly file: string }>(
+  { ownFiles }: Scope,
   part: Part,
 ): Part & { readonly isLinked: boolean } => ({
   ...part,
@@ -202,14 +227,17 @@ const plainFormats: ReadonlySet<string> = new Set(formats.values())
 
 /** Resolves an import from the kept copy of the code, without disk access. */
 function keptPart(
+  { id, recorder }: Scope,
   specifier: string,
   parent: string | undefined,
 ): { url: string; format: string } | undefined {
   if (recorder === undefined || recorder.keptSources.size === 0) return undefined
   if (parent === undefined && !specifier.startsWith('file:')) return undefined
-  const url = recorder.requested.get(absolute(specifier, parent))
-  if (url === undefined) return undefined
+  const kept = recorder.requested.get(absolute(specifier, parent))
+  if (kept === undefined) return undefined
+  const url = inScope(kept, id)
   pluginParts.add(url)
+  recordImport(specifier, parent, url)
   return { url, format: formats.get(extname(new URL(url).pathname)) ?? 'module' }
 }
 
@@ -224,7 +252,8 @@ function recordImport(specifier: string, parent: string | undefined, url: string
   else imported.add(url)
 }
 
-const absolute = (specifier: string, parent: string | undefined): string => new URL(specifier, parent).href
+const absolute = (specifier: string, parent: string | undefined): string =>
+  withoutScope(new URL(specifier, parent).href)
 
 type LoadedPart = Omit<CodePart, 'isLinked'>
 
@@ -235,26 +264,48 @@ interface Recorder {
   readonly keptSources: ReadonlyMap<string, Uint8Array>
 }
 
-/** Sets the stripper for the plugins that this thread loads. With undefined, the thread strips types itself. */
-export function useTypeStripper(stripper: TypeStripper | undefined): void {
-  typeStripper = stripper
+/** The state that the hooks keep for the modules of one scope. */
+interface Scope {
+  readonly id: ScopeId
+  /** The paths of plugins, and of the files that they reach through relative imports only. */
+  readonly ownFiles: Set<string>
+  recorder: Recorder | undefined
+  typeStripper: TypeStripper | undefined
+  /** A URL. See `unscopedFileOf`. */
+  unscopedFile: string | undefined
+}
+
+function scopeOf(id: ScopeId): Scope {
+  let scope = scopes.get(id)
+  if (scope === undefined) {
+    scope = { id, ownFiles: new Set(), recorder: undefined, typeStripper: undefined, unscopedFile: undefined }
+    scopes.set(id, scope)
+  }
+  return scope
+}
+
+/** Sets the stripper for the plugins of a scope. With undefined, the thread strips types itself. */
+export function useTypeStripper(stripper: TypeStripper | undefined, scopeId: ScopeId): void {
+  scopeOf(scopeId).typeStripper = stripper
 }
 
 /**
  * Returns null if Node must strip the types on this thread. The shared stripper is then no longer used, because its
  * late answer would be mistaken for the next one.
  */
-function withoutTypes(source: Uint8Array): string | null {
-  if (typeStripper === undefined) return null
-  const plain = stripTypes(typeStripper, new TextDecoder().decode(source))
-  if (plain === null) typeStripper = undefined
+function withoutTypes(scope: Scope, source: Uint8Array): string | null {
+  if (scope.typeStripper === undefined) return null
+  const plain = stripTypes(scope.typeStripper, new TextDecoder().decode(source))
+  if (plain === null) scope.typeStripper = undefined
   return plain
 }
 
-let typeStripper: TypeStripper | undefined
-let recorder: Recorder | undefined
+const scopes = new Map<ScopeId, Scope>()
+/** The scope that imported a part most recently, by the part's URL without the scope. */
+const scopeOfPart = new Map<string, Scope>()
 
 const isInPackage = (url: string | undefined): boolean => url?.includes('/node_modules/') === true
+const isProjectFile = (url: string): boolean => url.startsWith('file:') && !isInPackage(url)
 
 let isInstalled = false
 let hasResolveHook = false
@@ -267,6 +318,3 @@ const renewed = new Set<string>()
 /** The parts that each plugin or part imports, by URL. This map and the next are bounded like `pluginParts`. */
 const importedBy = new Map<string, Set<string>>()
 const loadedParts = new Map<string, LoadedPart>()
-/** The paths of plugins, and of the files that they reach through relative imports only. */
-const ownFiles = new Set<string>()
-const isOwnPart = (url: string): boolean => ownFiles.has(fileURLToPath(url))

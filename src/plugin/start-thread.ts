@@ -5,6 +5,8 @@ import { type EndGuard, endThread, startGuarded } from './end-thread.ts'
 import { type ErrorText, toErrorText } from './error-text.ts'
 import { heapLimitMb, limitMemory } from './memory-limit.ts'
 import type { PluginFile } from './plugin-files.ts'
+import type { KeptCode } from './resolve-hook.ts'
+import type { ThreadActivity } from './sharing/thread-activity.ts'
 import type { Output, OutputMessage } from './thread-output.ts'
 import { shareTypeStripper, type TypeStripper } from './type-stripper.ts'
 
@@ -13,6 +15,29 @@ export interface ThreadHandle<ToThread> {
   post(message: ToThread): void
   /** Terminates the thread, whatever it is doing. `onExit` reports when it has exited and its files are closed. */
   terminate(): void
+  /**
+   * Reports that the plugin hangs. Returns true if it shares its thread. It then moves to a thread of its own, and its work must
+   * not count as failed, because another plugin may be the cause.
+   */
+  isolate?(error: ErrorText): boolean
+}
+
+/**
+ * - `loading`: it has not opened yet.
+ * - `building`: it builds a read model, which it must do alone.
+ * - `busy`: a move would interrupt or delay its work.
+ * - `idle`: it can move.
+ * - `failed`: it did not load.
+ */
+export type Workload = 'loading' | 'building' | 'busy' | 'idle' | 'failed'
+
+/** Lets the thread pool move a plugin to another thread. */
+export interface Movable {
+  /** If the plugin is starting because it was moved, the code that it ran before. */
+  readonly movedCode: KeptCode | null
+  workload(): Workload
+  /** Makes the plugin close, and start again with this code. Its unfinished work is repeated and does not count as failed. */
+  move(code: KeptCode | null): void
 }
 
 export interface ThreadEvents<FromThread> {
@@ -21,50 +46,99 @@ export interface ThreadEvents<FromThread> {
   onOutput(output: Output): void
   /** Called once. `error` is the cause of a crash, or null if the exit was requested or had no reported cause. */
   onExit(error: ErrorText | null): void
+  /** Without it, the plugin never shares a thread. */
+  readonly movable?: Movable
 }
 
-export interface ThreadCode<Data> {
+export interface ThreadCode {
   readonly name: `glyn-${string}`
-  /** The entry module, which must start by calling `insideThread()`. */
+  /** The entry module, which must call `runPlugins`. */
   readonly entry: (typeof entryPoints)[number]
   readonly plugin: PluginFile
-  readonly data: Data
+  /** If set, the thread loads this code instead of the files on disk. */
+  readonly kept?: KeptCode | null
   /** Defaults to the environment of the process. */
   readonly env?: NodeJS.ProcessEnv
   readonly limits: { readonly loadMsMax: number; readonly memoryMbMax: number }
 }
 
-/** The worker data that `insideThread` reads. */
-export interface ThreadData<Data> {
+/** What a thread needs to load one plugin. */
+export interface PluginLoad {
   readonly plugin: PluginFile
+  readonly kept: KeptCode | null
   readonly importTimeoutMs: number
   readonly types: TypeStripper
+}
+
+/** The worker data that `runPlugins` reads. */
+export type ThreadData = {
   readonly guard: EndGuard
   /** Receives requests to collect garbage. */
   readonly collector: MessagePort
-  readonly data: Data
-}
+} & ThreadPurpose
+
+/** A thread either runs one plugin, or receives its plugins from the pool. */
+type ThreadPurpose = { readonly load: PluginLoad } | { readonly activity: ThreadActivity }
 
 export type StartThread = typeof startThread
 
-/** Throws if the system has run out of threads. */
-export function startThread<ToThread, FromThread, Data = object>(
-  code: ThreadCode<Data>,
+/** Starts a thread for one plugin. Throws if the system has run out of threads. */
+export function startThread<ToThread, FromThread>(
+  code: ThreadCode,
   events: ThreadEvents<FromThread>,
 ): ThreadHandle<ToThread> {
-  const { plugin, data } = code
-  const { loadMsMax: importTimeoutMs, memoryMbMax } = code.limits
+  const { load, release } = prepareLoad(code)
+  let worker: Worker
+  try {
+    worker = startWorker(code, { load }, error => {
+      release()
+      events.onExit(error)
+    })
+  } catch (error) {
+    release()
+    throw error
+  }
+  worker.on('message', (message: OutputMessage | FromThread) => {
+    if (typeof message === 'object' && message !== null && 'output' in message) {
+      events.onOutput(message.output)
+      return
+    }
+    // The first message reports the result of loading, so the type stripper is no longer needed.
+    release()
+    events.onMessage(message)
+  })
+  return {
+    post: message => worker.postMessage(message),
+    terminate: () => endThread(worker),
+  }
+}
+
+/** The port of `load.types` must be transferred. Call `release` when the plugin has loaded or its thread has exited. */
+export function prepareLoad({ plugin, kept = null, limits }: ThreadCode): {
+  readonly load: PluginLoad
+  readonly release: () => void
+} {
+  const { types, release } = shareTypeStripper()
+  return { load: { plugin, kept, types, importTimeoutMs: limits.loadMsMax }, release }
+}
+
+/** Starts a worker with a memory limit, which `endThread` can terminate safely. Throws if the system has run out of threads. */
+export function startWorker(
+  code: Pick<ThreadCode, 'name' | 'entry' | 'env' | 'limits'>,
+  purpose: ThreadPurpose,
+  onExit: (error: ErrorText | null, cause: { readonly isOutOfMemory: boolean }) => void,
+): Worker {
+  const { memoryMbMax } = code.limits
   // The thread must not inherit the preloads of the process, because its memory and start time are limited.
   const { NODE_OPTIONS: _, ...env } = code.env ?? process.env
-  const { types, release } = shareTypeStripper()
   const { port1: hostPort, port2: collector } = new MessageChannel()
   let worker: Worker
   try {
     worker = startGuarded(
       guard =>
         new Worker(entryPointUrl(code.entry), {
-          workerData: { plugin, importTimeoutMs, types, guard, collector, data } satisfies ThreadData<Data>,
-          transferList: [types.port, collector],
+          workerData: { guard, collector, ...purpose } satisfies ThreadData,
+          transferList: 'load' in purpose ? [purpose.load.types.port, collector] : [collector],
           env,
           execArgv: [],
           resourceLimits: { maxOldGenerationSizeMb: heapLimitMb(memoryMbMax) },
@@ -75,38 +149,27 @@ export function startThread<ToThread, FromThread, Data = object>(
         }),
     )
   } catch (error) {
-    release()
     hostPort.close()
     throw error
   }
   let crash: unknown
-  worker.on('message', (message: OutputMessage | FromThread) => {
-    if (typeof message === 'object' && message !== null && 'output' in message) {
-      events.onOutput(message.output)
-      return
-    }
-    // The first message reports the result of loading, so the type stripper is no longer needed.
-    release()
-    events.onMessage(message)
-  })
+  let isOutOfMemory = false
   worker.on('error', error => {
     crash = error
+    isOutOfMemory ||= (error as NodeJS.ErrnoException | undefined)?.code === 'ERR_WORKER_OUT_OF_MEMORY'
   })
   limitMemory(worker, {
     mbMax: memoryMbMax,
     collector: hostPort,
     onOver(error) {
       crash = error
+      isOutOfMemory = true
       endThread(worker)
     },
   })
   worker.on('exit', code => {
-    release()
     const reason = crash ?? (code === 0 ? undefined : new Error(`its thread exited with code ${code}`))
-    events.onExit(reason === undefined ? null : toErrorText(reason))
+    onExit(reason === undefined ? null : toErrorText(reason), { isOutOfMemory })
   })
-  return {
-    post: message => worker.postMessage(message),
-    terminate: () => endThread(worker),
-  }
+  return worker
 }

@@ -52,3 +52,6 @@ export function createStartTurns(startsMax: number): StartTurns {
 
 /** Allows one start per core, shared by all nodes in this process. */
 export const startTurns: StartTurns = createStartTurns(availableParallelism())
+
+/** A plugin that moves to another thread was already serving, so it does not wait behind those that start for the first time. */
+export const moveTurns: StartTurns = createStartTurns(8)

@@ -12,6 +12,8 @@ export type ToHandler =
   | ({ readonly type: 'handle'; readonly id: number } & HandlerCall)
   /** The node no longer waits for this call. */
   | { readonly type: 'abort'; readonly id: number }
+  /** The handler moves to another thread. */
+  | { readonly type: 'close' }
   | { readonly type: 'read-done'; readonly id: number; readonly value: unknown }
   | { readonly type: 'read-failed'; readonly id: number; readonly code: ErrorCode; readonly message: string }
 

@@ -1,4 +1,4 @@
-// Runs a handler file on its own thread, and identifies the responsible call when the thread is lost.
+// Runs a handler file on a worker thread, and identifies the responsible call when the thread is lost.
 import { blame } from '../../core/blame.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
@@ -71,7 +71,7 @@ export function createHandlerThread(init: {
   let generation = 0
   const name = (): string => settings?.name ?? stemOf(file)
 
-  const code = { name: 'glyn-handler', entry: 'readers/handler/handler-worker', plugin, data: {} } as const
+  const code = { name: 'glyn-handler', entry: 'readers/handler/handler-worker', plugin } as const
   const thread = createPluginThread<ToHandler, FromHandler>({
     owner: { file, label: () => `handler ${name()}`, fields: () => ({ handler: name(), file }) },
     failure: 'PLUGIN_FAILED',
@@ -84,6 +84,10 @@ export function createHandlerThread(init: {
     log,
     onMessage: receive,
     onCrash: lose,
+    moves: {
+      closeMessage: { type: 'close' },
+      workload: () => (calls.size + interrupted.size === 0 ? 'idle' : 'busy'),
+    },
     // Unfinished calls wait for the next thread.
     onDown() {
       generation += 1
@@ -191,6 +195,7 @@ export function createHandlerThread(init: {
 
   /** Handles a thread that has crashed or is blocked. */
   function lose(error: ErrorText): void {
+    if (thread.isolate(error)) return
     const dispatched = [...calls.values()].filter(({ isDispatched }) => isDispatched)
     const isUnclear = blame(dispatched.length + interrupted.size).next === 'singly'
     if (isUnclear) for (const call of dispatched) suspects.add(call)

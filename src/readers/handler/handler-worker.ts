@@ -1,9 +1,9 @@
-// The entry point of the worker thread that runs one handler file.
+// The entry point of a worker thread that runs handler files.
 
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { toErrorText } from '../../plugin/error-text.ts'
-import { insideThread } from '../../plugin/inside-thread.ts'
+import { type InsideThread, runPlugins } from '../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../plugin/release-memory.ts'
 import { startTimer } from '../../time/waiting.ts'
 import { findDefinitionFields } from '../definition-fields.ts'
@@ -12,11 +12,6 @@ import { type NormalHandler, normalizeHandler } from './define-handler.ts'
 import type { FromHandler, ToHandler } from './handler-messages.ts'
 import type { ReadRequest } from './read-context.ts'
 import { runHandler } from './run-handler.ts'
-
-const thread = insideThread<ToHandler, FromHandler>()
-const running = new Map<number, AbortController>()
-const reads = new Map<number, PromiseWithResolvers<unknown>>()
-let lastReadId = 0
 
 const clock: Clock = {
   now: () => performance.now(),
@@ -33,54 +28,63 @@ const toHandler = (value: unknown, name?: string) => ({
   unknownFields: findDefinitionFields('handler', value),
 })
 
-thread.load('handler', toHandler).then(
-  handler => {
-    thread.onMessage(message => {
-      if (message.type === 'abort') running.get(message.id)?.abort()
-      else if (message.type === 'handle') void handle(handler, message)
-      else endRead(message)
-    })
-    const { handle: _, callbacks: __, ...settings } = handler
-    thread.post({ type: 'loaded', facts: settings, codeHash: thread.codeHash() })
-    releaseMemory()
-  },
-  (error: unknown) => thread.post({ type: 'load-failed', error: toErrorText(error) }),
-)
+runPlugins(runHandlerFile)
 
-/** The node answers every read, at the latest when its timeout ends. */
-function read(request: ReadRequest): Promise<unknown> {
-  lastReadId += 1
-  const id = lastReadId
-  thread.post({ type: 'read', id, request })
-  const answer = Promise.withResolvers<unknown>()
-  reads.set(id, answer)
-  return answer.promise
-}
+function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
+  const running = new Map<number, AbortController>()
+  const reads = new Map<number, PromiseWithResolvers<unknown>>()
+  let lastReadId = 0
 
-function endRead(message: Extract<ToHandler, { type: 'read-done' | 'read-failed' }>): void {
-  const answer = reads.get(message.id)
-  reads.delete(message.id)
-  if (message.type === 'read-done') answer?.resolve(message.value)
-  else answer?.reject(new GlynError(message.code, message.message))
-}
+  thread.load('handler', toHandler).then(
+    handler => {
+      thread.onMessage(message => {
+        if (message.type === 'abort') running.get(message.id)?.abort()
+        else if (message.type === 'handle') void handle(handler, message)
+        else if (message.type === 'close') thread.close()
+        else endRead(message)
+      })
+      const { handle: _, callbacks: __, ...settings } = handler
+      thread.post({ type: 'loaded', facts: settings, codeHash: thread.codeHash() })
+      releaseMemory()
+    },
+    (error: unknown) => thread.post({ type: 'load-failed', error: toErrorText(error) }),
+  )
 
-async function handle(
-  handler: NormalHandler,
-  { id, type: _, ...call }: Extract<ToHandler, { type: 'handle' }>,
-): Promise<void> {
-  const ending = new AbortController()
-  running.set(id, ending)
-  try {
-    const result = await runHandler(handler, call, {
-      signal: ending.signal,
-      clock,
-      read,
-      onSent: aggregateType => thread.post({ type: 'sent', aggregateType }),
-    })
-    thread.post({ type: 'done', id, result })
-  } catch (error) {
-    thread.post({ type: 'failed', id, error: toErrorText(error), advice: adviceOf(error) })
-  } finally {
-    running.delete(id)
+  /** The node answers every read, at the latest when its timeout ends. */
+  function read(request: ReadRequest): Promise<unknown> {
+    lastReadId += 1
+    const id = lastReadId
+    thread.post({ type: 'read', id, request })
+    const answer = Promise.withResolvers<unknown>()
+    reads.set(id, answer)
+    return answer.promise
+  }
+
+  function endRead(message: Extract<ToHandler, { type: 'read-done' | 'read-failed' }>): void {
+    const answer = reads.get(message.id)
+    reads.delete(message.id)
+    if (message.type === 'read-done') answer?.resolve(message.value)
+    else answer?.reject(new GlynError(message.code, message.message))
+  }
+
+  async function handle(
+    handler: NormalHandler,
+    { id, type: _, ...call }: Extract<ToHandler, { type: 'handle' }>,
+  ): Promise<void> {
+    const ending = new AbortController()
+    running.set(id, ending)
+    try {
+      const result = await runHandler(handler, call, {
+        signal: ending.signal,
+        clock,
+        read,
+        onSent: aggregateType => thread.post({ type: 'sent', aggregateType }),
+      })
+      thread.post({ type: 'done', id, result })
+    } catch (error) {
+      thread.post({ type: 'failed', id, error: toErrorText(error), advice: adviceOf(error) })
+    } finally {
+      running.delete(id)
+    }
   }
 }

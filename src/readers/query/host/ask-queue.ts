@@ -71,6 +71,10 @@ export interface AskQueue {
   settle(id: number, result: { readonly json: Uint8Array } | { readonly error: Error }): void
   /** Handles a crash: started requests fail with `error`, and the others wait for the next runner. */
   suspend(error: Error): void
+  /** Lets all requests wait for the next runner, even those that were started, because none of them is to blame. */
+  requeue(): void
+  /** Whether the runner has a request that it has not answered yet. */
+  isAnswering(): boolean
   /** Fails all requests with `error`. */
   reject(error: Error): void
   /** Moves the requests that were not sent yet to another queue. */
@@ -245,6 +249,10 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
       }
       maybeAnswered()
     },
+    requeue() {
+      for (const ask of asks.values()) ask.phase = 'waiting'
+    },
+    isAnswering: () => asks.values().some(ask => ask.phase !== 'waiting'),
     reject(error) {
       isOpen = false
       for (const ask of [...asks.values()]) ask.settle({ error })

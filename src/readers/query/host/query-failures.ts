@@ -24,7 +24,7 @@ export interface QueryFailuresInit {
   /** Whether the runner has processed all heads that it knows. */
   isIdle(): boolean
   readonly asks: Pick<AskQueue, 'workOf'>
-  readonly thread: Pick<PluginThread<ToRunner>, 'phase' | 'post' | 'restart' | 'stop'>
+  readonly thread: Pick<PluginThread<ToRunner>, 'phase' | 'post' | 'isolate' | 'restart' | 'stop'>
   readonly clock: Clock
   readonly log: Log
   readonly limits: QueryLimits
@@ -154,6 +154,7 @@ class Failures implements QueryFailures {
   /** `batch` is the batch to blame. It is null if, for example, an async answer timed out while events were handled. */
   #endThread(error: ErrorText, batch: BatchInProgress | null): void {
     const { lastError, thread, limits } = this.#init
+    if (thread.isolate(error)) return
     const { time } = lastError.remember(error)
     if (batch !== null && this.#policy.onError === 'stop') {
       this.#stop(error)

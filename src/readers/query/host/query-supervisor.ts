@@ -78,6 +78,14 @@ class Supervisor implements QuerySupervisor {
       turns,
       onMessage: message => this.#reports.receive(message),
       onCrash: error => this.#failures.crashed(error),
+      moves: {
+        closeMessage: { type: 'close', isUrgent: false },
+        workload: () => {
+          if (!identity.isServing || completion.isBuilding) return 'building'
+          return this.isCaughtUp() && !asks.isAnswering() && !holds.has('swap') ? 'idle' : 'busy'
+        },
+        onMove: () => asks.requeue(),
+      },
       onDown: (reason, { isBrief }) => {
         if (isBrief) asks.suspend(reason)
         else asks.reject(reason)

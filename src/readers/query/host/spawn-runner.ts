@@ -9,7 +9,6 @@ import { nativeImmediate, nativeMicrotask } from '../../../time/native-timers.ts
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { startQueryRunner } from '../thread/query-runner.ts'
-import type { QueryThreadData } from '../thread/query-worker.ts'
 import type { ConnectReadModel } from '../thread/read-model.ts'
 import { groupAsks } from './group-asks.ts'
 
@@ -17,7 +16,7 @@ import { groupAsks } from './group-asks.ts'
 export type SpawnRunner = (events: ThreadEvents<FromRunner>, kept: KeptCode | null) => ThreadHandle<ToRunner>
 
 /**
- * Runs the query in its own thread, which isolates a plugin that loops, leaks or exits. `dataDirectory` becomes
+ * Runs the query in a worker thread, which isolates a plugin that loops, leaks or exits. `dataDirectory` becomes
  * `GLYN_DATA_DIR` in the thread's environment.
  */
 export function spawnInThread(
@@ -32,9 +31,8 @@ export function spawnInThread(
   return (events, kept) => {
     const { GLYN_DATA_DIR: _, ...inherited } = process.env as Readonly<Record<string, string | undefined>>
     const env = dataDirectory === null ? inherited : { ...inherited, GLYN_DATA_DIR: dataDirectory }
-    const data: QueryThreadData = { kept }
-    const thread = startThread<readonly ToRunner[], readonly FromRunner[], QueryThreadData>(
-      { name: 'glyn-query', entry: 'readers/query/thread/query-worker', plugin, data, env, limits },
+    const thread = startThread<readonly ToRunner[], readonly FromRunner[]>(
+      { name: 'glyn-query', entry: 'readers/query/thread/query-worker', plugin, kept, env, limits },
       {
         ...events,
         onMessage(reports) {
@@ -42,7 +40,7 @@ export function spawnInThread(
         },
       },
     )
-    return groupAsks(thread, nativeImmediate)
+    return { ...thread, ...groupAsks(thread, nativeImmediate) }
   }
 }
 

@@ -1,7 +1,6 @@
-// The entry point of the worker thread that runs one query file.
-import { insideThread } from '../../../plugin/inside-thread.ts'
+// The entry point of a worker thread that runs query files.
+import { type InsideThread, runPlugins } from '../../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../../plugin/release-memory.ts'
-import { type KeptCode, recordParts } from '../../../plugin/resolve-hook.ts'
 import { normalizeQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
@@ -9,56 +8,55 @@ import { deliverGroup } from './deliver-group.ts'
 import { startQueryRunner } from './query-runner.ts'
 import { createReportBuffer } from './report-buffer.ts'
 
-export interface QueryThreadData {
-  /** If set, the thread loads this code instead of the files on disk. */
-  readonly kept: KeptCode | null
-}
-
-const thread = insideThread<readonly ToRunner[], readonly FromRunner[], QueryThreadData>()
-const code = recordParts(thread.data.kept)
 /** A catch-up of at least this many events is followed by a release of memory. */
 const longCatchUpEvents = 10_000
-let handled = 0
-let hasBeenIdle = false
 
-const report = createReportBuffer({
-  post(reports) {
-    // The buffers of answers are transferred, not copied.
-    const buffers = reports.filter(report => report.type === 'answer').map(({ json }) => json.buffer)
-    thread.post(reports, buffers)
-  },
-  // This runs before any timer or message, so the query's code cannot block the thread first.
-  defer: process.nextTick,
-})
+runPlugins(runQuery)
 
-startQueryRunner({
-  port: {
-    close: thread.close,
-    onMessage: listener => thread.onMessage(group => deliverGroup(group, listener)),
-    post(message) {
-      report(message)
-      if (message.type === 'progress') handled += message.events
-      else if (message.type === 'idle') onIdle()
+function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[]>): void {
+  const code = thread.recordCode()
+  let handled = 0
+  let hasBeenIdle = false
+
+  const report = createReportBuffer({
+    post(reports) {
+      // The buffers of answers are transferred, not copied.
+      const buffers = reports.filter(report => report.type === 'answer').map(({ json }) => json.buffer)
+      thread.post(reports, buffers)
     },
-  },
-  load: () => thread.load('query', normalizeQuery),
-  code,
-  soon: action => void setImmediate(action),
-  now: () => performance.now(),
-  wallTime: () => Date.now(),
-  async openReader({ path, readerModule }) {
-    const { openLogReader } = (await import(readerModule)) as { openLogReader(path: string): LogFileReader }
-    return openLogReader(path)
-  },
-})
+    // This runs before any timer or message, so the query's code cannot block the thread first.
+    defer: process.nextTick,
+  })
 
-/** Releases the memory that loading or a long catch-up needed, once the query has caught up. */
-function onIdle(): void {
-  if (hasBeenIdle && handled < longCatchUpEvents) {
+  startQueryRunner({
+    port: {
+      close: thread.close,
+      onMessage: listener => thread.onMessage(group => deliverGroup(group, listener)),
+      post(message) {
+        report(message)
+        if (message.type === 'progress') handled += message.events
+        else if (message.type === 'idle') onIdle()
+      },
+    },
+    load: () => thread.load('query', normalizeQuery),
+    code,
+    soon: action => void setImmediate(action),
+    now: () => performance.now(),
+    wallTime: () => Date.now(),
+    async openReader({ path, readerModule }) {
+      const { openLogReader } = (await import(readerModule)) as { openLogReader(path: string): LogFileReader }
+      return openLogReader(path)
+    },
+  })
+
+  /** Releases the memory that loading or a long catch-up needed, once the query has caught up. */
+  function onIdle(): void {
+    if (hasBeenIdle && handled < longCatchUpEvents) {
+      handled = 0
+      return
+    }
+    hasBeenIdle = true
     handled = 0
-    return
+    releaseMemory()
   }
-  hasBeenIdle = true
-  handled = 0
-  releaseMemory()
 }
