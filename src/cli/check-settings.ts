@@ -24,6 +24,7 @@ export function checkSettings(
   readonly check: DoctorCheck
   readonly dataDirectory: string
   readonly configDirectory: string | null
+  readonly sharesThreads: boolean
 } {
   const complaints: Complaint[] = []
   try {
@@ -46,6 +47,17 @@ export function checkSettings(
     check,
     dataDirectory: resolve(io.cwd, dataDirectoryOf(io, flags)),
     configDirectory: existsSync(config) ? config : null,
+    sharesThreads: sharesThreads(io, flags),
+  }
+}
+
+function sharesThreads(io: Io, flags: { readonly config?: string }): boolean {
+  try {
+    return loadSettings(['shared-threads'], sourcesOf(io, flags)).settings['shared-threads'] !== undefined
+  } catch (error) {
+    // The check of the settings reports this error.
+    if (hasCode(error, 'INVALID_CONFIGURATION')) return false
+    throw error
   }
 }
 

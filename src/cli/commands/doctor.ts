@@ -46,11 +46,17 @@ export function createDoctorCommand({ io, setExitCode }: CommandContext): Comman
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
     .action(async (flags: DoctorFlags) => {
-      const { check, dataDirectory, configDirectory } = checkSettings(io, flags)
+      const { check, dataDirectory, configDirectory, sharesThreads } = checkSettings(io, flags)
       const { examine } = await import('../../diagnosis/doctor/doctor.ts')
       const bar = createBar(io)
       try {
-        const options = { dataDirectory, configDirectory, deep: flags.deep === true, onProgress: bar.show }
+        const options = {
+          dataDirectory,
+          configDirectory,
+          sharesThreads,
+          deep: flags.deep === true,
+          onProgress: bar.show,
+        }
         const checks = [check, ...(await examine(options, await askNode(dataDirectory)))]
         bar.close()
         const failed = checks.filter(({ state }) => state === 'failed').length

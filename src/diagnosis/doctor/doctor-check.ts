@@ -32,6 +32,8 @@ export interface DoctorOptions {
    * the database file. Reads the whole history.
    */
   readonly deep: boolean
+  /** Whether the environment or glyn.yaml sets `shared-threads`. */
+  readonly sharesThreads?: boolean
   readonly onProgress?: (progress: DoctorProgress) => void
 }
 

@@ -28,6 +28,7 @@ import {
 } from './doctor-check.ts'
 import { checkConfig, checkDisk, checkNodeVersion, checkPermissions } from './doctor-files.ts'
 import { checkChains, checkClock, checkCoverage, checkReplay, type EndIndexes } from './doctor-history.ts'
+import { checkThreads } from './doctor-threads.ts'
 
 export type { DoctorCheck, DoctorOptions, DoctorProgress } from './doctor-check.ts'
 
@@ -44,6 +45,7 @@ export async function examine(
     checkNodeVersion(),
     ...checkPermissions(options),
     ...(await checkConfig(options, loaded)),
+    ...(await checkThreads(options, running instanceof Error ? undefined : running)),
     checkDisk(options),
     ...(await checkStore(options, { loaded, running })),
     ...checkRunningNode(options, running),
