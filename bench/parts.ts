@@ -33,6 +33,10 @@ export const parts: readonly Part[] = [
   { name: 'restore', page: 'manual', summary: 'from a backup file to three nodes' },
   { name: 'rebuild', page: 'manual', summary: 'rebuilding a read model' },
   { name: 'queries', page: 'manual', summary: 'the cost of many queries' },
+  {
+    name: 'readers',
+    summary: 'many queries, handlers and process managers, with and without shared threads',
+  },
   { name: 'watch', page: 'manual', summary: 'a thousand live queries' },
   { name: 'visibility', page: 'manual', summary: 'the lag of a query on another node' },
   { name: 'projection', page: 'manual', obstacle: postgresIsMissing, summary: 'a read model in PostgreSQL' },

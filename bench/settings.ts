@@ -20,6 +20,13 @@ export const fullSizes = {
   /** The history for restores and joining nodes. */
   restoreEvents: 200_000,
   queries: [0, 10, 50],
+  /** `pacedMs` spans one period of a node's periodic work, which a shorter measurement of CPU time could miss. */
+  readers: {
+    counts: { queries: 50, handlers: 20, processes: 10 },
+    restMs: 8000,
+    loadMs: 4000,
+    pacedMs: 5000,
+  },
   timers: [1000, 1_000_000],
   /** `restMs` passes before idle nodes are measured, because new nodes still publish their leaderships. */
   partitions: { counts: [1, 32, 256, 1024], restMs: 45_000 },
@@ -47,6 +54,7 @@ export const quickSizes: Sizes = {
   events: 10_000,
   restoreEvents: 2000,
   queries: [0, 3],
+  readers: { counts: { queries: 2, handlers: 1, processes: 1 }, restMs: 0, loadMs: 500, pacedMs: 500 },
   timers: [100, 10_000],
   partitions: { counts: [1, 64], restMs: 1000 },
   simulatedNodes: [3, 6],

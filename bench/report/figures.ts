@@ -14,6 +14,8 @@ export const tableHeadings = {
   restore: 'step',
   rebuild: 'read model',
   queries: 'queries',
+  readers: 'readers',
+  'reader-ratios': 'ratio of readers',
   watch: 'watchers',
   visibility: 'query',
   projection: 'projection',
@@ -39,11 +41,15 @@ export const tableHeadings = {
 
 export type TableName = keyof typeof tableHeadings
 
+export type Bound = { readonly min: number } | { readonly max: number }
+
 export interface Figure {
   readonly value: number
   /** Empty for counts and ratios. */
   readonly unit: '' | 's' | 'ms' | 'µs' | 'MB' | '%'
-  readonly goal?: { readonly min: number } | { readonly max: number }
+  /** The least that a release must reach. The goal is more ambitious. */
+  readonly required?: Bound
+  readonly goal?: Bound
 }
 
 export interface Row {

@@ -1,5 +1,5 @@
 // Formats a report as Markdown, for the terminal and for the pages of the manual.
-import { type Figure, findFigure, type Row, type TableName, tableHeadings } from './figures.ts'
+import { type Bound, type Figure, findFigure, type Row, type TableName, tableHeadings } from './figures.ts'
 import { labels } from './labels.ts'
 import { type Report, rowsOf } from './report.ts'
 
@@ -7,12 +7,17 @@ const peers: readonly string[] = [labels.emmett, labels.restate, labels.nats, la
 const list = new Intl.ListFormat('en-GB')
 
 /** Three significant digits are more than two runs agree on. */
-function formatFigure({ value, unit, goal }: Figure, showsGoal: boolean): string {
+function formatFigure({ value, unit, required, goal }: Figure, showsGoal: boolean): string {
   const text = `${value.toLocaleString('en', { maximumSignificantDigits: 3 })} ${unit}`.trim()
-  if (!showsGoal || goal === undefined) return text
-  const [bound, isReached] =
-    'min' in goal ? [`≥ ${goal.min}`, value >= goal.min] : [`≤ ${goal.max}`, value <= goal.max]
-  return `${text} (goal ${bound}: ${isReached ? 'reached' : 'missed'})`
+  const verdicts = [...judge(value, 'required', required), ...judge(value, 'goal', goal)]
+  return showsGoal && verdicts.length > 0 ? `${text} (${verdicts.join('; ')})` : text
+}
+
+function judge(value: number, name: string, bound: Bound | undefined): string[] {
+  if (bound === undefined) return []
+  const [limit, isReached] =
+    'min' in bound ? [`≥ ${bound.min}`, value >= bound.min] : [`≤ ${bound.max}`, value <= bound.max]
+  return [`${name} ${limit}: ${isReached ? 'reached' : 'missed'}`]
 }
 
 function formatTable(heading: string, rows: readonly Row[], showsGoals = false): string {

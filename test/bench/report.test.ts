@@ -72,6 +72,16 @@ t.test('a figure is the median of the rounds, and a ratio is taken within each r
   t.match(blocks.get('ratios'), '| 0.6 (goal ≥ 0.7: missed) |')
 })
 
+t.test('a figure is judged against its required value and its goal', async t => {
+  const value = { ...inMs(2.5), required: { max: 2.8 }, goal: { max: 2 } }
+  const report = reportOf([row('reader-ratios', 'memory', { value })])
+  t.match(
+    blocksOf(report, true).get('reader-ratios'),
+    '| 2.5 ms (required ≤ 2.8: reached; goal ≤ 2: missed) |',
+  )
+  t.match(blocksOf(report).get('reader-ratios'), '| 2.5 ms |')
+})
+
 const page = 'Before\n<!-- bench: failover -->\nold\n<!-- /bench -->\nAfter\n'
 const failover = reportOf([row('failover', 'dies', { median: { ...inMs(5), goal: { max: 9 } } })])
 const filled =
