@@ -107,6 +107,15 @@ t.test('how long old events stay is a flag or a variable, with a unit', async t 
   }
 })
 
+t.test('--shared-threads reaches the node, and must be a positive number', async t => {
+  const { io, ended, ready } = await start(t, ['--topic', 'bank', '--shared-threads', '2'])
+  t.match((await ready()).options, { sharedThreads: 2 })
+  io.signal('SIGTERM')
+  await ended
+  const refused = await start(t, ['--topic', 'bank', '--shared-threads', '0'])
+  await t.rejects(refused.ended, { message: /shared-threads.*allowed: a whole number from 1 to 64/s })
+})
+
 t.test('a node that stops hands over while calls wait, and answers them', async t => {
   const { cwd, io, ended, ready } = await start(t, ['--topic', 'bank'])
   const { node } = await ready()

@@ -9,8 +9,8 @@ const urlOf = (path: string): string => JSON.stringify(new URL(`../../src/${path
 const sqlite = createRequire(import.meta.url).resolve('better-sqlite3')
 
 export const threadKinds = {
-  query: { name: 'glyn-query', entry: 'readers/query/thread/query-worker', data: { kept: null } },
-  handler: { name: 'glyn-handler', entry: 'readers/handler/handler-worker', data: {} },
+  query: { name: 'glyn-query', entry: 'readers/query/thread/query-worker' },
+  handler: { name: 'glyn-handler', entry: 'readers/handler/handler-worker' },
 }
 
 export interface PluginRun {

@@ -8,8 +8,8 @@ import type { Output } from '../../src/plugin/thread-output.ts'
 t.setTimeout(60_000)
 
 const kinds = [
-  { name: 'glyn-query', entry: 'readers/query/thread/query-worker', data: { kept: null } },
-  { name: 'glyn-handler', entry: 'readers/handler/handler-worker', data: {} },
+  { name: 'glyn-query', entry: 'readers/query/thread/query-worker' },
+  { name: 'glyn-handler', entry: 'readers/handler/handler-worker' },
 ] as const
 
 /** What is heard of a plugin that ends its thread by itself. */

@@ -26,7 +26,6 @@ export interface BlockWatchdog {
 export function startBlockWatchdog(init: BlockWatchdogInit): BlockWatchdog {
   const { timers, limits } = init
   let last = init.sample()
-  let hasAnswered = false
   /** The time since the pending ping was sent, and the part of it in which only one plugin ran. */
   let stalledMs = 0
   let blockedMs = 0
@@ -36,9 +35,8 @@ export function startBlockWatchdog(init: BlockWatchdogInit): BlockWatchdog {
   function check(): void {
     const sample = init.sample()
     const isAnswered = sample.pings !== last.pings
-    hasAnswered ||= isAnswered
-    // Until its first answer the thread is starting, which the deadlines for loading cover.
-    stalledMs = isAnswered || (!hasAnswered && sample.switches === 0) ? 0 : stalledMs + checkMs
+    // Until it has done anything, the thread is starting, which the deadlines for loading cover.
+    stalledMs = isAnswered || sample.pings + sample.switches === 0 ? 0 : stalledMs + checkMs
     blockedMs = stalledMs > 0 && sample.switches === last.switches ? blockedMs + checkMs : 0
     last = sample
     const id = blocker()

@@ -168,7 +168,8 @@ export class ThreadPool {
   #terminate(thread: PoolThread, tenant: Tenant): void {
     if (!thread.has(tenant)) return
     // Otherwise each attempt to load it would end a shared thread.
-    if (tenant.movable.workload() === 'failed') this.#init.verdicts.revoke(tenant.code)
+    if (thread.group !== null && tenant.movable.workload() === 'failed')
+      this.#init.verdicts.revoke(tenant.code)
     thread.end()
   }
 
