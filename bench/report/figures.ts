@@ -14,6 +14,8 @@ export const tableHeadings = {
   restore: 'step',
   rebuild: 'read model',
   queries: 'queries',
+  readers: 'readers',
+  'reader-ratios': 'ratio of readers',
   watch: 'watchers',
   'stalled-watchers': 'stalled watchers of a 900 KiB answer',
   'large-answers': 'concurrent answers of 200 MB',
@@ -41,11 +43,15 @@ export const tableHeadings = {
 
 export type TableName = keyof typeof tableHeadings
 
+export type Bound = { readonly min: number } | { readonly max: number }
+
 export interface Figure {
   readonly value: number
   /** Empty for counts and ratios. */
   readonly unit: '' | 's' | 'ms' | 'µs' | 'MB' | '%'
-  readonly goal?: { readonly min: number } | { readonly max: number }
+  /** The least that a release must reach. The goal is more ambitious. */
+  readonly required?: Bound
+  readonly goal?: Bound
 }
 
 export interface Row {
