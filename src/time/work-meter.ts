@@ -46,6 +46,19 @@ export class WorkMeter {
     this.#slotOf(this.#second).events += events
   }
 
+  /** Times a call, which counts as this many events if it succeeds. */
+  async time<Result>(events: number, call: () => Promise<Result> | undefined): Promise<Result | undefined> {
+    let handled = 0
+    this.begin()
+    try {
+      const result = await call()
+      handled = events
+      return result
+    } finally {
+      this.end(handled)
+    }
+  }
+
   /** Adds work that has just ended and was timed elsewhere, such as on another thread. */
   add({ busyMs, events }: { readonly busyMs: number; readonly events: number }): void {
     this.#countBusy(busyMs, this.#catchUp())

@@ -85,11 +85,11 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
 /** Checks that all nodes that can lead run the same handlers and process managers. */
 function checkSameDefinitions({ running, state }: StatusSources): Finding[] {
   const leading = running.flatMap(({ runs, ...node }) =>
-    runs === null || state.nodes.get(node.peerId)?.role !== 'full' ? [] : [{ ...node, runs }],
+    runs === null || state.nodes.get(node.peerId)?.role !== 'full' ? [] : [{ ...node, runs: new Set(runs) }],
   )
-  const all = [...new Set(leading.flatMap(({ runs }) => runs))].sort()
+  const all = [...new Set(leading.flatMap(({ runs }) => [...runs]))].sort()
   return leading.flatMap(({ peerId, name, runs }) => {
-    const missing = all.filter(one => !runs.includes(one))
+    const missing = all.filter(one => !runs.has(one))
     if (missing.length === 0) return []
     return [
       {

@@ -2,6 +2,7 @@
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { invariant } from '../../core/assert.ts'
 import { removedEventType } from '../../core/system-types.ts'
+import type { EventKind } from '../../pubsub/kind-table.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import type { Reaction } from '../reactions/reaction.ts'
 import { mayReactTo } from '../reactions/reaction.ts'
@@ -10,19 +11,17 @@ import { type ActivityInit, endInstances, performActivity } from './perform-acti
 
 export function activityReaction(handler: Reaction, parts: Omit<ActivityInit, 'brokenSince'>): Reaction {
   const init = { ...parts, brokenSince: new Map<string, number>() }
+  // A tombstone ends the instance of its aggregate, even if the filter has other event types.
+  const endsInstance = ({ aggregateType, type }: EventKind): boolean =>
+    type === removedEventType && init.settings().filter.aggregateTypes?.includes(aggregateType) !== false
   return {
     ...handler,
     isActivity: true,
     // A repeated event finds its recorded result.
     isRepeatable: true,
     level: levelForActivities,
-    laneOf(row) {
-      // A tombstone ends the instance of its aggregate, even if the filter has other event types.
-      const { aggregateTypes } = init.settings().filter
-      const isTombstone =
-        row.type === removedEventType && aggregateTypes?.includes(row.aggregateType) !== false
-      return isTombstone && mayReactTo(row) ? aggregateNameOfRow(row) : handler.laneOf(row)
-    },
+    wantsKind: kind => endsInstance(kind) || handler.wantsKind(kind),
+    laneOf: row => (endsInstance(row) && mayReactTo(row) ? aggregateNameOfRow(row) : handler.laneOf(row)),
     async perform(row, context) {
       invariant(context.turn !== undefined, 'an activity runs in the concurrent cursor')
       const isTombstone = row.type === removedEventType

@@ -3,6 +3,8 @@
 import type { Clock } from '../../core/clock.ts'
 import type { Positions } from '../../core/position.ts'
 import { newestError } from '../../plugin/error-text.ts'
+import { Alarm } from '../../time/alarm.ts'
+import { createWaker, type Waker } from '../../time/waker.ts'
 import type { ParkedOwner } from '../dead-letters/parked-events.ts'
 import type { PartitionReactions } from '../reactions/partition-reactions.ts'
 import type { Consumers, StoredConsumer } from './consumer.ts'
@@ -21,6 +23,8 @@ const notifyIntervalMs = 10
 const openingMs = 20
 /** How long a status request waits for such a partition. */
 const openingMsMax = 500
+/** The consumers in the global order are notified together, because any commit may let them continue. No name is empty. */
+const orderedTopic = ''
 
 /**
  * Covers the partitions that this node leads. For a globally ordered consumer, the leader of partition 1 reports on all
@@ -62,36 +66,53 @@ export function createConsumerHost(init: {
   readonly clock: Clock
   /** The partitions that this node leads, by number. */
   readonly led: () => ReadonlyMap<number, PartitionReactions>
-}): { readonly host: ConsumerHost; readonly notify: () => void } {
+}): {
+  readonly host: ConsumerHost
+  /** Wakes the clients that wait for this consumer, or all clients if it is omitted. */
+  readonly notify: (consumer?: StoredConsumer) => void
+  /** Called for each commit. It wakes only the clients of consumers in the global order, because the others have routes. */
+  readonly committed: () => void
+} {
   const { clock } = init
-  const waiting = new Set<() => void>()
-  let notifications = 0
+  /** The waiting calls, by the name of their consumer or by `orderedTopic`. */
+  const waiting = new Map<string, Set<Waker>>()
+  const notified = new Set<Waker>()
   let notifiedAtMs = 0
-  let isNotifyScheduled = false
+  const alarm = new Alarm(clock, () => {
+    notifiedAtMs = clock.now()
+    for (const waker of notified) waker.wake()
+    notified.clear()
+  })
   /** The partition served last. The next pull starts after it, for fairness. */
   let lastPartition = 0
 
-  function notify(): void {
-    notifications += 1
-    if (isNotifyScheduled || waiting.size === 0) return
-    isNotifyScheduled = true
-    clock.after(Math.max(0, notifiedAtMs + notifyIntervalMs - clock.now()), () => {
-      isNotifyScheduled = false
-      notifiedAtMs = clock.now()
-      for (const wake of [...waiting]) wake()
-    })
+  const topicOf = ({ name, order }: StoredConsumer): string => (order === undefined ? name : orderedTopic)
+
+  function notifyTopic(topic: string): void {
+    for (const waker of waiting.get(topic) ?? []) notified.add(waker)
+    if (notified.size > 0) alarm.within(Math.max(0, notifiedAtMs + notifyIntervalMs - clock.now()))
   }
 
-  function nextNotification(timeoutMs: number): Promise<void> {
-    return new Promise(resolve => {
-      const end = (): void => {
-        cancel()
-        waiting.delete(end)
-        resolve()
-      }
-      const cancel = clock.after(timeoutMs, end)
-      waiting.add(end)
-    })
+  function notify(consumer?: StoredConsumer): void {
+    for (const topic of consumer === undefined ? waiting.keys() : [topicOf(consumer)]) notifyTopic(topic)
+  }
+
+  /** The waker remembers a notification that arrives while the action is busy. */
+  async function withWaker<Result>(
+    consumer: StoredConsumer,
+    action: (waker: Waker) => Promise<Result>,
+  ): Promise<Result> {
+    const topic = topicOf(consumer)
+    const waker = createWaker(new AbortController().signal, clock)
+    const wakers = waiting.get(topic) ?? new Set()
+    waiting.set(topic, wakers.add(waker))
+    try {
+      return await action(waker)
+    } finally {
+      wakers.delete(waker)
+      notified.delete(waker)
+      if (wakers.size === 0) waiting.delete(topic)
+    }
   }
 
   /** Returns the partitions that know the consumer's position. `isWhole` means that all do. */
@@ -113,7 +134,7 @@ export function createConsumerHost(init: {
     for (;;) {
       const { partitions, isWhole } = open(consumer)
       if (isWhole || clock.now() >= untilMs) return partitions
-      await nextNotification(openingMs)
+      await withWaker(consumer, waker => waker.next(openingMs))
     }
   }
 
@@ -126,24 +147,23 @@ export function createConsumerHost(init: {
         if (pulled === undefined) continue
         lastPartition = id
         // Waiting clients must learn when this lease expires.
-        notify()
+        notify(consumer)
         return pulled
       }
       return undefined
     },
 
-    async wait(consumer, timeoutMs) {
-      const untilMs = clock.now() + timeoutMs
-      for (;;) {
-        const seen = notifications
-        const { partitions, isWhole } = open(consumer)
-        let nextMs = isWhole ? untilMs : Math.min(untilMs, clock.now() + openingMs)
-        for (const partition of partitions.values()) nextMs = Math.min(nextMs, await partition.poll())
-        if (nextMs <= clock.now()) return
-        // A notification may have arrived during the poll.
-        await nextNotification(seen === notifications ? nextMs - clock.now() : notifyIntervalMs)
-      }
-    },
+    wait: (consumer, timeoutMs) =>
+      withWaker(consumer, async waker => {
+        const untilMs = clock.now() + timeoutMs
+        for (;;) {
+          const { partitions, isWhole } = open(consumer)
+          let nextMs = isWhole ? untilMs : Math.min(untilMs, clock.now() + openingMs)
+          for (const partition of partitions.values()) nextMs = Math.min(nextMs, await partition.poll())
+          if (nextMs <= clock.now()) return
+          await waker.next(nextMs - clock.now())
+        }
+      }),
 
     async settle(id, { name, lease, settlement }) {
       const partition = init.led().get(id)?.openConsumer(name)
@@ -184,5 +204,5 @@ export function createConsumerHost(init: {
 
     owners: openAll,
   }
-  return { host, notify }
+  return { host, notify, committed: () => notifyTopic(orderedTopic) }
 }

@@ -31,6 +31,7 @@ import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts
 import { type Restores, withRestore } from '../reactions/restores.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
 import { type ConsumerBatch, createConsumerReader } from './consumer-reader.ts'
+import type { ConsumerRoute } from './consumer-route.ts'
 import { countThrough, indexInLease, type Lease, Leases } from './leases.ts'
 import { createOrderedConsumerReader } from './ordered-consumer.ts'
 import { Retries } from './retries.ts'
@@ -118,6 +119,8 @@ export function createConsumerPartition(init: {
   readonly commitIndex: () => number
   /** Aborted when this node stops leading the partition. */
   readonly signal: AbortSignal
+  /** It calls `onChange` for new events. A consumer in the global order does not use it, and is polled after commits. */
+  readonly route: Pick<ConsumerRoute, 'watch' | 'skip'>
   /** Called when the result of `poll` may have changed. */
   readonly onChange: () => void
 }): ConsumerPartition {
@@ -146,6 +149,7 @@ export function createConsumerPartition(init: {
   let lastPullMs = now()
   let isOpen = false
   let isProjectionFailing = false
+  let isPollDeferred = false
 
   async function open(): Promise<void> {
     if (isOpen) return
@@ -291,6 +295,16 @@ export function createConsumerPartition(init: {
     }
   }
 
+  /** The current action may find the events for which a client waits, and no later commit need wake that client. */
+  function pollAgainWhenIdle(): void {
+    if (isPollDeferred) return
+    isPollDeferred = true
+    void turns.run(async () => {
+      isPollDeferred = false
+      onChange()
+    })
+  }
+
   /** Part of a lease may already be done. Formerly parked events do not count, because they waited for an operator. */
   const waitingSinceMs = (): number | null =>
     (leases.current?.released === undefined ? leases.current?.rows[0]?.timeMs : undefined) ?? reader.foundMs
@@ -298,9 +312,14 @@ export function createConsumerPartition(init: {
   return {
     consumer,
     async poll() {
-      if (turns.isBusy) return Number.POSITIVE_INFINITY
+      if (ordered === undefined) init.route.watch()
+      if (turns.isBusy) {
+        if (ordered === undefined) pollAgainWhenIdle()
+        return Number.POSITIVE_INFINITY
+      }
       if (leases.current !== undefined) return toClockTime(leases.current.untilMs)
       if (retries.isWaiting) return toClockTime(retries.notBeforeMs)
+      if (isOpen && ordered === undefined) partitionReader.skipUnwanted()
       if (isOpen && !parked.hasReleased && reader.lag() === 0) return Number.POSITIVE_INFINITY
       const found = await tryExclusively(hasNext)
       if (signal.aborted) return Number.POSITIVE_INFINITY

@@ -17,6 +17,7 @@ import type { Checkpointer } from '../reactions/checkpointer.ts'
 import { type ReactionEnvironment, whyUnclear } from '../reactions/reaction.ts'
 import type { Restores } from '../reactions/restores.ts'
 import { consumerKey, isTime, type StoredConsumer, timeOf } from './consumer.ts'
+import type { ConsumerRoute } from './consumer-route.ts'
 import { positionAtTime } from './position-at-time.ts'
 
 /** The page limits in rows and in characters of data. The first entry is always included. */
@@ -69,6 +70,8 @@ export interface ConsumerReader {
 export interface PartitionReader extends ConsumerReader {
   /** Marks all events up to this index as done. Returns false if the consumer wanted none of them. */
   skipThrough(index: number): Promise<boolean>
+  /** Moves the position past the entries that the router has found unwanted, without a read. */
+  skipUnwanted(): void
 }
 
 export function createConsumerReader(init: {
@@ -80,6 +83,7 @@ export function createConsumerReader(init: {
   readonly checkpointer: Checkpointer
   readonly parked: ParkedEvents
   readonly restores: Restores
+  readonly route: Pick<ConsumerRoute, 'skip'>
   /** The position in the previous leader's checkpoint, if there is one. */
   readonly position: number | undefined
   readonly commitIndex: () => number
@@ -133,9 +137,24 @@ export function createConsumerReader(init: {
     !(row.index === doneInEntry.index && !isBefore(doneInEntry, row)) &&
     !parked.holds(row)
 
-  async function findAfter(from: number, max: number): Promise<readonly StoredEvent[]> {
-    let afterIndex = from
-    for (let reads = 0; reads < readsMax && afterIndex < commitIndex() && !signal.aborted; reads += 1) {
+  function skipUnwanted(): void {
+    if (position === undefined) return
+    const index = init.route.skip(position)
+    if (index > position) passThrough(index)
+  }
+
+  function passThrough(index: number): void {
+    checkpointer.note(key, index, { passed: index - (position ?? 0) })
+    position = index
+    foundMs = null
+  }
+
+  /** Finds the first wanted events after the position, and moves the position past the pages that have none. */
+  async function findNext(max: number): Promise<readonly StoredEvent[]> {
+    for (let reads = 0; reads < readsMax && !signal.aborted; reads += 1) {
+      skipUnwanted()
+      const afterIndex = position ?? 0
+      if (afterIndex >= commitIndex()) break
       const throughIndex = Math.min(commitIndex(), afterIndex + entriesPerRead)
       const limit = Math.max(max, pageRowsMin)
       const range = { afterIndex, throughIndex, limit, filter: storedFilter() }
@@ -147,9 +166,7 @@ export function createConsumerReader(init: {
       foundMs = wanted[0]?.timeMs ?? null
       if (wanted.length > 0) return firstEntries(wanted, { rowsMax: max, charactersMax: pageCharactersMax })
       if (unclear !== undefined) passes(unclear)
-      checkpointer.note(key, page.throughIndex, { passed: page.throughIndex - afterIndex })
-      afterIndex = page.throughIndex
-      position = afterIndex
+      passThrough(page.throughIndex)
       await nextTurn(clock)
     }
     return []
@@ -172,7 +189,7 @@ export function createConsumerReader(init: {
       if (released !== undefined) return released
       const { released: suspected, last } = suspects ?? {}
       const isSingly = last !== undefined && suspected === undefined && from < last.index
-      const found = await findAfter(from, isSingly ? 1 : max)
+      const found = await findNext(isSingly ? 1 : max)
       if (found.length === 0) return undefined
       return isSingly
         ? { rows: found.slice(0, 1), next: found[1], released: undefined }
@@ -192,11 +209,12 @@ export function createConsumerReader(init: {
     },
     async skipThrough(index) {
       if (index <= (position ?? 0)) return false
-      const [first] = await findAfter(position ?? 0, 1)
+      const [first] = await findNext(1)
       if (index <= (position ?? 0)) return false
       position = index
       return first === undefined || first.index <= index
     },
+    skipUnwanted,
     async keep(performed) {
       checkpointer.note(key, position ?? 0, { performed, passed: 0 })
       return await checkpointer.persist()

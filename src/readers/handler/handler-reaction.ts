@@ -10,6 +10,7 @@ import { formatCheckpointKey } from '../reactions/checkpoint-keys.ts'
 import type { LaneTurn } from '../reactions/lane-turn.ts'
 import {
   mayReactTo,
+  mayWantKind,
   type PerformContext,
   type Reaction,
   type ReactionEnvironment,
@@ -63,6 +64,7 @@ export function handlerReaction(
     ...(concurrency === undefined ? {} : { isConcurrent: true }),
     // All versions share one list of parked events, so a new version inherits it.
     parkedBy: handlerKey({ formerly, version: 1 }),
+    wantsKind: kind => mayWantKind(settings().filter, kind, renamed),
     laneOf(row) {
       const { filter, onError } = settings()
       if (!mayReactTo(row) || !passesSinceRenamed(filter, row, renamed)) return null

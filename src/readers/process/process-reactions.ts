@@ -8,11 +8,19 @@ import { passesSinceRenamed } from '../../core/event-filter.ts'
 import { checkName } from '../../core/names.ts'
 import { eventIdOf, partIn, type StoredEvent } from '../../core/record.ts'
 import { removedEventType } from '../../core/system-types.ts'
+import type { EventKind } from '../../pubsub/kind-table.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
+import type { WorkMeter } from '../../time/work-meter.ts'
 import { timerKey } from '../reactions/checkpoint-aggregate.ts'
 import { processKeys } from '../reactions/names.ts'
 import type { LeadershipContext } from '../reactions/partition-reactions.ts'
-import { canPark, mayReactTo, type PerformContext, type Reaction } from '../reactions/reaction.ts'
+import {
+  canPark,
+  mayReactTo,
+  mayWantKind,
+  type PerformContext,
+  type Reaction,
+} from '../reactions/reaction.ts'
 import type { AnyProcess } from './define-process.ts'
 import { inputId } from './derived-id.ts'
 import { instanceType, processOf, type Reacted, reactedType, unlistedType } from './process-aggregate.ts'
@@ -42,18 +50,20 @@ export function processReactions(
   init: Omit<ProcessContext, 'failures' | 'brokenSince' | 'isLast'> & {
     readonly name?: string
     readonly notices?: TimerNotices
+    readonly meter: WorkMeter
   },
   { checkpointer, timers }: LeadershipContext,
 ): readonly Reaction[] {
-  const { process, environment, notices = createTimerNotices(process.name, environment) } = init
+  const { process, environment, meter, notices = createTimerNotices(process.name, environment) } = init
   const processContext = {
     ...init,
     failures: new Map<string, number>(),
     brokenSince: new Map<string, number>(),
   }
   const keys = processKeys(process.name)
-  const isOfInstance = (row: StoredEvent): boolean => processOf(row.aggregateType) === process.name
-  const isStep = (row: StoredEvent): boolean => isOfInstance(row) && row.type === reactedType
+  const isOfInstance = (kind: EventKind): boolean => processOf(kind.aggregateType) === process.name
+  const isStep = (kind: EventKind): boolean => isOfInstance(kind) && kind.type === reactedType
+  const isUnlisted = (kind: EventKind): boolean => isOfInstance(kind) && kind.type === unlistedType
   // Instances may have steps from before the reaction first ran on this partition.
   const common = {
     startFrom: 'beginning',
@@ -70,6 +80,11 @@ export function processReactions(
     }
   }
   const laneOfStep = (row: StoredEvent): string | null => (isStep(row) ? row.aggregateId : null)
+  /** Only the inputs count as events of the process. Its own steps add to its busy time. */
+  const timed =
+    (events: number, perform: Reaction['perform']): Reaction['perform'] =>
+    (row, context) =>
+      meter.time(events, () => perform(row, context))
 
   return [
     {
@@ -78,8 +93,9 @@ export function processReactions(
       names: { kind: 'process', name: init.name ?? process.name, stored: process.name },
       startFrom: process.startFrom ?? 'now',
       reads: { filter: process.filter ?? {}, backfill: process.backfill ?? [] },
+      wantsKind: kind => mayWantKind(process.filter ?? {}, kind, environment.renamed),
       laneOf: laneOfInput,
-      perform: (row, context) => deliver(processContext, row, context),
+      perform: timed(1, (row, context) => deliver(processContext, row, context)),
       parkedBy: keys.in,
       // If `correlate` throws, there is no instance that could wait, so the event's aggregate is parked.
       afterFailure: (attempts, row, isParkRequested) =>
@@ -98,6 +114,7 @@ export function processReactions(
       ...common,
       key: keys.timers,
       lanesMax: 1,
+      wantsKind: isStep,
       laneOf: row => (isStep(row) ? '' : null),
       perform(row) {
         const step = JSON.parse(row.data) as Reacted
@@ -122,22 +139,24 @@ export function processReactions(
     {
       ...common,
       key: keys.out,
+      wantsKind: isStep,
       laneOf: laneOfStep,
-      async perform(row, context) {
+      perform: timed(0, async (row, context) => {
         const step = JSON.parse(row.data) as Reacted
         const { sends = [] } = step
         for (const [ordinal, one] of sends.entries()) {
           await sendOne(processContext, { row, ordinal, one }, context)
         }
         await followWaiting(processContext, row, step, context)
-      },
+      }),
     },
     {
       ...common,
       key: keys.unlisted,
       follows: keys.out,
       lanesMax: 1,
-      laneOf: row => (isOfInstance(row) && row.type === unlistedType ? '' : null),
+      wantsKind: isUnlisted,
+      laneOf: row => (isUnlisted(row) ? '' : null),
       perform: (row, context) => tryUnlisted({ ...processContext, isLast: true }, row, context),
     },
   ]

@@ -7,6 +7,7 @@ import { partIn, type StoredEvent } from '../../core/record.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { pause } from '../../time/waiting.ts'
+import type { WorkMeter } from '../../time/work-meter.ts'
 import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
 import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
 import { dueId } from './derived-id.ts'
@@ -43,6 +44,7 @@ export function createTimerFiring(init: {
   readonly commitIndex: () => number
   /** A timer is entered here, by its key, while its delivery keeps failing. */
   readonly failing: Map<string, TimerFailure>
+  readonly meterOf: (process: string) => WorkMeter
   readonly isStopped: () => boolean
   readonly onRoom: () => void
 }): TimerFiring {
@@ -72,12 +74,13 @@ export function createTimerFiring(init: {
     for (let attempt = 1; !isStopped(); attempt += 1) {
       try {
         const { metadata, asked } = await readStep(aggregate, timer)
-        await environment.execute(partition, {
+        const envelope = {
           aggregate,
           command: { type: 'Fire', data: { name, setBy, ...asked } },
           commandId: dueId(process, instance, { setBy, name }),
           metadata,
-        })
+        }
+        await init.meterOf(process).time(0, () => environment.execute(partition, envelope))
         break
       } catch (error) {
         if (isStopped()) break

@@ -4,6 +4,7 @@
 import { messageOf } from '../../core/errors.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
+import type { WorkMeter } from '../../time/work-meter.ts'
 import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import { createTimerFiring, type TimerFailure } from './timer-firing.ts'
@@ -32,6 +33,8 @@ export interface StuckTimers {
   readonly error: string | null
 }
 
+const queueKey = (process: string, isDated: boolean): string => (isDated ? `${process} dated` : process)
+
 export function createTimers(init: {
   readonly environment: ReactionEnvironment
   readonly partition: number
@@ -39,6 +42,7 @@ export function createTimers(init: {
   readonly commitIndex: () => number
   /** Timers wait while their process's file is missing on this node. */
   readonly isKnown: (process: string) => boolean
+  readonly meterOf: (process: string) => WorkMeter
 }): Timers {
   const { environment, partition, signal } = init
   const { clock, log } = environment
@@ -120,7 +124,7 @@ export function createTimers(init: {
 
   function queueOf({ process, dated }: PendingTimer): TimerQueue {
     const isDated = dated === true
-    const key = isDated ? `${process} dated` : process
+    const key = queueKey(process, isDated)
     let queue = queues.get(key)
     if (queue === undefined) {
       queue = new TimerQueue(process, isDated)
@@ -144,7 +148,7 @@ export function createTimers(init: {
     },
     gone,
     count: process =>
-      [...queues.values()].reduce((sum, one) => sum + (one.process === process ? one.pending : 0), 0),
+      [false, true].reduce((sum, isDated) => sum + (queues.get(queueKey(process, isDated))?.pending ?? 0), 0),
     of: process => [...pending.values()].flatMap(({ timer }) => (timer.process === process ? [timer] : [])),
     stuck: () => [
       ...[...queues.values()].flatMap(({ process, pending: timers }) =>

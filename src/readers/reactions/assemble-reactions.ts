@@ -11,6 +11,7 @@ import { toStoredFilter } from '../../core/event-filter.ts'
 import type { Log } from '../../core/log.ts'
 import { traced } from '../../platform/tracing.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
+import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { isEventOf } from '../../pubsub/feed-batch.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
@@ -56,6 +57,7 @@ export function assembleReactions(init: {
   /** Registers a listener that is called when a subject is forgotten. */
   readonly onForgotten: (listener: () => void) => void
   readonly feed: Feed
+  readonly eventRouter: EventRouter
   /** Returns undefined on a shared store. */
   readonly order: () => GlobalOrder | undefined
   /** Whether aggregates of this type have a `subject`. */
@@ -86,6 +88,7 @@ export function assembleReactions(init: {
         shared === undefined || sharedFeed === undefined
           ? createLocalReactionLog(init)
           : createSharedReactionLog(shared, sharedFeed.log, { upcaster, clock }),
+      router: init.eventRouter,
       ...(shared === undefined ? { all: readAll(init) } : {}),
       renamed: upcaster.renamed,
       whyUnread: type => (init.aggregates.has(type) ? undefined : init.aggregateProblems?.()[0]),
@@ -178,9 +181,8 @@ function createLocalReactionLog(init: {
   readonly clock: Clock
   readonly cipher: SubjectCipher
   readonly upcaster: EventUpcaster
-  readonly host: () => Pick<AggregateHost, 'recent'>
 }): ReactionLog {
-  const { store, clock, cipher, upcaster, host } = init
+  const { store, clock, cipher, upcaster } = init
   const openPage = ({ events, throughIndex }: EventPage): EventPage => ({
     events: upcaster.upcast(events.map(cipher.open)),
     throughIndex,
@@ -192,8 +194,6 @@ function createLocalReactionLog(init: {
         return rows instanceof Promise ? rows.then(found => found.map(cipher.open)) : rows.map(cipher.open)
       }),
     readPartition(partition, { filter, ...range }) {
-      const recent = filter === undefined ? host().recent(partition, range) : undefined
-      if (recent !== undefined) return { events: upcaster.upcast(recent), throughIndex: range.throughIndex }
       const stored = filter === undefined ? {} : { filter: toStoredFilter(filter, upcaster.renamed) }
       const page = readWithFetch(store, () => store.readPartition(partition, { ...range, ...stored }))
       return page instanceof Promise ? page.then(openPage) : openPage(page)

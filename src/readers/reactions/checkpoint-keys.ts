@@ -125,15 +125,23 @@ export function parseCheckpointKey(text: string): CheckpointKey {
   return key !== undefined && formatCheckpointKey(key) === text ? key : { type: 'unknown', text }
 }
 
-/** Returns the keys of one type with their values. Keys of other types are not parsed. */
+/** Whether the text is a key of this type. Keys of other types are not parsed. */
+export const isKeyOfType = (text: string, type: KnownKey['type']): boolean =>
+  text.startsWith(prefixes[type]) && parseCheckpointKey(text).type === type
+
+/** Returns the keys of one type with their values, or only those whose body begins with `start`. No others are parsed. */
 export function entriesOfType<Type extends KnownKey['type']>(
   positions: CheckpointPositions,
   type: Type,
+  start = '',
 ): readonly (readonly [key: KeyOfType<Type>, value: number])[] {
-  return Object.entries(positions).flatMap(([text, value]) => {
-    const key = text.startsWith(prefixes[type]) ? parseCheckpointKey(text) : undefined
-    return key?.type === type ? [[key as KeyOfType<Type>, value] as const] : []
-  })
+  const prefix = `${prefixes[type]}${start}`
+  return Object.keys(positions)
+    .filter(text => text.startsWith(prefix))
+    .flatMap(text => {
+      const key = parseCheckpointKey(text)
+      return key.type === type ? [[key as KeyOfType<Type>, positions[text] as number] as const] : []
+    })
 }
 
 /** Returns the reader whose position has this key. Any other key is its own name. */

@@ -5,7 +5,7 @@
 import type { Cancel } from '../../core/clock.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { type CheckpointChange, type PendingTimer, timerKey } from './checkpoint-aggregate.ts'
-import type { CheckpointPositions } from './checkpoint-keys.ts'
+import { type CheckpointPositions, isKeyOfType } from './checkpoint-keys.ts'
 import { type CheckpointWriterInit, createCheckpointWriter, timerChangesMax } from './checkpoint-writer.ts'
 
 /**
@@ -21,7 +21,10 @@ const performedMax = 200
  */
 const loggedMs = 60_000
 const loggedMax = 1000
-/** At most this many unwanted events are read again. */
+/**
+ * Each reaction reads at most this many unwanted events again. A limit on their sum would make checkpoints both more
+ * frequent and larger with each reaction.
+ */
 const passedMax = 5000
 /** Counts of the events that a reaction has finished. */
 export interface DoneCounts {
@@ -56,6 +59,8 @@ export interface Checkpointer {
   drop(isOutdated: (reaction: string) => boolean): Promise<void>
   /** Returns the positions, whether written or pending. */
   positions(): CheckpointPositions
+  /** Returns only the keys of stand-ins among them, in a time that does not depend on the number of reactions. */
+  standIns(): CheckpointPositions
 }
 
 export interface CheckpointerInit extends CheckpointWriterInit {
@@ -73,9 +78,11 @@ interface Pending {
   readonly positions: Record<string, number>
   readonly set: Map<string, PendingTimer>
   readonly gone: Set<string>
-  /** The number of events that a new leader would perform again without harm, and that it would only read again. */
+  /** The number of events that a new leader would perform again without harm. */
   repeatable: number
-  passed: number
+  /** The number of events that each reaction would only read again, and the largest of these numbers. */
+  readonly passed: Map<string, number>
+  mostPassed: number
   /** True if this includes performed events. Skipped events do not count, because rereading them is harmless. */
   hasWork: boolean
 }
@@ -85,7 +92,8 @@ const pendingWith = (positions: CheckpointPositions = {}): Pending => ({
   set: new Map(),
   gone: new Set(),
   repeatable: 0,
-  passed: 0,
+  passed: new Map(),
+  mostPassed: 0,
   hasWork: Object.keys(positions).length > 0,
 })
 
@@ -102,6 +110,9 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
   const totals = { performed: 0, kept: 0, durable: 0 }
   /** The last position of each reaction that is not repeatable. */
   const handled: Record<string, number> = { ...init.kept }
+  const standIns: Record<string, number> = Object.fromEntries(
+    Object.entries(state.positions).filter(([key]) => isKeyOfType(key, 'stand-in')),
+  )
   /** At most one write into the log and one outside it are in progress. */
   let writing: Promise<void> | undefined
   let keeping: Promise<void> | undefined
@@ -179,14 +190,14 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
     if (unkept >= performedMax) void keep()
     else if (unkept > 0)
       cancelKeep ??= clock.after(checkpointMs - (clock.now() % checkpointMs), () => void keep())
-    const isDue = pending.repeatable >= loggedMax || pending.passed >= passedMax
+    const isDue = pending.repeatable >= loggedMax || pending.mostPassed >= passedMax
     if (isDue && writing === undefined) void flush()
     else if (isDue) flushAlarm.within(checkpointMs)
     else if (pending.repeatable > 0) flushAlarm.within(loggedMs)
   }
 
   function forget(isOutdated: (reaction: string) => boolean): void {
-    for (const stored of [handled, pending.positions])
+    for (const stored of [handled, pending.positions, standIns])
       for (const reaction of Object.keys(stored)) if (isOutdated(reaction)) delete stored[reaction]
     const left = Object.entries(state.positions).filter(([reaction]) => !isOutdated(reaction))
     state.positions = Object.fromEntries(left)
@@ -197,7 +208,10 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
       pending.positions[reaction] = position
       totals.performed += counts.performed ?? 0
       pending.repeatable += counts.repeatable ?? 0
-      pending.passed += counts.passed
+      const passed = (pending.passed.get(reaction) ?? 0) + counts.passed
+      pending.passed.set(reaction, passed)
+      pending.mostPassed = Math.max(pending.mostPassed, passed)
+      if (isKeyOfType(reaction, 'stand-in')) standIns[reaction] = position
       pending.hasWork ||= (counts.performed ?? 0) + (counts.repeatable ?? 0) > 0
       if (counts.performed !== undefined) handled[reaction] = position
       schedule()
@@ -233,5 +247,6 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
       await flush()
     },
     positions: () => ({ ...state.positions, ...pending.positions }),
+    standIns: () => standIns,
   }
 }

@@ -26,6 +26,7 @@ import { readerOfKey } from './checkpoint-keys.ts'
 import type { Cursor, CursorInit, CursorStatus } from './cursor.ts'
 import { createDeferredList, type DeferredEvent, type DeferredList } from './deferred-list.ts'
 import { createLaneAttempts, type LaneAttempts } from './lane-attempts.ts'
+import type { RoutedRange } from './partition-routes.ts'
 import { canPark } from './reaction.ts'
 import { ReadWindow } from './read-window.ts'
 
@@ -117,6 +118,18 @@ class ConcurrentCursor implements Cursor {
         this.#retry.within(retryMs)
       },
     )
+  }
+
+  receive(range: RoutedRange): void {
+    // A read that is in progress relies on the read index.
+    const isReceptive = this.#isLoaded && this.#isReady && !this.#isPumping && !this.#isListFull
+    if (isReceptive && !this.#isOver && this.#window.canReceive(range))
+      this.#takeAll(this.#window.receive(range))
+    this.advance()
+  }
+
+  position(): number {
+    return this.#window.position
   }
 
   pauseChanged(): void {
@@ -278,11 +291,14 @@ class ConcurrentCursor implements Cursor {
       })
       const page = read instanceof Promise ? await read : read
       if (this.#isOver) return
-      const rows = this.#window.accept(requireProgress(page, { partition, afterIndex }))
-      for (const lane of rows.flatMap(row => this.#take(row) ?? [])) this.#start(lane)
-      this.#settle()
+      this.#takeAll(this.#window.accept(requireProgress(page, { partition, afterIndex })))
       if (this.#canRead) await nextTurn(this.#clock)
     }
+  }
+
+  #takeAll(rows: readonly StoredEvent[]): void {
+    for (const lane of rows.flatMap(row => this.#take(row) ?? [])) this.#start(lane)
+    this.#settle()
   }
 
   /** Returns the lane to which the row was added, if any. */

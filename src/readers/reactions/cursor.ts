@@ -15,6 +15,7 @@ import {
 import type { PartitionCallStatus } from './call-status.ts'
 import { type Lane, Lanes } from './lanes.ts'
 import type { BackfillRange } from './missed-events.ts'
+import type { RoutedRange } from './partition-routes.ts'
 import type { PausedBy } from './pauses.ts'
 import { mayReactTo, type Reaction, type ReactionEnvironment } from './reaction.ts'
 import { pageRows, ReadWindow, type RowCounts } from './read-window.ts'
@@ -37,7 +38,7 @@ export interface CursorInit {
   readonly position: number
   /** The backfill range. Within it, only missed events are performed. */
   readonly fill?: Pick<BackfillRange, 'through' | 'isMissed'> | undefined
-  /** Returns the partition's locally durable commit index. */
+  /** Returns the committed index up to which the log may hold events for the reaction. The cursor reads no further. */
   readonly commitIndex: () => number
   readonly signal: AbortSignal
   /** Reports that everything up to the position is done. `performed` counts the rows performed since the last call. */
@@ -49,6 +50,7 @@ export interface CursorInit {
 }
 
 export interface CursorStatus extends PartitionCallStatus {
+  /** It excludes the entries that the cursor was not woken for. See `routed-cursor.ts`. */
   readonly position: number
   readonly state: 'running' | 'retrying' | 'stopped'
   /** The wall-clock time of the oldest unfinished event, or null if there is none or it is unread. */
@@ -59,8 +61,12 @@ export interface CursorStatus extends PartitionCallStatus {
 }
 
 export interface Cursor extends ParkedOwner {
-  /** Called when more entries may be committed. */
+  /** Reads the log up to `commitIndex`, as far as there is room. */
   advance(): void
+  /** Takes the range without a read if it can, and otherwise advances. */
+  receive(range: RoutedRange): void
+  /** Like the position in `status`, but it inspects no lane. */
+  position(): number
   /** Called when `pausedBy` has changed. Running calls finish. */
   pauseChanged(): void
   status(): CursorStatus
@@ -126,11 +132,21 @@ export function createCursor(init: CursorInit): Cursor {
       const read = store.readPartition(partition, { afterIndex, throughIndex: init.commitIndex(), limit })
       const page = read instanceof Promise ? await read : read
       if (isOver()) return
-      for (const row of window.accept(requireProgress(page, { partition, afterIndex }))) take(row)
-      settle()
-      startLanes()
+      takeAll(window.accept(requireProgress(page, { partition, afterIndex })))
       if (canRead()) await nextTurn(clock)
     }
+  }
+
+  function receive(range: RoutedRange): void {
+    // A read or a release that is in progress relies on the read index.
+    if (isParkedOpen && !isPumping && !isOver() && window.canReceive(range)) takeAll(window.receive(range))
+    advance()
+  }
+
+  function takeAll(rows: readonly StoredEvent[]): void {
+    for (const row of rows) take(row)
+    settle()
+    startLanes()
   }
 
   function take(row: StoredEvent): void {
@@ -199,6 +215,8 @@ export function createCursor(init: CursorInit): Cursor {
 
   return {
     advance,
+    receive,
+    position: () => window.position,
     pauseChanged: startLanes,
     status: () => ({
       position: window.position,

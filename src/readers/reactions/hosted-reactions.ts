@@ -11,6 +11,7 @@ import { type DefinitionCode, hashOfDefinition } from '../../plugin/code-hash.ts
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
 import { within } from '../../time/waiting.ts'
+import { WorkMeter } from '../../time/work-meter.ts'
 import { activityInstance, activityProcess, endedInstancesKeptFor } from '../activity/activity-steps.ts'
 import type { AnyActivity } from '../activity/define-activity.ts'
 import { consumersAggregate } from '../consumer/consumer.ts'
@@ -63,6 +64,8 @@ export interface HostedReactions {
   addProcess(process: HostedProcess): 'new' | 'known'
   /** Looks the process up by its original name. */
   hasProcess(name: string): boolean
+  /** Returns the meter of a process, by its original name. It outlasts reloads and leaderships. */
+  meterOfProcess(name: string): WorkMeter
   /** Whether this is the new name of a renamed process. */
   isLaterName(process: string): boolean
   /** Returns all names in use with their kind, such as `handler mail`. */
@@ -76,6 +79,7 @@ export interface HostedReactions {
     readonly facts: Pick<OwnReactionStatus, 'name' | 'kind' | 'file' | 'isActivity'> &
       TimerWarnings & { readonly formerly: string }
     readonly keys: readonly string[]
+    readonly meter: Pick<WorkMeter, 'read'>
     readonly own: Pick<OwnReactionStatus, 'state' | 'lastError'>
   }[]
   /** Returns the hash of each handler's and process manager's code. */
@@ -147,6 +151,10 @@ export function createHostedReactions(init: {
     ),
   )
   const names = new Map<string, string>()
+  /** The loaded definitions by kind and name, under their current and their original names. */
+  const found = new Map<string, ReturnType<HostedReactions['find']>>()
+  /** Keyed by kind and original name. */
+  const meters = new Map<string, WorkMeter>()
   const passedOver = new Map<string, number>()
   const actionFields = createSeenFields()
   const timings = createTimings()
@@ -169,6 +177,7 @@ export function createHostedReactions(init: {
       read,
       onLoaded(info) {
         claim('handler', info, plugin.file)
+        index('handler', info, handlerKey(info))
         init.onHandlerLoaded(info, plugin.file)
       },
       onSent: (handler, aggregateType) => sentByHandlers.add(handler, aggregateType),
@@ -180,8 +189,9 @@ export function createHostedReactions(init: {
   function addInline(hosted: Exclude<HostedHandler, PluginFile>): void {
     const handler = normalizeHandler(hosted)
     claim('handler', handler, inCode)
+    index('handler', handler, handlerKey(handler))
     const onSent = (aggregateType: string): void => sentByHandlers.add(handler.name, aggregateType)
-    const handle = timed(handler.name, (call, signal) =>
+    const handle = timed(handler, (call, signal) =>
       runHandler(handler, call, { signal, clock, onSent, read }),
     )
     const settings = { ...handler, unknownFields: findDefinitionFields('handler', hosted) }
@@ -196,11 +206,14 @@ export function createHostedReactions(init: {
     if (known !== undefined && known.file !== null && known.file === hosted.file) {
       Object.setPrototypeOf(known.definition, hosted.definition)
       processes.set(formerly, { ...known, name, codeHash })
+      found.delete(`process ${known.name}`)
+      index('process', { name, formerly }, processKeys(formerly).in)
       actionFields.forget(formerly)
       return 'known'
     }
     checkProcess(hosted.definition)
     claim('process', { name, formerly }, hosted.file ?? inCode)
+    index('process', { name, formerly }, processKeys(formerly).in)
     // The prototype lets existing references see reloaded code.
     const definition = Object.create(hosted.definition, { name: { value: formerly } }) as AnyProcess
     const notices = createTimerNotices(formerly, environment)
@@ -226,14 +239,34 @@ export function createHostedReactions(init: {
     for (const key of keys) names.set(key, by)
   }
 
-  /** Wraps a handler to record its duration. */
-  function timed(name: string, handle: CallHandler): CallHandler {
+  /** Both names are accepted, because a member may still have the old file. */
+  function index(
+    kind: ReactionStatus['kind'],
+    { name, formerly }: { readonly name: string; readonly formerly: string },
+    key: string,
+  ): void {
+    for (const each of [name, formerly]) found.set(`${kind} ${each}`, { formerly, key })
+  }
+
+  function meterOf(kind: ReactionStatus['kind'], formerly: string): WorkMeter {
+    const meter = meters.get(`${kind} ${formerly}`) ?? new WorkMeter(clock)
+    meters.set(`${kind} ${formerly}`, meter)
+    return meter
+  }
+
+  /** Wraps a handler to record its duration and its cost. */
+  function timed(
+    { name, formerly }: Pick<HandlerSettings, 'name' | 'formerly'>,
+    handle: CallHandler,
+  ): CallHandler {
+    const meter = meterOf('handler', formerly)
     return async (call, signal) => {
-      if (call.task !== undefined) return await handle(call, signal)
+      if (call.task !== undefined) return await meter.time(0, () => handle(call, signal))
       const startedMs = clock.now()
       let end: 'done' | 'failed' = 'failed'
       try {
-        const result = await handle(call, signal)
+        // The later pages of an activity belong to the same event.
+        const result = await meter.time(call.cursor === undefined ? 1 : 0, () => handle(call, signal))
         end = 'done'
         return result
       } finally {
@@ -245,7 +278,7 @@ export function createHostedReactions(init: {
   const threadReaction = (thread: HandlerThread, info: HandlerSettings): Reaction =>
     handlerReaction(
       () => thread.settings() ?? info,
-      timed(info.name, (call, signal) => thread.call(call, signal)),
+      timed(info, (call, signal) => thread.call(call, signal)),
       environment,
       runtime,
     )
@@ -289,7 +322,8 @@ export function createHostedReactions(init: {
       const ofProcesses = [...processes.values()].flatMap(({ definition: process, name, notices }) => {
         const onPassedOver = (instance: string, event: EventEnvelope): void =>
           countIgnored(name, instance, event)
-        return processReactions({ name, process, environment, onPassedOver, notices }, context)
+        const meter = meterOf('process', process.name)
+        return processReactions({ name, process, environment, onPassedOver, notices, meter }, context)
       })
       return [...inline.map(({ reaction }) => reaction), ...fromFiles, ...ofProcesses]
     },
@@ -300,22 +334,14 @@ export function createHostedReactions(init: {
     },
     addProcess,
     hasProcess: name => processes.has(name),
+    meterOfProcess: name => meterOf('process', name),
     isLaterName: process =>
       !processes.has(process) && [...processes.values()].some(one => one.name === process),
     names: () => [...names.keys()],
     find(kind, name) {
-      const keys = new Map(
-        kind === 'handler'
-          ? loadedHandlers().map(info => [info.name, { formerly: info.formerly, key: handlerKey(info) }])
-          : [...processes].map(([formerly, each]) => [
-              each.name,
-              { formerly, key: processKeys(formerly).in },
-            ]),
-      )
-      // Both names are accepted, because a member may still have the old file.
-      const found = keys.get(name) ?? [...keys.values()].find(({ formerly }) => formerly === name)
-      if (found !== undefined) return found
-      const allowed = [...keys.keys()]
+      const known = found.get(`${kind} ${name}`)
+      if (known !== undefined) return known
+      const allowed = (kind === 'handler' ? loadedHandlers() : [...processes.values()]).map(one => one.name)
       const text = `no ${kind} ${JSON.stringify(name)}; loaded: ${allowed.join(', ') || 'none'}`
       throw new GlynError('ENTITY_NOT_FOUND', text, { details: { allowed } })
     },
@@ -334,17 +360,20 @@ export function createHostedReactions(init: {
             ...activityMark(thread.settings()),
           } as const,
           keys: [handlerKey({ formerly, version })],
+          meter: meterOf('handler', formerly),
           own: { state: thread.state(), lastError: thread.lastError() },
         }
       })
       const ofInline = inline.map(({ settings, settings: { name, formerly, version } }) => ({
         facts: { name, formerly, kind: 'handler', file: null, ...activityMark(settings) } as const,
         keys: [handlerKey({ formerly, version })],
+        meter: meterOf('handler', formerly),
         own: running,
       }))
       const ofProcesses = [...processes].map(([formerly, { name, file, notices }]) => ({
         facts: { name, formerly, kind: 'process', file, ...notices.warnings() } as const,
         keys: Object.values(processKeys(formerly)),
+        meter: meterOf('process', formerly),
         own: running,
       }))
       return [...ofThreads, ...ofInline, ...ofProcesses]

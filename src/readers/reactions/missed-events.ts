@@ -51,8 +51,7 @@ const readingKey = (reaction: string, { number, filter }: Reading): string =>
   formatCheckpointKey({ type: 'reading', reaction, number, filter })
 
 const readingsOf = (positions: CheckpointPositions, reaction: string): readonly Reading[] =>
-  entriesOfType(positions, 'reading')
-    .filter(([key]) => key.reaction === reaction)
+  entriesOfType(positions, 'reading', `${reaction}#`)
     .map(([{ number, filter }, from]) => ({ number, from, filter }))
     .sort((a, b) => a.number - b.number)
 

@@ -1,3 +1,5 @@
+// Decides where each reaction of a partition starts, and keeps its cursor for the rest of the leadership.
+import { Alarm } from '../../time/alarm.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { createParkedEvents } from '../dead-letters/parked-events.ts'
 import { firstPosition } from './checkpoint-aggregate.ts'
@@ -8,9 +10,14 @@ import { type Cursor, type CursorInit, createCursor } from './cursor.ts'
 import { standInsOf } from './left-behind.ts'
 import { findMissed, isStartUnrecorded, type Missed } from './missed-events.ts'
 import { firstNameOf, renamedMark } from './names.ts'
+import type { PartitionRoutes } from './partition-routes.ts'
 import { createPauses } from './pauses.ts'
 import { type Reaction, type ReactionEnvironment, waitingForFiles } from './reaction.ts'
 import type { Restores } from './restores.ts'
+import { RoutedCursor } from './routed-cursor.ts'
+
+/** How soon after a commit the checkpointer learns that the other reactions have skipped it. */
+const recordSkippedMs = 1000
 
 /** The slowest handler or process manager of a partition. All others are done up to its position. */
 export interface LastReader {
@@ -36,6 +43,7 @@ export interface PartitionCursorsInit {
   readonly positions: CheckpointPositions
   readonly checkpointer: Checkpointer
   readonly restores: Restores
+  readonly routes: PartitionRoutes
   readonly commitIndex: () => number
   readonly signal: AbortSignal
   /** Whether the leadership is draining or has ended. */
@@ -47,26 +55,33 @@ export interface PartitionCursors {
   refresh(reactions: readonly Reaction[]): void
   /** Returns undefined until the reaction's position is known. */
   get(reaction: string): Cursor | undefined
+  /** Returns the index up to which all entries are done or unwanted, or undefined until that is known. */
+  positionOf(reaction: string): number | undefined
   standIns(reaction: string): readonly Cursor[]
   /** Returns undefined until all positions are known. */
   lastReader(): LastReader | undefined
   /** Pauses or resumes a handler, by its original name. The caller flushes the checkpoint. */
   setPaused(name: string, isPaused: boolean): void
-  /** Called when more entries may be committed. */
-  advance(): void
+  /** Called for each commit. It wakes no reaction, and takes constant time. */
+  committed(): void
+  /** Passes the entries that the reactions have skipped to the checkpointer now. */
+  recordSkipped(): void
   drain(): Promise<unknown>
 }
 
 export function createPartitionCursors(init: PartitionCursorsInit): PartitionCursors {
-  const { environment, partition, term, checkpointer, restores, commitIndex, signal, isEnding } = init
+  const { environment, partition, term, checkpointer, restores, routes, commitIndex, signal, isEnding } = init
   const { clock } = environment
-  const cursors = new Map<string, Cursor>()
+  const cursors = new Map<string, RoutedCursor>()
   /** The filter and backfill of each opened reaction, even if its first position is not yet written. */
   const opened = new Map<string, string>()
-  /** The index at which each reaction's work ends. It is infinite except for stand-ins. */
-  const lastIndexes = new Map<string, number>()
-
   const pauses = createPauses({ ...init, wallTime: () => clock.wallTime() })
+  const skippedAlarm = new Alarm(clock, recordSkipped)
+  signal.addEventListener('abort', () => skippedAlarm.cancel())
+
+  function recordSkipped(): void {
+    for (const routed of cursors.values()) routed.recordSkipped()
+  }
 
   /** Restarts a reaction whose reloaded file wants other events, as a new leader would. */
   async function reopen(reaction: Reaction): Promise<void> {
@@ -89,7 +104,6 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
   ): Promise<void> {
     const { key, names } = reaction
     opened.set(key, wantsOf(reaction))
-    lastIndexes.set(key, through)
     const first = names && firstNameOf(positions, names)
     if (names !== undefined && first !== undefined) {
       const what = `${names.kind} ${names.name}: its progress is stored under its original name, ${first}`
@@ -123,7 +137,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     // A reading from the beginning needs no record, because that is the default assumption.
     const isOtherFilter = missed !== undefined && Object.values(missed.notes).some(from => from > 0)
     const { parkedBy: owner } = reaction
-    const cursorInit: CursorInit = {
+    const cursorInit: Omit<CursorInit, 'commitIndex'> = {
       ...(handler === undefined ? {} : { pausedBy: () => pauses.by(handler) }),
       isNew: known === undefined,
       reaction: waitingForFiles(reaction, environment),
@@ -132,7 +146,6 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       environment,
       position,
       fill,
-      commitIndex: () => Math.min(through, commitIndex()),
       signal,
       onProgress(index, { performed, passed }) {
         const counts = reaction.isRepeatable === true ? { repeatable: performed } : { performed }
@@ -146,10 +159,12 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       whenRoom: checkpointer.backpressure,
     }
     const list = owner === undefined ? undefined : { environment, listId: { owner, partition }, term }
-    const cursor =
-      list !== undefined && reaction.isConcurrent === true
-        ? createConcurrentCursor({ ...cursorInit, ...list })
-        : createCursor({ ...cursorInit, ...(list && { parked: createParkedEvents(list) }) })
+    const create = (dueIndex: () => number): Cursor => {
+      const common = { ...cursorInit, commitIndex: dueIndex }
+      return list !== undefined && reaction.isConcurrent === true
+        ? createConcurrentCursor({ ...common, ...list })
+        : createCursor({ ...common, ...(list && { parked: createParkedEvents(list) }) })
+    }
     // This is written before any event is handled, so the next leader takes neither a later moment for `now` nor a
     // later name for the original.
     const isNew = known === undefined && reaction.startFrom === 'now'
@@ -161,8 +176,16 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     }
     // A newer version of the reaction has replaced this one meanwhile.
     if (opened.get(key) !== wantsOf(reaction)) return
-    cursors.set(key, cursor)
-    cursor.advance()
+    // If the filter was changed and changed back during the wait, an equal cursor has started already.
+    void cursors.get(key)?.drain()
+    const routed = new RoutedCursor({
+      routes,
+      wants: cursorInit.reaction.wantsKind,
+      lastIndex: through,
+      create,
+    })
+    cursors.set(key, routed)
+    routed.cursor.advance()
   }
 
   return {
@@ -171,19 +194,19 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
         if (!opened.has(reaction.key)) void open(reaction, init.positions)
         else if (opened.get(reaction.key) !== wantsOf(reaction)) void reopen(reaction)
         if (reaction.insteadOf === undefined) continue
-        for (const { key, of, through } of standInsOf(checkpointer.positions(), reaction.key))
+        for (const { key, of, through } of standInsOf(checkpointer.standIns(), reaction.key))
           if (!opened.has(key)) void open(reaction.insteadOf(of), init.positions, { through, by: reaction })
       }
     },
-    get: key => cursors.get(key),
+    get: key => cursors.get(key)?.cursor,
+    positionOf: key => cursors.get(key)?.position,
     standIns: reaction =>
-      standInsOf(checkpointer.positions(), reaction).flatMap(({ key }) => cursors.get(key) ?? []),
+      standInsOf(checkpointer.standIns(), reaction).flatMap(({ key }) => cursors.get(key)?.cursor ?? []),
     lastReader() {
       if (cursors.size < opened.size) return undefined
       let last: LastReader = { name: null, position: commitIndex() }
-      for (const [key, cursor] of cursors) {
-        const { position } = cursor.status()
-        if (position >= Math.min(last.position, lastIndexes.get(key) ?? Number.POSITIVE_INFINITY)) continue
+      for (const [key, { position, lastIndex }] of cursors) {
+        if (position >= Math.min(last.position, lastIndex)) continue
         const { kind, name } = readerOfKey(key)
         last = { name: `${kind} ${name}`, position }
       }
@@ -191,12 +214,13 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     },
     setPaused(name, isPaused) {
       pauses.set(name, isPaused ? 'operator' : undefined)
-      for (const cursor of cursors.values()) cursor.pauseChanged()
+      for (const { cursor } of cursors.values()) cursor.pauseChanged()
     },
-    advance() {
-      for (const cursor of cursors.values()) cursor.advance()
+    committed() {
+      if (cursors.size > 0 && !isEnding()) skippedAlarm.within(recordSkippedMs)
     },
-    drain: () => Promise.all([...cursors.values()].map(cursor => cursor.drain())),
+    recordSkipped,
+    drain: () => Promise.all([...cursors.values()].map(routed => routed.drain())),
   }
 }
 

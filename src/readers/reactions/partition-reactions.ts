@@ -3,13 +3,15 @@
 import { cutsPartition } from '../../core/event-order.ts'
 import type { Truncation } from '../../store/shared-log.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
-import { nextTurn, oncePerTurn, pause, within } from '../../time/waiting.ts'
+import { nextTurn, pause, within } from '../../time/waiting.ts'
+import type { WorkMeter } from '../../time/work-meter.ts'
 import { type Consumers, consumerKey, isOutdatedKey, type StoredConsumer } from '../consumer/consumer.ts'
 import {
   type ConsumerPartition,
   createConsumerPartition,
   emptyConsumerPartition,
 } from '../consumer/consumer-partition.ts'
+import { type ConsumerRoute, createConsumerRoute } from '../consumer/consumer-route.ts'
 import { createTimers, type StuckTimers, type Timers } from '../process/timers.ts'
 import type { Checkpoint, Loss } from './checkpoint-aggregate.ts'
 import type { CheckpointPositions } from './checkpoint-keys.ts'
@@ -24,6 +26,7 @@ import {
   type PartitionCursors,
   type PartitionCursorsInit,
 } from './partition-cursors.ts'
+import { createPartitionRoutes, type PartitionRoutes } from './partition-routes.ts'
 import { type Reaction, type ReactionEnvironment, retryDelayMs } from './reaction.ts'
 import type { Restores } from './restores.ts'
 import { sharePages } from './share-pages.ts'
@@ -41,9 +44,11 @@ export interface PartitionReactionsInit
   /** The last loss of events that this node has noticed. */
   readonly truncation: Truncation | undefined
   readonly isKnownProcess: (process: string) => boolean
+  /** Returns the meter of a process, by its original name. */
+  readonly meterOfProcess: (process: string) => WorkMeter
   readonly reactionsOf: (led: LeadershipContext) => readonly Reaction[]
-  /** Called when consumers may have more events to hand out. */
-  readonly onConsumerChange: () => void
+  /** Called when this consumer, or any if it is omitted, may have more events to hand out. */
+  readonly onConsumerChange: (consumer?: StoredConsumer) => void
 }
 
 /** The state that the reactions of one leadership share. */
@@ -80,6 +85,8 @@ export interface PartitionReactions {
   formerOwners(): readonly string[] | undefined
   /** Returns undefined until the reaction's position is known. */
   cursor(reaction: string): Cursor | undefined
+  /** Returns the index up to which all entries are done or unwanted, or undefined until that is known. */
+  positionOf(reaction: string): number | undefined
   lag(reaction: string): number
   /** Returns the shared store's unresolved loss of events. Nothing runs until an operator resumes the reactions. */
   loss(): Loss | undefined
@@ -121,10 +128,13 @@ class LedPartition implements PartitionReactions {
   readonly #over = new AbortController()
   readonly #timers: Timers
   /** Keyed by consumer name. */
-  readonly #consumers = new Map<string, ConsumerPartition>()
+  readonly #consumers = new Map<
+    string,
+    { readonly state: ConsumerPartition; readonly route: ConsumerRoute }
+  >()
   /** Resolves when the state is `running`, or the leadership has ended. */
   readonly #loaded = Promise.withResolvers<void>()
-  readonly #wake: () => void
+  readonly #routes: PartitionRoutes
   #state: State = { type: 'loading' }
   #commitIndex: number
   /** Once set, no new work starts in any state. */
@@ -137,15 +147,20 @@ class LedPartition implements PartitionReactions {
     this.#init = init
     this.#commitIndex = init.firstIndex
     this.#environment = { ...init.environment, store: { ...store, ...sharePages(store, clock) } }
-    this.#timers = createTimers({ ...this.#scope(), isKnown: init.isKnownProcess })
-    this.#wake = oncePerTurn(clock, () => this.#running?.cursors.advance())
+    this.#timers = createTimers({
+      ...this.#scope(),
+      isKnown: init.isKnownProcess,
+      meterOf: init.meterOfProcess,
+    })
+    this.#routes = createPartitionRoutes({ ...this.#scope(), router: init.environment.router, clock })
     // The notification that the leader serves arrives just before its state is complete.
     clock.soon(() => void this.#load().then(this.#loaded.resolve))
   }
 
   committed(index: number): void {
     this.#commitIndex = index
-    this.#wake()
+    this.#routes.committed()
+    this.#running?.cursors.committed()
   }
 
   refresh(): void {
@@ -158,25 +173,36 @@ class LedPartition implements PartitionReactions {
     if (this.#active === undefined) return undefined
     const known = this.#consumers.get(consumer.name)
     // The caller may not know yet that the consumer was reset.
-    if (known !== undefined && known.consumer.generation >= consumer.generation) return known
+    if (known !== undefined && known.state.consumer.generation >= consumer.generation) return known.state
+    known?.route.close()
     const { checkpointer, restores, positions } = this.#active
-    const onChange = this.#init.onConsumerChange
+    const onChange = (): void => this.#init.onConsumerChange(consumer)
+    const route = createConsumerRoute({
+      consumer,
+      environment: this.#environment,
+      routes: this.#routes,
+      onEvents: onChange,
+    })
     const isElsewhere = consumer.order !== undefined && this.partition !== cutsPartition
-    const created = isElsewhere
+    const parts = { consumer, checkpointer, restores, positions, route, onChange }
+    const state = isElsewhere
       ? emptyConsumerPartition(consumer)
-      : createConsumerPartition({ ...this.#scope(), consumer, checkpointer, restores, positions, onChange })
-    this.#consumers.set(consumer.name, created)
-    return created
+      : createConsumerPartition({ ...this.#scope(), ...parts })
+    this.#consumers.set(consumer.name, { state, route })
+    return state
   }
 
   openConsumer(name: string): ConsumerPartition | undefined {
-    return this.#consumers.get(name)
+    return this.#consumers.get(name)?.state
   }
 
   forgetConsumers(list: Consumers): void {
     this.#running?.checkpointer.forget(key => isOutdatedKey(key, list))
-    for (const [name, { consumer }] of this.#consumers)
-      if (isOutdatedKey(consumerKey(consumer), list)) this.#consumers.delete(name)
+    for (const [name, { state, route }] of this.#consumers) {
+      if (!isOutdatedKey(consumerKey(state.consumer), list)) continue
+      this.#consumers.delete(name)
+      route.close()
+    }
   }
 
   standIns(reaction: string): readonly Cursor[] {
@@ -197,6 +223,10 @@ class LedPartition implements PartitionReactions {
     return this.#running?.cursors.get(key)
   }
 
+  positionOf(key: string): number | undefined {
+    return this.#running?.cursors.positionOf(key)
+  }
+
   lastReader(): LastReader | undefined {
     return this.#running?.cursors.lastReader()
   }
@@ -206,7 +236,7 @@ class LedPartition implements PartitionReactions {
   }
 
   lag(key: string): number {
-    const position = this.cursor(key)?.status().position ?? this.loss()?.keptIndex ?? this.#commitIndex
+    const position = this.positionOf(key) ?? this.loss()?.keptIndex ?? this.#commitIndex
     return Math.max(0, this.#commitIndex - position)
   }
 
@@ -220,6 +250,7 @@ class LedPartition implements PartitionReactions {
 
   async logPositions(): Promise<void> {
     await this.#loaded.promise
+    this.#running?.cursors.recordSkipped()
     await this.#running?.checkpointer.log()
   }
 
@@ -316,6 +347,7 @@ class LedPartition implements PartitionReactions {
       positions,
       checkpointer,
       restores,
+      routes: this.#routes,
       isEnding,
     })
     return { type: 'running', positions, owners: ownersOf(positions), checkpointer, restores, cursors }

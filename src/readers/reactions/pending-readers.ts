@@ -23,10 +23,9 @@ export function checkpointOfReaction(
   partition: PartitionReactions | undefined,
   key: string,
 ): number | undefined {
-  const positionOf = (cursor: string): number | undefined => partition?.cursor(cursor)?.status().position
-  let checkpoint = positionOf(key)
-  for (const standIn of standInsOf(partition?.left()?.checkpointer.positions() ?? {}, key)) {
-    const position = positionOf(standIn.key)
+  let checkpoint = partition?.positionOf(key)
+  for (const standIn of standInsOf(partition?.left()?.checkpointer.standIns() ?? {}, key)) {
+    const position = partition?.positionOf(standIn.key)
     if (checkpoint === undefined || position === undefined) return undefined
     // A stand-in handles a removed handler's events only up to where it began itself.
     if (position < standIn.through) checkpoint = Math.min(checkpoint, position)
@@ -40,9 +39,7 @@ export function describePendingSteps(
   { partition, process }: { readonly partition: PartitionReactions | undefined; readonly process: string },
 ): readonly PendingWork[] {
   const { timers, out, unlisted } = processKeys(process)
-  const isDone = [timers, out, unlisted].every(
-    key => (partition?.cursor(key)?.status().position ?? 0) >= index,
-  )
+  const isDone = [timers, out, unlisted].every(key => (partition?.positionOf(key) ?? 0) >= index)
   const text = `process ${process} has not completed all actions of its instance ${aggregate.id}`
   return isDone ? [] : [{ text, isLag: true }]
 }

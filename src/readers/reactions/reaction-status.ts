@@ -2,13 +2,18 @@
 import type { Clock } from '../../core/clock.ts'
 import { type LastError, newestError } from '../../plugin/error-text.ts'
 import type { HeadHistory } from '../../time/head-history.ts'
+import type { ReaderCost } from '../../time/work-meter.ts'
 import type { TimerWarnings } from '../process/timer-notices.ts'
 import { type CallStatus, sumCallStatus } from './call-status.ts'
 import type { CursorStatus } from './cursor.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
-/** The status of a handler or process manager on the node that was asked. */
-export interface ReactionStatus extends TimerWarnings, CallStatus {
+/**
+ * The status of a handler or process manager on the node that was asked. A handler or an activity is busy while a call of
+ * its code runs, and a process manager while it delivers an event or a timer, or sends a command. Earlier releases omit
+ * the cost.
+ */
+export interface ReactionStatus extends TimerWarnings, CallStatus, Partial<ReaderCost> {
   readonly name: string
   /** The original name, if it was renamed. Ids and stored data keep using this name. */
   readonly formerly?: string

@@ -5,12 +5,14 @@ import type { Verdict } from '../../core/blame.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
-import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
+import { type EventFilter, passesSinceRenamed, type RenamedTypes } from '../../core/event-filter.ts'
 import type { Log } from '../../core/log.ts'
 import type { Outcome } from '../../core/outcome.ts'
 import type { Position } from '../../core/position.ts'
 import type { EventLocator, StoredEvent } from '../../core/record.ts'
 import { isLossEvent, isSystemType, pastIdPrefix } from '../../core/system-types.ts'
+import type { EventRouter } from '../../pubsub/event-router.ts'
+import type { EventKind } from '../../pubsub/kind-table.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import { backoffMs } from '../../time/waiting.ts'
 import type { AllEvents } from '../consumer/all-events.ts'
@@ -45,6 +47,11 @@ export interface Reaction {
   whenAllowed?(signal: AbortSignal): Promise<void> | undefined
   /** The number of lanes that run concurrently in one partition. */
   readonly lanesMax: number
+  /**
+   * Whether a new event of this kind wakes the reaction. It must be true for every row to which `laneOf` gives a lane.
+   * The result is cached until the reaction's `reads` change or the aggregates are reloaded.
+   */
+  readonly wantsKind: (kind: EventKind) => boolean
   /**
    * Returns the row's lane, within which rows are performed in order. Null means that the row is not wanted. Undefined
    * means that the lane is not known yet, and later rows of the aggregate wait. Never throws.
@@ -132,6 +139,8 @@ export interface PositionStore {
 /** The services that the node provides to reactions. */
 export interface ReactionEnvironment {
   readonly store: ReactionLog
+  /** Delivers new events. Everything else is read from `store`. */
+  readonly router: Pick<EventRouter, 'subscribe' | 'endOf'>
   /** Omitted on a shared store, which has no global order. */
   readonly all?: AllEvents
   /** The event types that were renamed. */
@@ -198,6 +207,10 @@ export interface ReactionEnvironment {
 export const mayReactTo = ({ aggregateType, commandId, type }: StoredEvent): boolean =>
   !isSystemType(aggregateType) && !isLossEvent(type) && !commandId.startsWith(pastIdPrefix)
 
+/** Whether a handler or process manager with this filter may want events of this kind. */
+export const mayWantKind = (filter: EventFilter, kind: EventKind, renamed: RenamedTypes): boolean =>
+  !isSystemType(kind.aggregateType) && passesSinceRenamed(filter, kind, renamed)
+
 /** Release 0.3.0 would skip the events that handlers and process managers have parked. */
 const levelForParking = 4
 
@@ -213,16 +226,24 @@ export const retryDelayMs = (attempt: number): number =>
  * `upcast` might give the event a wanted type. Skipping it would be irreversible.
  */
 export function whyUnclear(
-  { aggregateTypes, eventTypes }: EventFilter,
+  filter: EventFilter,
   row: StoredEvent,
-  { whyUnread }: Pick<ReactionEnvironment, 'whyUnread'>,
+  environment: Pick<ReactionEnvironment, 'whyUnread'>,
 ): string | undefined {
+  if (!mayBeUnclear(filter, row, environment) || !mayReactTo(row)) return undefined
   const { aggregateType, type } = row
-  if (eventTypes?.includes(type) !== false || aggregateTypes?.includes(aggregateType) !== true)
-    return undefined
-  const why = mayReactTo(row) ? whyUnread?.(aggregateType) : undefined
-  return why && `the current name of ${type} of ${aggregateType} cannot be determined: ${why}`
+  return `the current name of ${type} of ${aggregateType} cannot be determined: ${environment.whyUnread?.(aggregateType)}`
 }
+
+/** Whether {@link whyUnclear} can apply to events of this kind. */
+export const mayBeUnclear = (
+  { aggregateTypes, eventTypes }: EventFilter,
+  { aggregateType, type }: EventKind,
+  { whyUnread }: Pick<ReactionEnvironment, 'whyUnread'>,
+): boolean =>
+  eventTypes?.includes(type) === false &&
+  aggregateTypes?.includes(aggregateType) === true &&
+  whyUnread?.(aggregateType) !== undefined
 
 /** Wraps a reaction so that such events wait until the aggregate's file has loaded. */
 export function waitingForFiles(
@@ -234,6 +255,7 @@ export function waitingForFiles(
   const why = (row: StoredEvent): string | undefined => whyUnclear(filter, row, environment)
   return {
     ...reaction,
+    wantsKind: kind => reaction.wantsKind(kind) || mayBeUnclear(filter, kind, environment),
     laneOf(row) {
       const lane = reaction.laneOf(row)
       return lane === null && why(row) !== undefined ? undefined : lane

@@ -4,7 +4,7 @@ import { GlynError } from '../../core/errors.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import type { PluginFile } from '../../plugin/plugin-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
-import { within } from '../../time/waiting.ts'
+import { oncePerTurn, within } from '../../time/waiting.ts'
 import { type ActivityStep, isActivityProcess } from '../activity/activity-steps.ts'
 import { openStep } from '../activity/step-store.ts'
 import type { StoredConsumer } from '../consumer/consumer.ts'
@@ -142,12 +142,13 @@ export function createReactions(init: ReactionsInit): Reactions {
   /** The errors by reaction key. See `onMisnamed`. */
   const misnamed = new Map<string, LastError>()
   let unloadedProcesses: readonly string[] = []
+  const refreshSoon = oncePerTurn(clock, refresh)
   const hosted = createHostedReactions({
     ...init,
     onHandlerLoaded(info, file) {
       const key = handlerKey(info)
       if (!headsOfKey.has(key)) headsOfKey.set(key, headsOfFile.get(file))
-      clock.soon(refresh)
+      refreshSoon()
     },
   })
   const leaderships = createLeaderships({
@@ -156,7 +157,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     // A process without a file may have timers here, which would otherwise go unnoticed.
     hasOrphans: () => init.stepsOf?.().some(name => !hosted.hasProcess(name)) === true,
     begin,
-    onCommitted: () => consumers.notify(),
+    onCommitted: () => consumers.committed(),
   })
   const { led, need, heads, headHistory } = leaderships
   const statusOf = createStatusOf({ clock, led, heads, headHistory, misnamed, passedOver: hosted.passedOver })
@@ -177,6 +178,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       addedAt: key => headsOfKey.get(key)?.get(partition),
       truncation,
       isKnownProcess: hosted.hasProcess,
+      meterOfProcess: hosted.meterOfProcess,
       reactionsOf: hosted.reactionsOf,
       onMisnamed(key, message) {
         if (misnamed.has(key)) return
@@ -230,7 +232,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     hold: leaderships.hold,
     logPositions: async partition => await led.get(partition)?.logPositions(),
     progressOf(process, partition) {
-      const position = led.get(partition)?.cursor(processKeys(process).in)?.status().position
+      const position = led.get(partition)?.positionOf(processKeys(process).in)
       const commitIndex = leaderships.commitIndexOf(partition)
       return position === undefined || commitIndex === undefined ? undefined : { position, commitIndex }
     },
@@ -265,7 +267,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     status() {
       const all = hosted
         .describe()
-        .map(({ facts: info, keys, own }) => statusOf(info, keys, own))
+        .map(({ facts: info, keys, own, meter }) => ({ ...statusOf(info, keys, own), ...meter.read() }))
         .sort((a, b) => a.kind.localeCompare(b.kind) || byName(a, b))
       // A file that has not loaded may own any of the orphaned state.
       if (all.some(({ state }) => state === 'loading' || state === 'failed')) return all

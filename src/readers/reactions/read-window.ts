@@ -1,7 +1,9 @@
 // The range of a partition that a cursor has read but not finished. It bounds how far the cursor reads ahead, and
 // derives the position from the oldest unfinished row.
+import { invariant } from '../../core/assert.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { charactersOf, type EventPage, firstEntries } from '../../store/event-page.ts'
+import type { RoutedRange } from './partition-routes.ts'
 import type { Reaction } from './reaction.ts'
 
 /** The number of rows read at a time. */
@@ -14,7 +16,7 @@ const openCharactersMax = 2 * 1024 * 1024
  */
 const aheadMax = { handled: 200, repeatable: 5000 } as const
 
-/** The numbers of rows that were performed, and of those that were not wanted. */
+/** The numbers of rows that were performed, and of those that were not wanted. A skipped entry counts as one row. */
 export interface RowCounts {
   readonly performed: number
   readonly passed: number
@@ -72,6 +74,22 @@ export class ReadWindow {
     const isCut = rows.length < events.length
     this.#limit = isCut ? rows.length : Math.min(pageRows, this.#limit * 2)
     this.#readIndex = isCut ? (rows.at(-1)?.index ?? this.#readIndex) : throughIndex
+    return rows
+  }
+
+  /** Whether the range continues what was read, and fits. Otherwise its events are read from the log in their turn. */
+  canReceive({ afterIndex, throughIndex, events }: RoutedRange): boolean {
+    const isNext = afterIndex <= this.#readIndex && this.#readIndex < throughIndex
+    return isNext && this.hasRoom && events.length <= pageRows
+  }
+
+  /** Like `accept`, for a range that holds only the wanted events. */
+  receive(range: RoutedRange): readonly StoredEvent[] {
+    invariant(this.canReceive(range), 'a routed range leaves no gap after what was read')
+    const afterIndex = this.#readIndex
+    const events = range.events.filter(({ index }) => index > afterIndex)
+    const rows = this.accept({ events, throughIndex: range.throughIndex })
+    this.#counts.passed += Math.max(0, this.#readIndex - afterIndex - rows.length)
     return rows
   }
 

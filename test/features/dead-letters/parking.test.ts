@@ -22,6 +22,7 @@ import { processReactions } from '../../../src/readers/process/process-reactions
 import { createCursor } from '../../../src/readers/reactions/cursor.ts'
 import type { Reaction, ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { restoresIn } from '../../../src/readers/reactions/restores.ts'
+import { WorkMeter } from '../../../src/time/work-meter.ts'
 import { createPartition, createPromptClock } from '../../readers/reactions/one-partition.ts'
 
 /** `a1 b1 a2`: events of the aggregates a and b, an entry each. */
@@ -268,7 +269,8 @@ t.test('an instance is put aside when all members know of it, and not before', a
     correlate: () => 'i',
     react: () => undefined,
   })
-  const [input] = processReactions({ process, environment, onPassedOver() {} }, {} as never)
+  const meter = new WorkMeter({ now: () => 0 })
+  const [input] = processReactions({ process, environment, meter, onPassedOver() {} }, {} as never)
   const [row] = historyOf('a1')
   const perform = async (attempt: number): Promise<void> => {
     const context = { partition: 3, signal: new AbortController().signal, attempt, restore: undefined }

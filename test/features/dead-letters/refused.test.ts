@@ -13,6 +13,7 @@ import { type AnyProcess, defineProcess } from '../../../src/readers/process/def
 import { processReactions } from '../../../src/readers/process/process-reactions.ts'
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'
+import { WorkMeter } from '../../../src/time/work-meter.ts'
 import { deploy } from '../../readers/reactions/counter-node.ts'
 import { createPlace, reactionOf } from '../../readers/reactions/on-a-node.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -127,7 +128,11 @@ t.test(
         return { type: 'accepted', events: [] }
       },
     } as unknown as ReactionEnvironment
-    const [, , out] = processReactions({ process: packing, environment, onPassedOver() {} }, {} as never)
+    const meter = new WorkMeter({ now: () => 0 })
+    const [, , out] = processReactions(
+      { process: packing, environment, meter, onPassedOver() {} },
+      {} as never,
+    )
     const sends = [send('bxo', 'o-1', { type: 'Lost' })]
     const row = {
       partition: 1,

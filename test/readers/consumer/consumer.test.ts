@@ -111,6 +111,7 @@ function lead(
     positions: position === undefined ? {} : { 'consumer/mail/1': position },
     commitIndex: () => facts.rows.at(-1)?.index ?? 0,
     signal: over.signal,
+    route: { watch() {}, skip: index => index },
     onChange() {},
   })
   return { consumer, clock: manual, kept, facts, over }

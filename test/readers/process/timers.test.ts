@@ -5,6 +5,7 @@ import { silentLog } from '../../../src/core/log.ts'
 import { createTimers } from '../../../src/readers/process/timers.ts'
 import { type PendingTimer, timerKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
+import { WorkMeter } from '../../../src/time/work-meter.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 
 const minuteMs = 60_000
@@ -41,6 +42,7 @@ function start(
     signal: over.signal,
     commitIndex: () => 1,
     isKnown: process => process === 'p',
+    meterOf: () => new WorkMeter(manual),
   })
   t.teardown(() => over.abort())
   const timer = (name: string, delayMs: number, dueMs = manual.wallTime() + delayMs): PendingTimer => ({

@@ -6,12 +6,14 @@ import { GlynError } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import type { Outcome } from '../../../src/core/outcome.ts'
 import type { StoredEvent } from '../../../src/core/record.ts'
+import { createEventRouter } from '../../../src/pubsub/event-router.ts'
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import {
   createReactions,
   type Reactions,
   type ReactionsInit,
 } from '../../../src/readers/reactions/reactions.ts'
+import { oncePerTurn } from '../../../src/time/waiting.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 
 const partition = 1
@@ -38,8 +40,14 @@ export function createPartition() {
   const aggregates = new Map<string, { state: unknown; readonly rows: StoredEvent[] }>()
   const outcomes = new Map<string, Outcome>()
   let leader: Reactions | undefined
+  let wakeRouter = (): void => {}
   let term = 0
   let places: Readonly<Record<string, number>> = {}
+
+  function committed(): void {
+    leader?.committed(partition, rows.length)
+    wakeRouter()
+  }
 
   function entryOf({ type, id }: AggregateKey) {
     const name = `${type}/${id}`
@@ -82,7 +90,7 @@ export function createPartition() {
     const events = decided.events.map(({ data }) => ({ data: JSON.parse(data) as unknown }))
     const outcome = { type: 'accepted', events } as unknown as Outcome
     if (events.length > 0) outcomes.set(commandId, outcome)
-    leader?.committed(partition, rows.length)
+    committed()
     return outcome
   }
 
@@ -101,13 +109,32 @@ export function createPartition() {
     },
     happen(id: string, type = 'Placed'): void {
       append({ type: 'order', id }, { type, data: '{}', commandId: `c-${rows.length}` })
-      leader?.committed(partition, rows.length)
+      committed()
     },
     /** Whoever led before crashes. */
     lead(given: Partial<Pick<ReactionsInit, 'handlers' | 'processes'>>) {
       void leader?.close()
       const clock = createPromptClock()
+      const router = createEventRouter({
+        source: {
+          heads: () => new Map([[partition, rows.length]]),
+          onAdvance(listener) {
+            wakeRouter = oncePerTurn(clock, listener)
+            return () => {}
+          },
+          readLocal: (_partition, afterIndex) => ({
+            events: rows.slice(afterIndex),
+            throughIndex: rows.length,
+          }),
+          fetch: () => Promise.reject(new Error('all entries are local')),
+        },
+        open: row => [row],
+        renamed: new Map(),
+        clock,
+        log: silentLog,
+      })
       const environment = {
+        router,
         clock,
         log: silentLog,
         renamed: new Map(),
