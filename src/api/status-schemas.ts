@@ -250,6 +250,20 @@ export const nodeStatus = schemaOf<NodeStatus>()(
           ),
           lag: count(),
           lagSeconds: z.number().describe('The age of the oldest unprocessed entry.'),
+          busyMs: z
+            .number()
+            .exactOptional()
+            .describe(
+              'The time for which it has worked since the node started. Overlapping calls count once.',
+            ),
+          busyShare: z
+            .number()
+            .exactOptional()
+            .describe('The share of the last ten seconds in which it worked, from 0 to 1.'),
+          eventsPerSecond: z
+            .number()
+            .exactOptional()
+            .describe('Events that it handled per second, in the last ten seconds.'),
           timers: count(),
           refused: count()
             .nullable()

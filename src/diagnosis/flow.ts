@@ -49,8 +49,13 @@ export const createFlow =
       ...consumers.map(({ name, filter }) => ({ kind: 'consumer' as const, name, filter })),
     ]
     // Commands carry the original name of a renamed process manager.
-    const nameOf = (stored: string): string =>
-      reactions.find(one => one.kind === 'process' && one.formerly === stored)?.name ?? stored
+    const senders = new Map(
+      reactions.map(one => [one.kind === 'process' ? one.formerly : activityProcess(one.formerly), one]),
+    )
+    const nameOf = (stored: string): string => {
+      const sender = senders.get(stored)
+      return sender?.kind === 'process' ? sender.name : stored
+    }
     const ofProcesses = [...sent].map(([names, count]) => {
       const [process = '', type = ''] = names.split(' ')
       return [`${nameOf(process)} ${type}`, count] as const
@@ -59,11 +64,9 @@ export const createFlow =
     const sentByHandlers = new Map(others.sentByHandlers)
     for (const [names, count] of sent) {
       const [process = '', type = ''] = names.split(' ')
-      const activity = reactions.find(
-        one => one.kind === 'handler' && activityProcess(one.formerly) === process,
-      )
-      const key = `${activity?.name} ${type}`
-      if (activity !== undefined) sentByHandlers.set(key, (sentByHandlers.get(key) ?? 0) + count)
+      const sender = senders.get(process)
+      const key = `${sender?.name} ${type}`
+      if (sender?.kind === 'handler') sentByHandlers.set(key, (sentByHandlers.get(key) ?? 0) + count)
     }
     return { ...flowOf(types, readers, { ...others, sent: new Map(ofProcesses), sentByHandlers }), silent }
   }
@@ -81,8 +84,8 @@ export function flowOf(
     ...[...types.keys()].sort().map(name => ({ kind: 'aggregate' as const, name })),
     ...named.map(({ kind, name }) => ({ kind, name })),
   ]
-  const indexOf = (kind: FlowBox['kind'], name: string): number =>
-    boxes.findIndex(box => box.kind === kind && box.name === name)
+  const indexes = new Map(boxes.map(({ kind, name }, index) => [`${kind} ${name}`, index]))
+  const indexOf = (kind: FlowBox['kind'], name: string): number => indexes.get(`${kind} ${name}`) ?? -1
   const eventLines = named.flatMap(({ kind, name, filter: { aggregateTypes, eventTypes } }) =>
     [...types].flatMap(([type, known]): readonly FlowLine[] => {
       if (aggregateTypes?.includes(type) === false) return []

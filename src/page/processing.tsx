@@ -7,9 +7,10 @@ import type { NodeStatus } from '../api/node-api.ts'
 import type { QueryStatus } from '../api/queries-api.ts'
 import { formatDuration } from '../core/format.ts'
 import { call, usePolled } from './calls.ts'
+import { Cost, type ReportedCost } from './cost.tsx'
 import { confirm, Failure, Section, useDoing } from './elements.tsx'
 import { Failures } from './failures.tsx'
-import { formatCount, formatNumber, formatRate, formatSince } from './format.ts'
+import { formatCount, formatNumber, formatSince } from './format.ts'
 import { Lag, rememberLags } from './lag.tsx'
 import { useMay } from './rights.ts'
 import { hrefOf } from './routes.ts'
@@ -121,6 +122,7 @@ function ReaderSummary(props: {
   readonly isBad: boolean
   readonly lag: number
   readonly more?: readonly string[]
+  readonly cost?: ReportedCost
   readonly children?: ComponentChildren
 }): JSX.Element {
   const { kind, name, state, lag, more = [] } = props
@@ -133,6 +135,7 @@ function ReaderSummary(props: {
         {state}, <Lag id={`${kind} ${name}`} lag={lag} />
         {more.map(text => `, ${text}`)}
       </p>
+      {props.cost !== undefined && <Cost {...props.cost} name={name} />}
       {props.children}
     </div>
   )
@@ -154,7 +157,7 @@ function QueryItem({
   readonly query: QueryStatus
   readonly refresh: () => void
 }): JSX.Element {
-  const { name, state, lag, lagSeconds, ratePerSecond, progress, building } = query
+  const { name, state, lag, lagSeconds, progress, building } = query
   const doing = useDoing()
   const may = useMay()
   const change = (action: 'rebuild' | 'pause' | 'resume', said: string): void =>
@@ -172,10 +175,8 @@ function QueryItem({
         <ReaderSummary
           {...{ name, state, isBad, lag }}
           kind="query"
-          more={[
-            ...(lag > 0 && lagSeconds >= 1 ? [`${formatDuration(lagSeconds * 1000)} of lag`] : []),
-            ...(ratePerSecond > 0 ? [`${formatRate(ratePerSecond)} events per second`] : []),
-          ]}
+          cost={query}
+          more={lag > 0 && lagSeconds >= 1 ? [`${formatDuration(lagSeconds * 1000)} of lag`] : []}
         />
         {may('operate') && (
           <span class="buttons">
@@ -251,6 +252,7 @@ function ReactionItem(props: {
           kind={kind}
           name={name}
           lag={lag}
+          cost={reaction}
           isBad={isFailing || isPaused || waitsFor !== undefined}
           state={`${describeKind(reaction)}, ${describeState(reaction)}`}
           more={timers > 0 ? [formatCount(timers, 'timer')] : []}

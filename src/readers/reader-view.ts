@@ -120,7 +120,11 @@ export function createReaderView(sources: ReaderSources): ReaderView {
   return {
     queries() {
       const reads = new Map(queries.reads().map(one => [one.name, one]))
-      return queries.status().map(status => queryReader(queries, status, reads.get(status.name)))
+      const failing = Map.groupBy(queries.failing(), ({ name }) => name)
+      return queries.status().map(status => ({
+        ...queryReader(queries, status, reads.get(status.name)),
+        failing: () => failing.get(status.name) ?? [],
+      }))
     },
     reactions: () => reactions.reads().map(reaction => reactionReader(reactions, reaction)),
     async consumers(list) {
@@ -140,7 +144,7 @@ function queryReader(
   host: ReaderSources['queries'],
   status: QueryStatus,
   serving: (QueryReads & { readonly next?: QueryReads }) | undefined,
-): QueryReader {
+): Omit<QueryReader, 'failing'> {
   const { name } = status
   const { filter = {}, next } = serving ?? {}
   const parkedAggregates: QueryReader['parkedAggregates'] = async ({ among, timeoutMs }) => {
@@ -160,7 +164,6 @@ function queryReader(
     hasParked: async aggregate =>
       (await parkedAggregates({ among: [aggregate], timeoutMs: parkedTimeoutMs })).length > 0,
     parkedAggregates,
-    failing: () => host.failing().filter(one => one.name === name),
     skipBackoff: (partition, action) => host.skipBackoff(name, partition, action),
   }
 }

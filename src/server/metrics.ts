@@ -257,6 +257,26 @@ async function metricsOfNode(seen: {
     ({ quarantined }) => quarantined.count,
   )
 
+  // The cost of all readers that run on this node.
+  const readersOf = ({ queries, reactions }: NodeStatus) => [
+    ...queries.map(query => ({ ...query, kind: 'query' })),
+    ...reactions,
+  ]
+  const busy = new Counter({
+    name: 'glyn_reader_busy_seconds_total',
+    help: 'Time for which a query, handler or process manager has worked on this node. Overlapping calls count once',
+    labelNames: ['kind', 'name'] as const,
+    registers,
+  })
+  for (const { kind, name, busyMs } of status === null ? [] : readersOf(status))
+    if (busyMs !== undefined) busy.inc({ kind, name }, busyMs / 1000)
+  gauge(
+    'glyn_reader_events_per_second',
+    'Rate at which a query, handler or process manager has handled events on this node, in the last ten seconds',
+    ['kind', 'name'],
+    known => readersOf(known).map(({ kind, name, eventsPerSecond }) => [{ kind, name }, eventsPerSecond]),
+  )
+
   // Queries.
   const ofQueries = (
     name: string,

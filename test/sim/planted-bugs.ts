@@ -4,6 +4,7 @@ import type { SimulateOptions } from '../../src/testing/index.ts'
 import { activityBugs } from './planted-activity-bugs.ts'
 import { plantedArchiveBugs } from './planted-archive-bugs.ts'
 import { featureBugs } from './planted-bugs-of-features.ts'
+import { routedReactionBugs } from './planted-reaction-bugs.ts'
 import type { WorldName } from './worlds.ts'
 
 export interface PlantedBug {
@@ -140,6 +141,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...plantedArchiveBugs,
   ...featureBugs,
   ...activityBugs,
+  ...routedReactionBugs,
   {
     name: 'cut-of-the-uncommitted',
     what: 'a cut names what is in the log of a replica, and not yet committed',

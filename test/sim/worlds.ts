@@ -18,11 +18,13 @@ function smallCluster(seed: number): SimulateOptions {
 
 import { activityWorld } from './activity-world.ts'
 import { archiveWorld } from './archive-world.ts'
+import { reactionWorld } from './reaction-world.ts'
 
 export const worlds = {
   /** The seed chooses every option. */
   any: (seed: number): SimulateOptions => ({ seed }),
   activities: activityWorld,
+  reactions: reactionWorld,
   archive: archiveWorld,
   /** Global order, with every fault that could disturb it. The cluster is small, so a seed takes about a second. */
   order(seed: number): SimulateOptions {

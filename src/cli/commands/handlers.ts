@@ -6,6 +6,7 @@ import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, write, writeJson, writeLine } from '../io.ts'
+import { costCells, costHead } from '../reader-cost.ts'
 import { showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
@@ -21,6 +22,9 @@ Examples:
   # List the parked events, and retry that of one aggregate
   $ glyn-node handlers parked
   $ glyn-node handlers retry mail acc-1
+
+The columns "events/s" and "busy" cover the last ten seconds. "busy" is the share
+of that time in which at least one call was running.
 
 A handler parks failed events if its definition has \`onError: 'park'\`. See
 docs/failed-events.md.`
@@ -47,9 +51,10 @@ export function createHandlersCommand(context: CommandContext): Command {
         describeState(each),
         String(each.lag),
         String(each.parked ?? 'unknown'),
+        ...costCells(each),
         showText(each.lastError?.message ?? ''),
       ])
-      const head = ['handler', 'state', 'behind', 'parked', 'last error']
+      const head = ['handler', 'state', 'behind', 'parked', ...costHead, 'last error']
       const none = 'no handlers; add a file to the handlers folder of the config directory\n'
       await write(io.stdout, rows.length === 0 ? none : formatTable(io, head, rows))
     })

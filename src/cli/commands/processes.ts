@@ -3,6 +3,7 @@ import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, write, writeJson } from '../io.ts'
+import { costCells, costHead } from '../reader-cost.ts'
 import { showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
@@ -26,7 +27,9 @@ which the process threw an error. Such an instance waits until you retry or drop
 the event. See docs/failed-events.md.
 
 The column "ignored" counts events that arrived after their instance had ended,
-since this node started.`
+since this node started. "events/s" and "busy" cover the last ten seconds. "busy"
+is the share of that time in which the process delivered an event or a timer, or
+sent a command.`
 
 type Flags = TargetFlags & { readonly json?: boolean }
 
@@ -55,9 +58,10 @@ export function createProcessesCommand(context: CommandContext): Command {
         // A node of the first release reports neither count.
         String(each.refused ?? 'unknown'),
         String(each.passedOver ?? 'unknown'),
+        ...costCells(each),
         showText(each.lastError?.message ?? ''),
       ])
-      const head = ['process', 'state', 'behind', 'timers', 'refused', 'ignored', 'last error']
+      const head = ['process', 'state', 'behind', 'timers', 'refused', 'ignored', ...costHead, 'last error']
       const none = 'no processes; add a file to the processes folder of the config directory\n'
       await write(io.stdout, rows.length === 0 ? none : formatTable(io, head, rows))
     })

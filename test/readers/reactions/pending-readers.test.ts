@@ -7,9 +7,8 @@ const last = { aggregate: { type: 'order', id: 'o1' }, partition: 1, index: 5 }
 /** A partition in which `mail` took over from `old` at index 4. */
 const partitionWith = (positions: Readonly<Record<string, number>>) =>
   ({
-    cursor: (key: string) =>
-      key in positions ? { status: () => ({ position: positions[key] }) } : undefined,
-    left: () => ({ checkpointer: { positions: () => ({ 'instead/handler/mail#handler/old': 4 }) } }),
+    positionOf: (key: string) => positions[key],
+    left: () => ({ checkpointer: { standIns: () => ({ 'instead/handler/mail#handler/old': 4 }) } }),
   }) as never
 
 t.test('a checkpoint includes the work that a handler took over, until that is done', async t => {

@@ -1,0 +1,41 @@
+// Planted bugs in how reactions receive routed events, and in how they skip the others.
+import type { PlantedBug } from './planted-bugs.ts'
+
+const bug = (name: string, what: string, file: string, find: string, replace: string): PlantedBug => ({
+  name: `reaction-${name}`,
+  what,
+  seedsMax: 40,
+  inWorld: 'reactions',
+  changes: [{ file: `src/readers/${file}`, find, replace }],
+})
+
+export const routedReactionBugs: readonly PlantedBug[] = [
+  bug(
+    'skips-a-match',
+    'a reaction that is still reading the log accepts a later delivery, and skips the events in between',
+    'reactions/read-window.ts',
+    'afterIndex <= this.#readIndex && this.#readIndex < throughIndex',
+    'this.#readIndex < throughIndex',
+  ),
+  bug(
+    'sleeps-through-a-match',
+    'a filter without aggregate types wakes its reaction for no event, so the events count as skipped',
+    'reactions/reaction.ts',
+    '!isSystemType(kind.aggregateType) && passesSinceRenamed',
+    'filter.aggregateTypes !== undefined && passesSinceRenamed',
+  ),
+  bug(
+    'checkpoints-too-early',
+    'skipped entries are checkpointed although an earlier event is still being handled',
+    'reactions/partition-cursors.ts',
+    'for (const routed of cursors.values()) routed.recordSkipped()',
+    'for (const key of cursors.keys()) checkpointer.note(key, commitIndex(), { performed: 1, passed: 0 })',
+  ),
+  bug(
+    'done-too-early',
+    'a reaction counts as done with all routed entries, so events are removed before it has handled them',
+    'reactions/routed-cursor.ts',
+    'this.#skip(this.cursor.position())',
+    'this.#skip(this.#route.dueIndex())',
+  ),
+]

@@ -1,0 +1,40 @@
+// The world `reactions`: handlers with narrow filters, which most commits do not wake, while nodes crash, subjects are
+// forgotten and events are removed. The built-in process managers run too.
+import type { EventFilter } from '../../src/core/event-filter.ts'
+import { defineHandler } from '../../src/readers/handler/define-handler.ts'
+import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+
+const handlerOf = (name: string, filter: EventFilter, options: object = {}) =>
+  defineHandler({ name, filter, startFrom: 'beginning', handle() {}, ...options })
+
+const handlers = [
+  handlerOf('closed', { aggregateTypes: ['ticket'], eventTypes: ['Closed'] }),
+  handlerOf('carried', { eventTypes: ['Carried'] }, { onError: 'park', attempts: 2 }),
+  handlerOf('booked', { aggregateTypes: ['daybook'], eventTypes: ['Booked'] }, { concurrency: 2 }),
+  // An erased event loses its type, so only the aggregate type selects the same events before and after.
+  handlerOf('confided', { aggregateTypes: ['person'] }),
+  handlerOf('added', { eventTypes: ['Added'] }),
+]
+
+export function reactionWorld(seed: number): SimulateOptions {
+  const dice = createDice(seed).apart('world')
+  return {
+    seed,
+    nodes: dice.pick([3, 3, 4]),
+    partitions: dice.pick([1, 2]),
+    clients: 3,
+    seconds: 5,
+    expect: null,
+    growth: [],
+    slowDisk: false,
+    ordered: false,
+    claims: false,
+    reacts: true,
+    ends: true,
+    forgets: true,
+    consumers: dice.chance(0.3),
+    restores: dice.chance(0.25),
+    handlers,
+  }
+}

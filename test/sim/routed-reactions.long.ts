@@ -1,0 +1,16 @@
+// Handlers and process managers that most commits do not wake miss no event, and do not block its removal.
+import t from 'tap'
+import { simulate } from '../../src/testing/index.ts'
+import { reactionWorld } from './reaction-world.ts'
+
+t.setTimeout(300_000)
+
+t.test('filtered reactions survive crashes, erasures and removals', async t => {
+  const totals = { reacted: 0, forgotten: 0, removed: 0 }
+  for (let seed = 1; seed <= 3; seed += 1) {
+    const report = await simulate(reactionWorld(seed))
+    t.equal(report.violation, null, `seed ${seed}`, { story: report.story })
+    for (const count of ['reacted', 'forgotten', 'removed'] as const) totals[count] += report[count]
+  }
+  for (const [count, total] of Object.entries(totals)) t.ok(total > 0, `${count}: ${total}`)
+})
