@@ -10,7 +10,7 @@ export function Cost(props: ReportedCost & { readonly name: string }): JSX.Eleme
   const { name, busyMs = 0, busyShare = 0, eventsPerSecond = 0 } = props
   if (busyMs === 0 && eventsPerSecond === 0) return null
   return (
-    <p class="dim cost">
+    <p class="dim">
       <progress max={1} value={busyShare} aria-label={`Busy share of ${name} in the last ten seconds`} />{' '}
       {(busyShare * 100).toFixed(1)}% busy, {formatRate(eventsPerSecond)} events per second,{' '}
       {busyMs < 60_000 ? formatMs(busyMs) : formatDuration(busyMs)} of work since the start

@@ -4,12 +4,18 @@ import type { EventFilter } from '../../src/core/event-filter.ts'
 import { defineHandler } from '../../src/readers/handler/define-handler.ts'
 import type { SimulateOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+import type { SimulatedOutside } from '../../src/testing/simulator/simulated-outside.ts'
 
 const handlerOf = (name: string, filter: EventFilter, options: object = {}) =>
   defineHandler({ name, filter, startFrom: 'beginning', handle() {}, ...options })
 
-const handlers = [
-  handlerOf('closed', { aggregateTypes: ['ticket'], eventTypes: ['Closed'] }),
+/** A call may take longer than closed tickets are kept, so that only the handler's position prevents their removal. */
+const slowly = (outside: SimulatedOutside) => ({
+  handle: () => outside.pause(!outside.isHealed && outside.dice.chance(0.4) ? 5000 : 0),
+})
+
+const handlers = (outside: SimulatedOutside) => [
+  handlerOf('closed', { aggregateTypes: ['ticket'], eventTypes: ['Closed'] }, slowly(outside)),
   handlerOf('carried', { eventTypes: ['Carried'] }, { onError: 'park', attempts: 2 }),
   handlerOf('booked', { aggregateTypes: ['daybook'], eventTypes: ['Booked'] }, { concurrency: 2 }),
   // An erased event loses its type, so only the aggregate type selects the same events before and after.
