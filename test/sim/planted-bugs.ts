@@ -5,6 +5,7 @@ import { activityBugs } from './planted-activity-bugs.ts'
 import { plantedArchiveBugs } from './planted-archive-bugs.ts'
 import { featureBugs } from './planted-bugs-of-features.ts'
 import { plantedForkBugs } from './planted-fork-bugs.ts'
+import { routedReactionBugs } from './planted-reaction-bugs.ts'
 import type { WorldName } from './worlds.ts'
 
 export interface PlantedBug {
@@ -143,6 +144,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...featureBugs,
   ...plantedForkBugs,
   ...activityBugs,
+  ...routedReactionBugs,
   {
     name: 'cut-of-the-uncommitted',
     what: 'a cut names what is in the log of a replica, and not yet committed',
