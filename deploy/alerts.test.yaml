@@ -155,6 +155,18 @@ tests:
           - { labels: '{alertname="GlynConsumerParked"}', value: 1 }
           - { labels: '{alertname="GlynAggregatesQuarantined"}', value: 1 }
 
+  - name: a handler is paused for ten minutes
+    interval: 1m
+    input_series:
+      - { series: 'glyn_reaction_waiting{instance="a",kind="handler",name="charge",reason="paused"}', values: 1x10 }
+      - { series: 'glyn_reaction_waiting{instance="b",kind="handler",name="charge",reason="paused"}', values: 1x10 }
+      - { series: 'glyn_reaction_waiting{instance="a",kind="handler",name="mail",reason="call"}', values: 1x10 }
+    promql_expr_test:
+      - expr: count by (name) (ALERTS{alertname="GlynHandlerPaused",alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{name="charge"}', value: 1 }
+
   - name: the archive is unreachable for an hour
     interval: 1m
     input_series:

@@ -128,6 +128,13 @@ groups:
         annotations:
           summary: "The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} is in the state {{ $labels.state }}"
           description: "`glyn-node status` shows the last error and the fix. See docs/troubleshooting.md#a-handler-or-process-manager-is-stalled"
+      - alert: GlynHandlerPaused
+        expr: max by (name) (glyn_reaction_waiting{reason="paused"}) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The handler {{ $labels.name }} is paused"
+          description: "An operator, a restore or a recovery has paused it. `glyn-node status` shows which. Resume it with `glyn-node handlers resume {{ $labels.name }}`. See docs/troubleshooting.md#a-handler-or-process-manager-is-stalled"
       - alert: GlynReactionBehind
         expr: glyn_reaction_lag_seconds > 300
         for: 10m

@@ -1,5 +1,6 @@
 // The fields of a handler's status that describe its calls, its pause and its fan-outs.
 import { z } from 'zod'
+import { waitReasons } from '../readers/reactions/waits.ts'
 import { count, time } from './schema-of.ts'
 
 export const callStatusFields = {
@@ -24,6 +25,15 @@ export const callStatusFields = {
     .describe(
       "The cluster's level is too low for activities, or the list of waiting retries or of refused commands is full.",
     ),
+  waits: z
+    .partialRecord(z.enum(waitReasons), count())
+    .exactOptional()
+    .describe(
+      'The number of events that wait for each reason, without the events behind them. A reason that stops the whole reaction, such as `paused`, is present even if its number is 0. Later releases may add reasons.',
+    ),
+  failedAttempts: count()
+    .exactOptional()
+    .describe('The highest number of failed attempts at an event that is being retried.'),
   fanOuts: z
     .array(
       z.object({

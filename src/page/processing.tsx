@@ -1,7 +1,7 @@
 // The view of queries, handlers, processes and consumers, with their failures and lag.
 import type { ComponentChildren, JSX } from 'preact'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
-import { describeKind, describeState, describeWork } from '../api/describe-calls.ts'
+import { describeKind, describeState, describeWork, isRoutineRetry } from '../api/describe-calls.ts'
 import type { FailureList, FailuresOf } from '../api/failures-api.ts'
 import type { NodeStatus } from '../api/node-api.ts'
 import type { QueryStatus } from '../api/queries-api.ts'
@@ -141,10 +141,14 @@ function ReaderSummary(props: {
   )
 }
 
-function LastError({ error }: { readonly error: QueryStatus['lastError'] }): JSX.Element | null {
+function LastError(props: {
+  readonly error: QueryStatus['lastError']
+  readonly isRoutine?: boolean
+}): JSX.Element | null {
+  const { error, isRoutine = false } = props
   if (error === null) return null
   return (
-    <p class="bad">
+    <p class={isRoutine ? 'dim' : 'bad'}>
       {error.message} <span class="dim">({formatSince(error.time)} ago)</span>
     </p>
   )
@@ -228,6 +232,7 @@ function ReactionItem(props: {
   const doing = useDoing()
   const may = useMay()
   const isFailing = state !== 'running' && state !== 'loading'
+  const isRoutine = isRoutineRetry(reaction)
   const isPaused = pausedBy !== undefined
   // Only the leader of a partition knows of a pause, so a node that leads none offers both actions.
   const labels = partitions === 0 ? ['Pause', 'Resume'] : [isPaused ? 'Resume' : 'Pause']
@@ -253,7 +258,7 @@ function ReactionItem(props: {
           name={name}
           lag={lag}
           cost={reaction}
-          isBad={isFailing || isPaused || waitsFor !== undefined}
+          isBad={(isFailing && !isRoutine) || isPaused || waitsFor !== undefined}
           state={`${describeKind(reaction)}, ${describeState(reaction)}`}
           more={timers > 0 ? [formatCount(timers, 'timer')] : []}
         >
@@ -278,7 +283,7 @@ function ReactionItem(props: {
         )}
       </div>
       {doing.said}
-      {isFailing && <LastError error={lastError} />}
+      {isFailing && <LastError error={lastError} isRoutine={isRoutine} />}
     </li>
   )
 }

@@ -330,7 +330,20 @@ async function metricsOfNode(seen: {
     'glyn_reaction_state',
     '1 for the current state of a handler or process manager',
     ['kind', 'name', 'state'],
-    ({ reactions }) => reactions.map(({ kind, name, state }) => [{ kind, name, state }, 1]),
+    ({ reactions }) =>
+      reactions.map(({ kind, name, state, pausedBy }) => [
+        { kind, name, state: state === 'running' && pausedBy !== undefined ? 'paused' : state },
+        1,
+      ]),
+  )
+  gauge(
+    'glyn_reaction_waiting',
+    '1 for each reason for which a handler or process manager waits',
+    ['kind', 'name', 'reason'],
+    ({ reactions }) =>
+      reactions.flatMap(({ kind, name, waits = {} }) =>
+        Object.keys(waits).map(reason => [{ kind, name, reason }, 1]),
+      ),
   )
   gauge(
     'glyn_handler_parked_events',

@@ -978,8 +978,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/readers/reactions/cursor.ts',
-        find: 'isPaused = !(await perform(lane, row))',
-        replace: 'close(row)\n      settle()\n      isPaused = !(await perform(lane, row))',
+        find: 'const result = await performer.perform(lane, row)',
+        replace: 'close(row)\n      settle()\n      const result = await performer.perform(lane, row)',
       },
     ],
   },

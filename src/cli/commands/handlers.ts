@@ -1,13 +1,13 @@
 // `handlers` shows the status of event handlers and activities, pauses and resumes them, and manages their parked events.
 import { Command } from 'commander'
-import { describeState } from '../../api/describe-calls.ts'
+import { describeState, describeWork } from '../../api/describe-calls.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, write, writeJson, writeLine } from '../io.ts'
 import { costCells, costHead } from '../reader-cost.ts'
-import { showText } from '../show-value.ts'
+import { formatLines, showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
@@ -57,6 +57,8 @@ export function createHandlersCommand(context: CommandContext): Command {
       const head = ['handler', 'state', 'behind', 'parked', ...costHead, 'last error']
       const none = 'no handlers; add a file to the handlers folder of the config directory\n'
       await write(io.stdout, rows.length === 0 ? none : formatTable(io, head, rows))
+      const work = found.flatMap(each => describeWork(each, Date.now()).map(line => `${each.name}: ${line}`))
+      if (work.length > 0) await write(io.stdout, `\n${formatLines(work)}`)
     })
   })
   handlers.addCommand(createPauseCommand(context, 'pause')).addCommand(createPauseCommand(context, 'resume'))

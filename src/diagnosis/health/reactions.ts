@@ -1,5 +1,6 @@
 // Health checks for handlers and process managers: they keep up, their timers fire, and all nodes have the same ones.
 
+import { describeWait, waitsOf } from '../../api/describe-calls.ts'
 import {
   clusterCheckIntervalMs,
   type Finding,
@@ -29,10 +30,16 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     const ofCalls = findCallProblem(reaction)
     if (ofCalls !== undefined) return [ofCalls]
     if (state === 'running' && lost.length === 0 && lagSeconds > secondsBehindMax) {
-      const todo =
-        'it processes events more slowly than they arrive; check its code and the services that it calls'
+      const [reason = 'call'] = waitsOf(reaction)
+      const { what, todo } = describeWait(reason, reaction)
+      const because = reason === 'call' ? undefined : `it waits for ${what}`
       return [
-        { id: `${kind} ${name}`, what: `${kind} ${name} is ${describeReaderLag(lagSeconds, lag)}`, todo },
+        {
+          id: `${kind} ${name}`,
+          what: `${kind} ${name} is ${describeReaderLag(lagSeconds, lag)}`,
+          because,
+          todo,
+        },
       ]
     }
     if (state === 'running' || state === 'loading' || lost.length > 0) return []

@@ -57,7 +57,9 @@ export function createParkedRequests(
       const isChosen = ({ event, aggregate }: ParkedEvent): boolean =>
         'all' in selection || selection.of === event || selection.of === aggregate.id
       const owners = await ownersOf(reader)
-      const counts = await Promise.all([...owners.values()].map(one => one.handleParked(action, isChosen)))
+      const counts = await Promise.all(
+        [...owners.values()].map(one => one.handleParked(action, isChosen, !('all' in selection))),
+      )
       return { partitions: [...owners.keys()], handled: counts.reduce((sum, count) => sum + count, 0) }
     },
   }

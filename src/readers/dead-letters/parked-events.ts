@@ -160,9 +160,13 @@ export interface ParkedOwner {
   parked(): Promise<readonly ParkedEvent[]>
   /**
    * `retry` redelivers the event. `drop` skips it and delivers the held-back events. Returns the number of events
-   * affected.
+   * affected. `isNamed` is true if the operator has named an event or an aggregate, and has not chosen all.
    */
-  handleParked(action: ParkedAction, isChosen: (parked: ParkedEvent) => boolean): Promise<number>
+  handleParked(
+    action: ParkedAction,
+    isChosen: (parked: ParkedEvent) => boolean,
+    isNamed?: boolean,
+  ): Promise<number>
   failing(): readonly FailingEvent[]
   /** Applies an operator's action without waiting for the backoff. Returns the number of events affected. */
   urge(action: FailingAction, isChosen: (failing: FailingEvent) => boolean): Promise<number>

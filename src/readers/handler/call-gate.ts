@@ -1,21 +1,28 @@
-// Admits the calls of one handler on one node, in order of arrival, within its concurrency and its share of the rate limit.
+// Admits the calls of one handler on one node, within its concurrency and its share of the rate limit. Retries and first
+// attempts take turns, so that neither can starve the other. Each kind is admitted in order of arrival.
 import type { Clock } from '../../core/clock.ts'
 import { Alarm } from '../../time/alarm.ts'
 
 /** Frees the slot of a call. Call it exactly once. */
 export type Release = () => void
 
+export interface GateRequest {
+  readonly isRetry: boolean
+  readonly isExpired?: (() => boolean) | undefined
+}
+
 export interface CallGate {
   /**
    * Resolves when the call may start. Resolves with undefined, and uses up nothing, if the signal aborts first or the
    * call has expired when its turn comes. The queue is bounded by the read windows of the callers.
    */
-  enter(signal: AbortSignal, isExpired?: () => boolean): Promise<Release | undefined>
+  enter(signal: AbortSignal, request: GateRequest): Promise<Release | undefined>
+  /** Returns the limit for which the next call waits, if one waits. */
+  limitReached(): 'rate-limit' | 'concurrency'
 }
 
-interface Waiter {
+interface Waiter extends GateRequest {
   readonly signal: AbortSignal
-  readonly isExpired: (() => boolean) | undefined
   readonly resolve: (release: Release | undefined) => void
 }
 
@@ -31,12 +38,15 @@ export function createCallGate(init: {
   readonly perSecond: () => number
 }): CallGate {
   const { clock } = init
-  const waiters = new Set<Waiter>()
+  const retries = new Set<Waiter>()
+  const firstAttempts = new Set<Waiter>()
+  const queueOf = ({ isRetry }: GateRequest): Set<Waiter> => (isRetry ? retries : firstAttempts)
   /** A signal gets one listener for all its waiters, because removing a listener takes linear time. */
   const watched = new WeakSet<AbortSignal>()
   const alarm = new Alarm(clock, admit)
   const bucket = { tokens: 1, atMs: clock.now() }
   let running = 0
+  let isRetryDue = true
 
   /** Takes a token and returns 0, or returns the time until there is one. */
   function takeToken(): number {
@@ -55,8 +65,14 @@ export function createCallGate(init: {
     admit()
   }
 
+  function nextWaiter(): Waiter | undefined {
+    const [retry] = retries
+    const [first] = firstAttempts
+    return isRetryDue ? (retry ?? first) : (first ?? retry)
+  }
+
   function admit(): void {
-    for (const waiter of waiters) {
+    for (let waiter = nextWaiter(); waiter !== undefined; waiter = nextWaiter()) {
       const isExpired = waiter.isExpired?.() === true
       if (!isExpired) {
         if (running >= init.concurrency()) return
@@ -66,31 +82,33 @@ export function createCallGate(init: {
           return
         }
         running += 1
+        isRetryDue = !waiter.isRetry
       }
-      waiters.delete(waiter)
+      queueOf(waiter).delete(waiter)
       waiter.resolve(isExpired ? undefined : release)
     }
     alarm.cancel()
   }
 
   function dismissAborted(): void {
-    for (const waiter of waiters) {
+    for (const waiter of [...retries, ...firstAttempts]) {
       if (!waiter.signal.aborted) continue
-      waiters.delete(waiter)
+      queueOf(waiter).delete(waiter)
       waiter.resolve(undefined)
     }
     admit()
   }
 
   return {
-    enter(signal, isExpired) {
+    enter(signal, request) {
       if (signal.aborted) return Promise.resolve(undefined)
       if (!watched.has(signal)) signal.addEventListener('abort', dismissAborted, { once: true })
       watched.add(signal)
       return new Promise(resolve => {
-        waiters.add({ signal, isExpired, resolve })
+        queueOf(request).add({ ...request, signal, resolve })
         admit()
       })
     },
+    limitReached: () => (running >= init.concurrency() ? 'concurrency' : 'rate-limit'),
   }
 }

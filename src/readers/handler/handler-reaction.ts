@@ -70,8 +70,11 @@ export function handlerReaction(
       if (!mayReactTo(row) || !passesSinceRenamed(filter, row, renamed)) return null
       return onError === 'park' ? aggregateNameOfRow(row) : ''
     },
-    whenAllowed: signal =>
-      settings().rateLimit === undefined ? undefined : gate.enter(signal).then(release => release?.()),
+    whenAllowed: (signal, isRetry) =>
+      settings().rateLimit === undefined
+        ? undefined
+        : gate.enter(signal, { isRetry }).then(release => release?.()),
+    limitReached: gate.limitReached,
     perform: (row, context) =>
       context.turn === undefined ? callFor(row, context) : callInTurn(row, context, context.turn),
     afterFailure(attempts, _, isParkRequested) {

@@ -21,6 +21,7 @@ import {
   type PerformContext,
   type Reaction,
 } from '../reactions/reaction.ts'
+import { waitsForLevel } from './action-level.ts'
 import type { AnyProcess } from './define-process.ts'
 import { inputId } from './derived-id.ts'
 import { instanceType, processOf, type Reacted, reactedType, unlistedType } from './process-aggregate.ts'
@@ -69,6 +70,7 @@ export function processReactions(
     startFrom: 'beginning',
     isRepeatable: true,
     lanesMax,
+    blockerOf: (error: unknown) => (error instanceof Error && waitsForLevel(error) ? 'level' : undefined),
   } as const
   const laneOfInput = (row: StoredEvent): string | null | undefined => {
     if (!mayReactTo(row) || !passesSinceRenamed(process.filter ?? {}, row, environment.renamed)) return null

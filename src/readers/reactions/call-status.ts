@@ -1,5 +1,6 @@
 // The part of a handler's status that describes its calls, its pause and its fan-outs.
 import type { PausedBy } from './pauses.ts'
+import { sumWaits, type Waits } from './waits.ts'
 
 /** The progress of an event whose activity returns its commands in pages. */
 export interface FanOutProgress {
@@ -30,6 +31,10 @@ export interface CallStatus {
    * retries is full, so no further events are read. `refused-list`: the list of refused commands is full.
    */
   readonly waitsFor?: 'level' | 'retry-list' | 'refused-list'
+  /** Why its unfinished events wait. It is omitted if nothing waits. */
+  readonly waits?: Waits
+  /** The highest number of failed attempts at an event that is being retried. It is omitted if there is no such event. */
+  readonly failedAttempts?: number
   /** The oldest fan-outs in progress, at most 20. It is omitted if there are none. */
   readonly fanOuts?: readonly FanOutProgress[]
 }
@@ -42,6 +47,8 @@ const fanOutsMax = 20
 export function sumCallStatus(all: readonly PartitionCallStatus[]): CallStatus {
   const pausedBy = all.find(one => one.pausedBy !== undefined)?.pausedBy
   const waitsFor = all.find(one => one.waitsFor !== undefined)?.waitsFor
+  const waits = sumWaits(all.map(one => one.waits))
+  const failedAttempts = Math.max(0, ...all.map(one => one.failedAttempts ?? 0))
   const counts = all.flatMap(({ calls }) => calls ?? [])
   const sum = (field: keyof (typeof counts)[number]): number =>
     counts.reduce((total, one) => total + one[field], 0)
@@ -52,6 +59,8 @@ export function sumCallStatus(all: readonly PartitionCallStatus[]): CallStatus {
       ? {}
       : { calls: { running: sum('running'), waiting: sum('waiting'), deferred: sum('deferred') } }),
     ...(waitsFor === undefined ? {} : { waitsFor }),
+    ...(Object.keys(waits).length === 0 ? {} : { waits }),
+    ...(failedAttempts === 0 ? {} : { failedAttempts }),
     ...(fanOuts.length === 0 ? {} : { fanOuts: fanOuts.slice(0, fanOutsMax) }),
   }
 }

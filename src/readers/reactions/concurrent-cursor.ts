@@ -2,6 +2,7 @@
 // once. A checkpoint cannot pass an unfinished event, so a lane that is slow or failing is deferred: it moves from the
 // read window to the list of parked events, and from then on reads its aggregate's events from the log.
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
+import { InvariantError, invariant } from '../../core/assert.ts'
 import { type Clock, runningTime } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { eventIdOf, isBefore, nextPartPosition, parseEventId, type StoredEvent } from '../../core/record.ts'
@@ -25,10 +26,13 @@ import { AggregateLane } from './aggregate-lane.ts'
 import { readerOfKey } from './checkpoint-keys.ts'
 import type { Cursor, CursorInit, CursorStatus } from './cursor.ts'
 import { createDeferredList, type DeferredEvent, type DeferredList } from './deferred-list.ts'
-import { createLaneAttempts, type LaneAttempts } from './lane-attempts.ts'
+import { createFailurePolicy, type FailurePolicy } from './failure-policy.ts'
+import { countWaits, mostFailures } from './lane.ts'
+import { createLaneTurn, Halted } from './lane-turn.ts'
 import type { RoutedRange } from './partition-routes.ts'
 import { canPark } from './reaction.ts'
 import { ReadWindow } from './read-window.ts'
+import { sumWaits } from './waits.ts'
 
 /** The delay before a failed read is retried, and between checks of the cluster's level. */
 const retryMs = 1000
@@ -54,7 +58,7 @@ class ConcurrentCursor implements Cursor {
   readonly #reasons: Reasons
   readonly #window: ReadWindow
   readonly #list: DeferredList
-  readonly #attempts: LaneAttempts
+  readonly #policy: FailurePolicy
   /** The lanes whose rows are in the read window, and the deferred lanes, by aggregate. */
   readonly #open = new Map<string, AggregateLane>()
   readonly #deferred = new Map<string, AggregateLane>()
@@ -80,12 +84,8 @@ class ConcurrentCursor implements Cursor {
     this.#clock = clock
     this.#reasons = environment.reasons ?? plainReasons
     this.#window = new ReadWindow(init.position, init.reaction)
-    this.#attempts = createLaneAttempts({
-      ...init,
-      halt: () => this.#halt.signal,
-      isLate: row => this.#isLate(row),
-    })
-    this.#list = createDeferredList({ ...init, onError: this.#attempts.reportError })
+    this.#policy = createFailurePolicy(init)
+    this.#list = createDeferredList({ ...init, onError: this.#policy.reportError })
     this.#check = new Alarm(clock, () => this.#deferSlowLanes())
     this.#retry = new Alarm(clock, () => this.advance())
     const unregister = clock.skips?.register({
@@ -114,7 +114,7 @@ class ConcurrentCursor implements Cursor {
       (error: unknown) => {
         this.#isPumping = false
         if (this.#isOver) return
-        this.#attempts.reportError(error)
+        this.#policy.reportError(error)
         this.#retry.within(retryMs)
       },
     )
@@ -141,49 +141,55 @@ class ConcurrentCursor implements Cursor {
   }
 
   status(): CursorStatus {
+    const { reaction, pausedBy } = this.#init
     const lanes = this.#lanes()
-    const active = lanes.filter(({ isParked }) => !isParked)
-    const parked = [...this.#deferred.values()].filter(({ isParked }) => isParked).length
-    const waiting = lanes.filter(({ isAtGate }) => isAtGate).length
-    const isFailing = active.some(
-      ({ attempts }) => attempts?.failure !== undefined || (attempts?.count ?? 0) > 0,
-    )
-    const ofLanes = active.find(({ attempts }) => attempts?.waitsFor !== undefined)?.attempts?.waitsFor
+    const active = lanes.filter(({ phase }) => phase !== 'parked')
+    const parked = [...this.#deferred.values()].filter(({ phase }) => phase === 'parked').length
+    const waiting = lanes.filter(isAtLimit).length
+    const isFailing = active.some(({ attempts }) => attempts.failure !== undefined || attempts.count > 0)
+    const blocker = active.find(({ attempts }) => attempts.blocker !== undefined)?.attempts.blocker
+    const haltedBy = this.#isPaused ? 'paused' : this.#isReady ? undefined : 'level'
     return {
       position: this.#window.position,
       state: this.#isStopped ? 'stopped' : isFailing ? 'retrying' : 'running',
       waitingSinceMs: this.#window.waitingSinceMs,
       parked,
-      lastError: this.#attempts.lastError(),
-      pausedBy: this.#init.pausedBy?.(),
+      lastError: this.#policy.lastError(),
+      pausedBy: pausedBy?.(),
       calls: { running: this.#runs.size - waiting, waiting, deferred: this.#deferred.size - parked },
-      waitsFor: this.#isReady ? (ofLanes ?? (this.#isListFull ? 'retry-list' : undefined)) : 'level',
-      fanOuts: lanes.flatMap(({ attempts }) => {
-        if (attempts?.progress === undefined) return []
-        const { pages, commands, startedMs } = attempts.progress
-        return { event: attempts.event, pages, commands, startedAt: new Date(startedMs).toISOString() }
+      waitsFor: this.#isReady ? (blocker ?? (this.#isListFull ? 'retry-list' : undefined)) : 'level',
+      waits: sumWaits([countWaits(lanes, reaction, haltedBy), this.#isListFull ? { 'retry-list': 0 } : {}]),
+      failedAttempts: mostFailures(active),
+      fanOuts: lanes.flatMap(({ attempts: { event, progress } }) => {
+        if (event === undefined || progress === undefined) return []
+        const { pages, commands, startedMs } = progress
+        return { event, pages, commands, startedAt: new Date(startedMs).toISOString() }
       }),
     }
   }
 
   async parked(): Promise<readonly ParkedEvent[]> {
     await this.#load()
-    return [...this.#deferred.values()].flatMap(lane => this.#shown(lane))
+    return this.#lanes().flatMap(lane => this.#shown(lane))
   }
 
-  async handleParked(action: ParkedAction, isChosen: (parked: ParkedEvent) => boolean): Promise<number> {
+  async handleParked(
+    action: ParkedAction,
+    isChosen: (parked: ParkedEvent) => boolean,
+    isNamed = false,
+  ): Promise<number> {
     await this.#load()
-    // An event that has not failed is neither retried nor dropped. It is on the list only because it is slow.
-    const chosen = [...this.#deferred.values()].filter(
-      lane => (lane.isParked || (lane.attempts?.count ?? 0) > 0) && this.#shown(lane).some(isChosen),
-    )
+    // An event that has not failed is listed only because it is slow. An operator must name it to stop its fan-out.
+    const mayHandle = (lane: AggregateLane): boolean =>
+      (lane.entry !== undefined && (lane.phase === 'parked' || lane.attempts.count > 0)) ||
+      (action === 'drop' && isNamed && this.#mayBeFanOut(lane))
+    const chosen = this.#lanes().filter(lane => mayHandle(lane) && this.#shown(lane).some(isChosen))
     for (const lane of chosen) {
-      if (lane.attempts !== undefined && action === 'drop') lane.attempts.isDropped = true
-      lane.isParked = false
-      lane.endBackoff()
-      void this.#save(lane)
+      if (action === 'drop') lane.send({ type: 'request', action })
+      lane.wake()
+      this.#persist(lane)
     }
-    await this.#list.whenSaved()
+    await this.#whenStored(chosen)
     // The change may not be stored. With this code, the caller repeats the request on the next leader.
     if (this.#init.signal.aborted)
       throw new GlynError('NOT_LEADER', `this node no longer leads partition ${this.#init.partition}`)
@@ -197,16 +203,20 @@ class ConcurrentCursor implements Cursor {
 
   /** `handleParked` retries the deferred lanes, so only a request to park applies to them here. */
   async urge(action: FailingAction, isChosen: (failing: FailingEvent) => boolean): Promise<number> {
-    const lanes = action === 'retry' ? [...this.#open.values()] : this.#lanes().filter(one => !one.isParked)
+    const lanes =
+      action === 'retry' ? [...this.#open.values()] : this.#lanes().filter(({ phase }) => phase !== 'parked')
     const chosen = lanes.filter(lane => failingOf(lane).some(isChosen))
     for (const lane of chosen) {
-      lane.endBackoff()
-      lane.isParked = action === 'park' && !lane.isRunning
-      if (lane.attempts !== undefined) lane.attempts.isParkRequested = action === 'park' && lane.isRunning
-      if (lane.isParked) this.#persist(lane)
-      else this.#start(lane)
+      if (lane.phase === 'running') lane.send({ type: 'request', action })
+      else if (action === 'park') {
+        lane.send({ type: 'park' })
+        this.#persist(lane)
+      } else {
+        lane.wake()
+        this.#start(lane)
+      }
     }
-    await Promise.all([this.#list.whenSaved(), ...chosen.map(({ deferring }) => deferring)])
+    await this.#whenStored(chosen)
     return chosen.length
   }
 
@@ -255,7 +265,7 @@ class ConcurrentCursor implements Cursor {
     this.#halt.abort()
     this.#check.cancel()
     this.#retry.cancel()
-    for (const { backoff } of this.#lanes()) backoff?.cancel()
+    for (const lane of this.#lanes()) lane.cancelTimer()
   }
 
   /** Resumes the lanes that earlier leaders deferred. */
@@ -265,10 +275,11 @@ class ConcurrentCursor implements Cursor {
       .load()
       .then(entries => {
         for (const entry of entries) {
-          const lane = AggregateLane.of(entry)
+          const lane = new AggregateLane(entry.aggregate, entry)
           this.#deferred.set(lane.name, lane)
-          if (this.#init.isNew === true) lane.isParked = false
-          if (entry.dueMs !== undefined) this.#backOff(lane, entry.dueMs - this.#clock.wallTime())
+          if (this.#init.isNew === true) lane.wake()
+          if (entry.dueMs !== undefined && lane.phase === 'ready')
+            this.#backOff(lane, entry.dueMs - this.#clock.wallTime())
         }
         this.#isLoaded = true
         for (const lane of this.#lanes()) this.#start(lane)
@@ -325,14 +336,20 @@ class ConcurrentCursor implements Cursor {
 
   /** A pause does not hold back an event that an operator has dropped, because that makes no call. */
   #mayRun(lane: AggregateLane): boolean {
-    if (this.#isOver || lane.isParked || lane.backoff !== undefined || !this.#isReady) return false
-    return !this.#isPaused || lane.attempts?.isDropped === true
+    return !this.#isOver && this.#isReady && (!this.#isPaused || lane.attempts.request === 'drop')
+  }
+
+  /** A new leader learns of a fan-out only by running its lane, which a pause prevents. */
+  #mayBeFanOut({ attempts, entry, isResumed, phase }: AggregateLane): boolean {
+    if (attempts.progress !== undefined) return true
+    const isUnexamined = isResumed && phase === 'ready' && attempts.event === entry?.event
+    return isUnexamined && this.#init.reaction.isActivity === true
   }
 
   #start(lane: AggregateLane): void {
     const isKnown = this.#open.get(lane.name) === lane || this.#deferred.get(lane.name) === lane
-    if (lane.isRunning || !isKnown || !this.#mayRun(lane)) return
-    lane.isRunning = true
+    if (lane.phase !== 'ready' || !isKnown || !this.#mayRun(lane)) return
+    lane.send({ type: 'start' })
     if (lane.entry === undefined) this.#check.within(checkMs)
     const run: Promise<void> = this.#run(lane).then(() => {
       this.#runs.delete(run)
@@ -341,69 +358,105 @@ class ConcurrentCursor implements Cursor {
     this.#runs.add(run)
   }
 
+  /** Each step returns false once it has taken the lane out of the phase `running`. Another run may then start at any time. */
   async #run(lane: AggregateLane): Promise<void> {
     try {
       for (;;) {
-        if (lane.deferring !== undefined) await lane.deferring
-        if (lane.rows.length === 0 && lane.entry === undefined) return void this.#open.delete(lane.name)
-        if (!this.#mayRun(lane)) return
+        if (lane.whenDeferred !== undefined) await lane.whenDeferred
         const [row] = lane.rows
-        if (row !== undefined) await this.#perform(lane, row)
-        else if (!(await this.#refill(lane))) return
+        const isEmpty = row === undefined && lane.entry === undefined
+        if (isEmpty) this.#open.delete(lane.name)
+        if (isEmpty || !this.#mayRun(lane)) return lane.send({ type: 'yield' })
+        if (!(await (row === undefined ? this.#refill(lane) : this.#perform(lane, row)))) return
       }
     } catch (error) {
-      if (this.#isOver) return
-      this.#attempts.reportError(error)
+      if (error instanceof InvariantError) throw error
+      if (this.#isOver) return lane.send({ type: 'yield' })
+      this.#policy.reportError(error)
       this.#backOff(lane, retryMs)
-    } finally {
-      lane.isRunning = false
     }
   }
 
-  async #perform(lane: AggregateLane, row: StoredEvent): Promise<void> {
-    const verdict = await this.#attempts.attempt(lane, row)
-    if (lane.deferring !== undefined) await lane.deferring
-    if (verdict.type === 'halted' || this.#init.signal.aborted) return
-    if (verdict.type === 'done') return await this.#finish(lane, row)
-    if (verdict.type === 'stop') {
+  async #perform(lane: AggregateLane, row: StoredEvent): Promise<boolean> {
+    lane.begin(row)
+    const failed = await this.#attempt(lane, row)
+    if (lane.whenDeferred !== undefined) await lane.whenDeferred
+    if (failed?.error instanceof Halted || this.#init.signal.aborted) return true
+    if (failed === undefined) return await this.#finish(lane, row)
+    const { action, delayMs, isChosenDelay, report } = this.#policy.judge(lane, row, failed)
+    report(action)
+    if (action === 'skip') return await this.#finish(lane, row)
+    if (action === 'stop') {
       this.#isStopped = true
-      return this.#end()
+      this.#end()
+      return true
     }
-    if (verdict.type === 'park') lane.isParked = true
-    else this.#backOff(lane, verdict.delayMs)
+    if (action === 'park') lane.send({ type: 'park' })
+    else this.#backOff(lane, delayMs)
     if (lane.entry !== undefined) {
-      lane.entry = lane.entryAt(row, this.#reasons, this.#clock.wallTime())
+      lane.entry = this.#entryAt(lane, row)
       // The event is read again for the next attempt, so that an erasure in between applies to it.
       lane.rows = []
     }
     // An ordinary backoff is not stored, because a long outage would fill the log.
-    if (verdict.type === 'park' || verdict.isChosenDelay) this.#persist(lane)
+    if (action === 'park' || isChosenDelay) this.#persist(lane)
+    return false
   }
 
-  async #finish(lane: AggregateLane, row: StoredEvent): Promise<void> {
+  /** Returns undefined if the reaction has performed the row. */
+  async #attempt(
+    lane: AggregateLane,
+    row: StoredEvent,
+  ): Promise<{ readonly error: unknown; readonly retryByMs: number } | undefined> {
+    const { reaction, partition, restores, environment, signal } = this.#init
+    let retryByMs = Number.POSITIVE_INFINITY
+    const turn = createLaneTurn(lane, {
+      clock: this.#clock,
+      halt: this.#halt.signal,
+      lastRestore: restores.before(Number.POSITIVE_INFINITY),
+      retryBy(wallTimeMs) {
+        retryByMs = wallTimeMs
+      },
+    })
+    try {
+      const reached = environment.whenReached?.(row, signal)
+      if (reached !== undefined) await lane.waitFor('global-order', reached)
+      const restore = restores.before(row.index)
+      const attempt = turn.attempt()
+      await reaction.perform(row, { partition, signal, attempt, restore, isLate: this.#isLate(row), turn })
+      return undefined
+    } catch (error) {
+      return { error, retryByMs }
+    }
+  }
+
+  async #finish(lane: AggregateLane, row: StoredEvent): Promise<true> {
     lane.rows.shift()
-    lane.attempts = undefined
-    lane.startedMs = undefined
+    lane.send({ type: 'finish' })
     if (lane.entry !== undefined) {
       const [next] = lane.rows
-      lane.entry =
-        next === undefined
-          ? movedTo(lane.entry, nextPartPosition(row))
-          : lane.entryAt(next, this.#reasons, this.#clock.wallTime())
-      return
+      if (next !== undefined) lane.begin(next)
+      lane.entry = next === undefined ? movedTo(lane.entry, nextPartPosition(row)) : this.#entryAt(lane, next)
+      return true
     }
     this.#window.countPerformed()
     this.#window.close(row)
     this.#settle()
     this.advance()
-    await this.#init.whenRoom?.()
+    const backpressure = this.#init.whenRoom?.()
+    if (backpressure !== undefined) await lane.waitFor('checkpoint', backpressure)
+    return true
+  }
+
+  #entryAt(lane: AggregateLane, row: StoredEvent): DeferredEvent {
+    return lane.entryAt(row, this.#reasons, this.#clock.wallTime())
   }
 
   /** Reads the next events of a deferred lane. Returns false if it has left the list or was parked. */
   async #refill(lane: AggregateLane): Promise<boolean> {
     const { environment, partition, reaction, fill } = this.#init
     const { entry, next, heldBack, isResumed } = lane
-    if (entry === undefined || next === undefined) return false
+    invariant(entry !== undefined && next !== undefined, 'only a deferred lane reads its own events')
     // After a leader change, the reader may not have reached the event yet. A backfill skips the events that the
     // checkpoint has passed, so a resumed lane must find all of those in the log.
     const passedIndex = isResumed ? (fill?.through ?? 0) : 0
@@ -418,8 +471,9 @@ class ConcurrentCursor implements Cursor {
     const [first] = lane.rows
     const last = rows.at(-1)
     if (first !== undefined) {
-      if (lane.attempts?.event === eventIdOf(first)) return true
-      lane.entry = lane.entryAt(first, this.#reasons, this.#clock.wallTime())
+      if (lane.attempts.event === eventIdOf(first)) return true
+      lane.begin(first)
+      lane.entry = this.#entryAt(lane, first)
       void this.#save(lane)
     } else if (last !== undefined) {
       lane.entry = movedTo(entry, { sequence: last.sequence + 1 })
@@ -427,6 +481,7 @@ class ConcurrentCursor implements Cursor {
     } else if (lane.heldBack === heldBack) {
       this.#deferred.delete(lane.name)
       void this.#list.save(lane.aggregate, null)
+      lane.send({ type: 'yield' })
       return false
     }
     return true
@@ -438,12 +493,12 @@ class ConcurrentCursor implements Cursor {
     const isForgotten =
       row?.type === forgottenEventType && row.sequence === parseEventId(entry.event)?.sequence
     if (!isForgotten || reaction.isActivity !== true || reaction.laneOf(row) !== null) return false
-    if (lane.attempts?.isDropped === true) return false
+    if (lane.attempts.request === 'drop') return false
     const message =
       'its subject was forgotten, so it cannot be retried, and the outcome of its calls is unknown'
     const { sealed: _, ...rest } = entry
     lane.entry = { ...rest, message }
-    lane.isParked = true
+    lane.send({ type: 'park' })
     void this.#save(lane)
     const { kind, name } = readerOfKey(reaction.key)
     environment.log.error(
@@ -454,42 +509,42 @@ class ConcurrentCursor implements Cursor {
   }
 
   #backOff(lane: AggregateLane, delayMs: number): void {
-    lane.endBackoff()
-    const wake = (): void => {
-      lane.backoff = undefined
-      this.#start(lane)
-    }
-    const cancel = this.#isOver ? () => {} : this.#clock.after(Math.max(0, delayMs), wake)
-    lane.backoff = { untilMs: runningTime(this.#clock) + delayMs, cancel }
+    lane.backOff(this.#clock, delayMs, () => this.#start(lane))
+    if (this.#isOver) lane.cancelTimer()
   }
 
   #backoffsMs(): readonly number[] {
     const nowMs = runningTime(this.#clock)
     return this.#isOver
       ? []
-      : this.#lanes().flatMap(({ backoff }) => (backoff ? backoff.untilMs - nowMs : []))
+      : this.#lanes().flatMap(({ state: { phase } }) =>
+          phase.type === 'backing-off' ? phase.untilMs - nowMs : [],
+        )
   }
 
   /** A test clock skips time without firing timers. */
   #wakeDue(): void {
     const nowMs = runningTime(this.#clock)
-    for (const lane of this.#lanes())
-      if (lane.backoff !== undefined) this.#backOff(lane, lane.backoff.untilMs - nowMs)
+    for (const lane of this.#lanes()) {
+      const { phase } = lane.state
+      if (phase.type === 'backing-off') this.#backOff(lane, phase.untilMs - nowMs)
+    }
   }
 
   #deferSlowLanes(): void {
     const nowMs = runningTime(this.#clock)
     const lanes = [...this.#open.values()]
-    // While lanes wait at the gate, there is enough work for every slot.
-    const isBlocking = this.#isBehind && !this.#window.hasRoom && !lanes.some(({ isAtGate }) => isAtGate)
+    // While lanes wait for a limit, there is enough work for every slot.
+    const isBlocking = this.#isBehind && !this.#window.hasRoom && !lanes.some(isAtLimit)
     const limitMs = isBlocking ? slowMs.blocking : slowMs.any
     this.#isListFull = false
     for (const lane of lanes) {
-      const isSlow = lane.startedMs !== undefined && nowMs - lane.startedMs >= limitMs
-      const hasBacklog = lane.rows.length >= backlogRows && lane.isRunning && isBlocking
-      if (lane.isParked || isSlow || hasBacklog) this.#defer(lane)
+      const { startedMs } = lane.attempts
+      const isSlow = startedMs !== undefined && nowMs - startedMs >= limitMs
+      const hasBacklog = lane.rows.length >= backlogRows && lane.phase === 'running' && isBlocking
+      if (lane.phase === 'parked' || isSlow || hasBacklog) this.#defer(lane)
     }
-    if (lanes.some(lane => lane.isRunning || lane.isParked || lane.startedMs !== undefined))
+    if (lanes.some(({ phase, attempts }) => phase !== 'ready' || attempts.startedMs !== undefined))
       this.#check.within(this.#isListFull ? retryMs : checkMs)
     this.advance()
   }
@@ -500,11 +555,17 @@ class ConcurrentCursor implements Cursor {
     else void this.#save(lane)
   }
 
+  /** Resolves when the state of these lanes is durable, or the leadership has ended. */
+  async #whenStored(lanes: readonly AggregateLane[]): Promise<void> {
+    await Promise.all(lanes.map(({ whenDeferred }) => whenDeferred))
+    await this.#list.whenSaved()
+  }
+
   /** The rows stay in the read window until the entry is durable. The lane's call continues meanwhile. */
   #defer(lane: AggregateLane): void {
     const { environment, signal } = this.#init
     const [row] = lane.rows
-    if (row === undefined || lane.deferring !== undefined || this.#isOver) return
+    if (row === undefined || lane.state.storage !== 'window' || this.#isOver) return
     this.#check.within(retryMs)
     // A redelivered or backfilled event may precede the one on the list, which holds one entry per aggregate.
     if (this.#deferred.has(lane.name) || !canPark(environment)) return
@@ -512,19 +573,23 @@ class ConcurrentCursor implements Cursor {
       this.#isListFull = true
       return
     }
-    const entry = lane.entryAt(row, this.#reasons, this.#clock.wallTime())
-    const wasParked = lane.isParked
+    lane.send({ type: 'defer', event: eventIdOf(row) })
+    const entry = this.#entryAt(lane, row)
+    const written = lane.stored(entry, this.#clock)
     this.#deferring += 1
-    lane.deferring = this.#list.save(lane.aggregate, lane.stored(entry, this.#now())).then(() => {
+    lane.whenDeferred = this.#list.save(lane.aggregate, written).then(() => {
       this.#deferring -= 1
-      lane.deferring = undefined
+      lane.whenDeferred = undefined
       if (signal.aborted) return
+      lane.send({ type: 'deferred' })
       this.#open.delete(lane.name)
       this.#deferred.set(lane.name, lane)
       for (const one of lane.rows) this.#window.close(one)
       lane.entry = entry
-      lane.rows = lane.isRunning && !lane.isParked && lane.backoff === undefined ? [row] : []
-      if (lane.isParked !== wasParked) void this.#save(lane)
+      lane.rows = lane.phase === 'running' ? [row] : []
+      // An operator may have parked, released or dropped the event during the write.
+      const { state, isDropped } = lane.stored(entry, this.#clock)
+      if (state !== written.state || isDropped !== written.isDropped) void this.#save(lane)
       this.#settle()
       this.advance()
     })
@@ -533,27 +598,29 @@ class ConcurrentCursor implements Cursor {
   #save(lane: AggregateLane): Promise<void> {
     return this.#list.save(
       lane.aggregate,
-      lane.entry === undefined ? null : lane.stored(lane.entry, this.#now()),
+      lane.entry === undefined ? null : lane.stored(lane.entry, this.#clock),
     )
   }
 
-  #now(): { readonly wallTimeMs: number; readonly runningMs: number } {
-    return { wallTimeMs: this.#clock.wallTime(), runningMs: runningTime(this.#clock) }
-  }
-
-  #shown({ entry, isParked }: AggregateLane): readonly ParkedEvent[] {
+  /** A fan-out is listed from its first page on, so that an operator can stop it. */
+  #shown(lane: AggregateLane): readonly ParkedEvent[] {
+    const [row] = lane.rows
+    const isFanOut = row !== undefined && lane.attempts.progress !== undefined
+    const entry = lane.entry ?? (isFanOut ? this.#entryAt(lane, row) : undefined)
     if (entry === undefined) return []
     const { aggregate, event, type, sequence, attempts, time } = entry
     const message = this.#reasons.read(entry, { aggregate, sequence: parseEventId(event)?.sequence ?? 0 })
-    return [
-      { aggregate, event, type, sequence, attempts, message, time, state: isParked ? 'parked' : 'retrying' },
-    ]
+    const state = lane.phase === 'parked' ? 'parked' : 'retrying'
+    return [{ aggregate, event, type, sequence, attempts, message, time, state }]
   }
 }
 
+const isAtLimit = ({ state: { phase } }: AggregateLane): boolean =>
+  phase.type === 'running' && phase.step === 'limit'
+
 function failingOf({ aggregate, attempts, entry, rows: [row] }: AggregateLane): readonly FailingEvent[] {
   const { type, index = 0 } = row ?? entry ?? {}
-  if (attempts?.failure === undefined || type === undefined) return []
   const { event, count, postponed, failure } = attempts
+  if (event === undefined || failure === undefined || type === undefined) return []
   return [{ aggregate, event, type, index, stopsAll: false, attempts: count + postponed, ...failure }]
 }

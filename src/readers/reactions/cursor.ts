@@ -13,14 +13,16 @@ import {
   type ParkedOwner,
 } from '../dead-letters/parked-events.ts'
 import type { PartitionCallStatus } from './call-status.ts'
-import { type Lane, Lanes } from './lanes.ts'
+import { createFailurePolicy } from './failure-policy.ts'
+import { countWaits, mostFailures } from './lane.ts'
+import { Lanes, type OrderedLane } from './lanes.ts'
 import type { BackfillRange } from './missed-events.ts'
 import type { RoutedRange } from './partition-routes.ts'
 import type { PausedBy } from './pauses.ts'
 import { mayReactTo, type Reaction, type ReactionEnvironment } from './reaction.ts'
 import { pageRows, ReadWindow, type RowCounts } from './read-window.ts'
 import type { Restores } from './restores.ts'
-import { createRowPerformer } from './row-performer.ts'
+import { createRowPerformer, type RowResult } from './row-performer.ts'
 
 /** The delay before a failed read is retried. */
 const readRetryMs = 1000
@@ -81,21 +83,16 @@ export function createCursor(init: CursorInit): Cursor {
   const lanes = new Lanes(reaction.lanesMax)
   const isLate = ({ index }: StoredEvent): boolean => init.fill !== undefined && index <= init.fill.through
   const close = (row: StoredEvent): void => window.close(row)
-  const performer = createRowPerformer({
-    ...init,
-    isLate,
-    onHeldBack: close,
-    onBackoffEnd(lane) {
-      lanes.requeue(lane)
-      startLanes()
-    },
-  })
-  const { perform } = performer
+  const policy = createFailurePolicy(init)
+  const performer = createRowPerformer({ ...init, isLate, onHeldBack: close, policy })
   let isPumping = false
   let isParkedOpen = parked === undefined
   let isDraining = false
+  /** True once a failure has stopped the reaction on this partition. */
+  let isStopped = false
+  signal.addEventListener('abort', cancelBackoffs)
 
-  const isOver = (): boolean => signal.aborted || performer.isStopped() || isDraining
+  const isOver = (): boolean => signal.aborted || isStopped || isDraining
   const mayPerform = (): boolean => !isOver() && init.pausedBy?.() === undefined
   const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom
   const canRelease = (): boolean => lanes.released === undefined && parked?.hasReleased === true
@@ -111,7 +108,7 @@ export function createCursor(init: CursorInit): Cursor {
       },
       (error: unknown) => {
         isPumping = false
-        performer.reportError(error)
+        policy.reportError(error)
         clock.after(readRetryMs, advance)
       },
     )
@@ -177,35 +174,45 @@ export function createCursor(init: CursorInit): Cursor {
     }
   }
 
-  async function run(lane: Lane): Promise<void> {
-    let isPaused = false
+  async function run(lane: OrderedLane): Promise<void> {
     for (let row = lane.rows[0]; row !== undefined && mayPerform(); row = lane.rows[0]) {
+      lane.begin(row)
       const reached = mayReactTo(row) ? environment.whenReached?.(row, signal) : undefined
-      if (reached !== undefined) {
-        await reached
-        if (!mayPerform()) break
+      if (reached !== undefined) await lane.waitFor('global-order', reached)
+      const allowed = mayPerform() ? reaction.whenAllowed?.(signal, lane.attempts.count > 0) : undefined
+      if (allowed !== undefined) await lane.waitFor('limit', allowed)
+      if (!mayPerform()) break
+      const result = await performer.perform(lane, row)
+      if (result.type !== 'done') {
+        interrupt(lane, result)
+        break
       }
-      const allowed = reaction.whenAllowed?.(signal)
-      if (allowed !== undefined) {
-        await allowed
-        if (!mayPerform()) break
-      }
-      isPaused = !(await perform(lane, row))
-      if (isPaused) break
       lane.rows.shift()
-      lane.attempts = 0
-      delete lane.isParkRequested
+      lane.send({ type: 'finish' })
       window.countPerformed()
       close(row)
       // Held-back events lie before the position, and are redelivered unless the position is stored.
       settle(lane.released !== undefined)
       const backpressure = init.whenRoom?.()
-      if (backpressure !== undefined) await backpressure
+      if (backpressure !== undefined) await lane.waitFor('checkpoint', backpressure)
       if (lanes.mustYield) break
     }
-    lanes.end(lane, isPaused)
+    lanes.end(lane)
     startLanes()
     advance()
+  }
+
+  function interrupt(lane: OrderedLane, result: RowResult): void {
+    if (result.type === 'stop') isStopped = true
+    if (result.type !== 'retry' || isOver()) return
+    lane.backOff(clock, result.delayMs, () => {
+      lanes.requeue(lane)
+      startLanes()
+    })
+  }
+
+  function cancelBackoffs(): void {
+    for (const lane of lanes.all) lane.cancelTimer()
   }
 
   function settle(forceReport = false): void {
@@ -220,11 +227,13 @@ export function createCursor(init: CursorInit): Cursor {
     pauseChanged: startLanes,
     status: () => ({
       position: window.position,
-      state: performer.isStopped() ? 'stopped' : lanes.isRetrying ? 'retrying' : 'running',
+      state: isStopped ? 'stopped' : mostFailures(lanes.all) > 0 ? 'retrying' : 'running',
       waitingSinceMs: window.waitingSinceMs,
       parked: parked?.count ?? 0,
-      lastError: performer.lastError(),
+      lastError: policy.lastError(),
       pausedBy: init.pausedBy?.(),
+      waits: countWaits(lanes.all, reaction, init.pausedBy?.() && 'paused'),
+      failedAttempts: mostFailures(lanes.all),
     }),
     async parked() {
       await parked?.open()
@@ -240,9 +249,15 @@ export function createCursor(init: CursorInit): Cursor {
       return count
     },
     failing: () => lanes.failing(),
-    urge: async (action, isChosen) => lanes.urge(action, isChosen),
+    async urge(action, isChosen) {
+      const count = lanes.urge(action, isChosen)
+      startLanes()
+      return count
+    },
     drain() {
       isDraining = true
+      signal.removeEventListener('abort', cancelBackoffs)
+      cancelBackoffs()
       return performer.whenIdle()
     },
   }

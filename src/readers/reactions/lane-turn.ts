@@ -1,15 +1,8 @@
 // What the concurrent cursor offers to a reaction while it performs one event.
+import { type Clock, runningTime } from '../../core/clock.ts'
 import type { CallGate, Release } from '../handler/call-gate.ts'
-
-/** The pages of a fan-out whose commands all have outcomes. */
-export interface PageProgress {
-  readonly pages: number
-  readonly commands: number
-  /** The wall-clock time at which this node began or resumed the fan-out. */
-  readonly startedMs: number
-  /** The cursor for the next page. */
-  readonly cursor?: string
-}
+import type { Lane } from './lane.ts'
+import type { PageProgress } from './lane-state.ts'
 
 export interface LaneTurn {
   /** The progress that an earlier attempt at this event reported. */
@@ -29,6 +22,35 @@ export interface LaneTurn {
   report(progress: PageProgress): void
   /** Ends any backoff at this wall-clock time. */
   retryBy(wallTimeMs: number): void
+}
+
+/** Creates the turn for one attempt at the lane's first event. `halt` is aborted while no call may start. */
+export function createLaneTurn(
+  lane: Lane,
+  init: Pick<LaneTurn, 'lastRestore' | 'retryBy'> & { readonly clock: Clock; readonly halt: AbortSignal },
+): LaneTurn {
+  const { clock, halt } = init
+  const throwIfHalted = (): void => {
+    if (halt.aborted) throw new Halted()
+  }
+  return {
+    progress: lane.attempts.progress,
+    lastMessage: lane.attempts.callMessage,
+    lastRestore: init.lastRestore,
+    attempt: () => lane.attempts.count + 1,
+    isDropped: () => lane.attempts.request === 'drop',
+    retryBy: init.retryBy,
+    throwIfHalted,
+    async enter(gate, isExpired) {
+      const isRetry = lane.attempts.count > 0
+      const release = await lane.waitFor('limit', gate.enter(halt, { isExpired, isRetry }))
+      if (halt.aborted) release?.()
+      throwIfHalted()
+      lane.send({ type: 'admitted', nowMs: runningTime(clock) })
+      return release
+    },
+    report: progress => lane.send({ type: 'progress', progress, nowMs: runningTime(clock) }),
+  }
 }
 
 /** The event was not attempted, and continues when the reaction is resumed. */

@@ -1,35 +1,30 @@
-// Schedules the lanes of a cursor. A lane is ready, running, or paused after a failure. An empty lane is removed.
+// Schedules the lanes of the ordered cursor, of which a limited number runs at once. An empty lane is removed.
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import type { LastError } from '../../plugin/error-text.ts'
 import {
   type FailingAction,
   type FailingEvent,
   keyOf,
   type StoredParkedEvent,
 } from '../dead-letters/parked-events.ts'
+import { Lane } from './lane.ts'
 
-/** Rows that are performed sequentially. */
-export interface Lane {
-  readonly name: string
-  readonly rows: StoredEvent[]
-  /** The number of failed attempts at the first row. */
-  attempts: number
-  /** The last failure. */
-  failure?: LastError
-  /** Ends the backoff before the next attempt. */
-  wake?: () => void
-  /** Set if an operator wants the first row parked. */
-  isParkRequested?: true
+export class OrderedLane extends Lane {
   /** Set if the rows belong to a parked aggregate that an operator has released. */
-  readonly released?: StoredParkedEvent
+  readonly released: StoredParkedEvent | undefined
+
+  constructor(name: string, rows: readonly StoredEvent[], released?: StoredParkedEvent) {
+    super(name)
+    this.rows = [...rows]
+    this.released = released
+  }
 }
 
 export class Lanes {
   readonly #runningMax: number
-  readonly #byName = new Map<string, Lane>()
+  readonly #byName = new Map<string, OrderedLane>()
   /** The lanes that wait for a free slot. */
-  readonly #ready: Lane[] = []
+  readonly #ready: OrderedLane[] = []
   #running = 0
   #released: StoredParkedEvent | undefined
 
@@ -42,8 +37,8 @@ export class Lanes {
     return this.#released
   }
 
-  get isRetrying(): boolean {
-    return [...this.#byName.values()].some(({ attempts }) => attempts > 0)
+  get all(): readonly OrderedLane[] {
+    return [...this.#byName.values()]
   }
 
   /** Whether the running lane must give up the only slot after each row, to preserve the log order. */
@@ -55,45 +50,49 @@ export class Lanes {
   add(row: StoredEvent, laneName: string | undefined): void {
     const name = this.#nameOf(row, laneName)
     const lane = this.#byName.get(name)
-    if (lane === undefined) this.#create({ name, rows: [row], attempts: 0 })
+    if (lane === undefined) this.#create(new OrderedLane(name, [row]))
     else lane.rows.push(row)
   }
 
   addReleased(released: StoredParkedEvent, rows: readonly StoredEvent[]): void {
     this.#released = released
-    this.#create({ name: `!${released.event}`, rows: [...rows], attempts: 0, released })
+    this.#create(new OrderedLane(`!${released.event}`, rows, released))
   }
 
   /** Takes a slot for the next ready lane. Returns undefined if there is no such lane or no free slot. */
-  start(): Lane | undefined {
+  start(): OrderedLane | undefined {
     const lane = this.#running < this.#runningMax ? this.#takeReady() : undefined
-    if (lane !== undefined) this.#running += 1
+    if (lane === undefined) return undefined
+    this.#running += 1
+    lane.send({ type: 'start' })
     return lane
   }
 
-  /** Frees the lane's slot. A paused lane stays out of the queue until it is passed to `requeue`. */
-  end(lane: Lane, isPaused: boolean): void {
+  /** Frees the lane's slot. A lane that backs off stays out of the queue until it is passed to `requeue`. */
+  end(lane: OrderedLane): void {
     this.#running -= 1
+    if (lane.phase === 'backing-off') return
+    lane.send({ type: 'yield' })
     if (lane.rows.length === 0) {
       this.#byName.delete(lane.name)
       if (lane.released !== undefined) this.#released = undefined
-    } else if (!isPaused) this.requeue(lane)
+    } else this.requeue(lane)
   }
 
-  requeue(lane: Lane): void {
+  requeue(lane: OrderedLane): void {
     this.#ready.push(lane)
   }
 
   failing(): readonly FailingEvent[] {
-    return [...this.#byName.values()].flatMap(failingOf)
+    return this.all.flatMap(failingOf)
   }
 
   /** Ends the backoff of the chosen failing lanes, and returns their number. */
   urge(action: FailingAction, isChosen: (failing: FailingEvent) => boolean): number {
-    const chosen = [...this.#byName.values()].filter(lane => failingOf(lane).some(isChosen))
+    const chosen = this.all.filter(lane => failingOf(lane).some(isChosen))
     for (const lane of chosen) {
-      if (action === 'park') lane.isParkRequested = true
-      lane.wake?.()
+      if (action === 'park') lane.send({ type: 'request', action })
+      if (lane.wake()) this.requeue(lane)
     }
     return chosen.length
   }
@@ -104,13 +103,13 @@ export class Lanes {
     return name === undefined || this.#byName.has(unclear) ? unclear : name
   }
 
-  #create(lane: Lane): void {
+  #create(lane: OrderedLane): void {
     this.#byName.set(lane.name, lane)
     this.#ready.push(lane)
   }
 
   /** With only one lane at a time, rows run in log order. */
-  #takeReady(): Lane | undefined {
+  #takeReady(): OrderedLane | undefined {
     const ready = this.#ready
     if (this.#runningMax > 1 || ready.length < 2) return ready.shift()
     const first = ready.reduce((best, lane) => (firstIndexOf(lane) < firstIndexOf(best) ? lane : best))
@@ -119,9 +118,13 @@ export class Lanes {
   }
 }
 
-const firstIndexOf = ({ rows }: Lane): number => rows[0]?.index ?? 0
+const firstIndexOf = ({ rows }: OrderedLane): number => rows[0]?.index ?? 0
 
-function failingOf({ name, rows: [row], attempts, failure }: Lane): readonly FailingEvent[] {
+function failingOf({
+  name,
+  rows: [row],
+  attempts: { count: attempts, failure },
+}: OrderedLane): readonly FailingEvent[] {
   if (row === undefined || attempts === 0 || failure === undefined) return []
   const { type, index } = row
   // The unnamed lane is shared by all events.

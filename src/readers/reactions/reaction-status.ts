@@ -101,6 +101,8 @@ export function createStatusOf({
     const unnamed = keys.flatMap(key => misnamed.get(key) ?? [])
     const lost = here.flatMap(one => (one.loss() === undefined ? [] : [one.partition]))
     const worst = lost.length + unnamed.length > 0 ? 'stopped' : worstOf(statuses)
+    // A cursor starts once its checkpoint is read, and its first position is written.
+    const isOpening = own.state === 'running' && worst === 'running' && !hasBegun
     const lagOf = (partition: PartitionReactions): number =>
       Math.max(0, ...keys.map(key => partition.lag(key)))
     const timersOf = (partition: PartitionReactions): number =>
@@ -108,7 +110,7 @@ export function createStatusOf({
     return {
       ...info,
       ...(formerly === info.name ? {} : { formerly }),
-      state: own.state !== 'running' ? own.state : worst === 'running' && !hasBegun ? 'loading' : worst,
+      state: own.state !== 'running' ? own.state : isOpening ? 'loading' : worst,
       partitions: here.length,
       lag: here.reduce((sum, partition) => sum + lagOf(partition), 0),
       lagSeconds: Math.max(0, ...here.map(partition => lagSecondsOf(partition, keys))),
@@ -116,7 +118,7 @@ export function createStatusOf({
       parked: info.kind === 'handler' ? statuses.reduce((sum, { parked }) => sum + parked, 0) : 0,
       passedOver: info.kind === 'process' ? (passedOver.get(info.name) ?? 0) : 0,
       lost,
-      ...sumCallStatus(statuses),
+      ...sumCallStatus(isOpening ? [...statuses, { waits: { checkpoint: 0 } }] : statuses),
       lastError: newestError([own.lastError, ...unnamed, ...statuses.map(({ lastError }) => lastError)]),
     }
   }

@@ -18,6 +18,7 @@ import { backoffMs } from '../../time/waiting.ts'
 import type { AllEvents } from '../consumer/all-events.ts'
 import type { Reasons } from '../dead-letters/reasons.ts'
 import type { CheckpointPositions, HandlerKey } from './checkpoint-keys.ts'
+import type { Blocker } from './lane-state.ts'
 import type { LaneTurn } from './lane-turn.ts'
 import type { Reads } from './missed-events.ts'
 import type { ReactionNames } from './names.ts'
@@ -44,7 +45,11 @@ export interface Reaction {
   /** The cluster level below which the concurrent cursor performs nothing. */
   readonly level?: number
   /** The ordered cursor awaits this before each attempt. It resolves early if the signal aborts. */
-  whenAllowed?(signal: AbortSignal): Promise<void> | undefined
+  whenAllowed?(signal: AbortSignal, isRetry: boolean): Promise<void> | undefined
+  /** Returns the limit that holds its calls back at the moment. */
+  limitReached?(): 'rate-limit' | 'concurrency'
+  /** Returns what blocks the row, if the error is no fault of the row or the code. */
+  blockerOf?(error: unknown): Blocker | undefined
   /** The number of lanes that run concurrently in one partition. */
   readonly lanesMax: number
   /**

@@ -94,6 +94,7 @@ export class ReadWindow {
   }
 
   open(row: StoredEvent): void {
+    invariant(row.index > this.#position, 'the position never passes an unfinished event')
     this.#open.add(row)
     this.#openCharacters += charactersOf(row)
   }

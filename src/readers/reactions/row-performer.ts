@@ -1,27 +1,19 @@
-import { fullMessage } from '../../core/errors.ts'
+// Makes the attempts of the ordered cursor, and moves an event that the failure policy parks to the list of parked events.
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { createErrorMemory, type LastError, toErrorText } from '../../plugin/error-text.ts'
-import { throttledLog } from '../../time/throttled-log.ts'
-import { pause } from '../../time/waiting.ts'
-import { parkedCommand } from '../dead-letters/parked-command.ts'
 import { type ParkedEvents, parkedMax } from '../dead-letters/parked-events.ts'
-import { adviceOf } from '../handler/call-errors.ts'
-import { readerOfKey } from './checkpoint-keys.ts'
-import type { Lane } from './lanes.ts'
-import { canPark, type Reaction, type ReactionEnvironment, retryDelayMs } from './reaction.ts'
+import type { FailurePolicy } from './failure-policy.ts'
+import { Halted } from './lane-turn.ts'
+import type { OrderedLane } from './lanes.ts'
+import { canPark, type Reaction, type ReactionEnvironment } from './reaction.ts'
 import type { Restores } from './restores.ts'
 
+/** `done` also covers a row that was skipped or parked. A `halted` row was not attempted to its end, and stays in its lane. */
+export type RowResult =
+  | { readonly type: 'done' | 'halted' | 'stop' }
+  | { readonly type: 'retry'; readonly delayMs: number }
+
 export interface RowPerformer {
-  /**
-   * Returns true if the row is done, skipped or parked. Otherwise its lane retries after a backoff, unless the reaction
-   * has stopped.
-   */
-  perform(lane: Lane, row: StoredEvent): Promise<boolean>
-  /** Whether a failure has stopped the reaction on this partition. */
-  isStopped(): boolean
-  lastError(): LastError | null
-  /** Records and logs a failure that is not the reaction's own, such as a failed read. */
-  reportError(error: unknown): void
+  perform(lane: OrderedLane, row: StoredEvent): Promise<RowResult>
   /** Resolves when the parking operations that are in progress have ended. */
   whenParked(): Promise<unknown>
   /** Resolves when no row is being performed. */
@@ -39,34 +31,24 @@ export interface RowPerformerInit {
   readonly isLate: (row: StoredEvent) => boolean
   /** Called for a row that leaves its lane, because an earlier event of its aggregate was parked. */
   readonly onHeldBack: (row: StoredEvent) => void
-  /** Called when a paused lane may try again. */
-  readonly onBackoffEnd: (lane: Lane) => void
+  readonly policy: FailurePolicy
 }
 
 export function createRowPerformer(init: RowPerformerInit): RowPerformer {
-  const { reaction, partition, restores, environment, parked, signal, isLate } = init
-  const { clock, log } = environment
-  const lastError = createErrorMemory(clock)
+  const { reaction, partition, restores, environment, parked, signal, isLate, policy } = init
   /** The parking operations in progress. A process manager first lists the event for operators. */
   const parking = new Set<Promise<void>>()
   const drained: (() => void)[] = []
   let inFlight = 0
-  let isStopped = false
 
-  function reportError(error: unknown): void {
-    lastError.remember(toErrorText(error))
-    const text = `${reaction.key}: ${String(error)}; retrying`
-    throttledLog(log, clock, text).error({ reaction: reaction.key, partition }, text)
-  }
-
-  async function perform(lane: Lane, row: StoredEvent): Promise<boolean> {
+  async function perform(lane: OrderedLane, row: StoredEvent): Promise<RowResult> {
     inFlight += 1
     const context = {
       partition,
       signal,
-      attempt: lane.attempts + 1,
+      attempt: lane.attempts.count + 1,
       restore: restores.before(row.index),
-      isParkRequested: lane.isParkRequested === true,
+      isParkRequested: lane.attempts.request === 'park',
       isLate: isLate(row),
     }
     try {
@@ -77,63 +59,33 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
         if (event === eventIdOf(row)) await reaction.onReleased?.(row, attempts, context)
         await parked?.done(lane.released, row)
       }
-      return !signal.aborted
+      return { type: signal.aborted ? 'halted' : 'done' }
     } catch (error) {
-      return !signal.aborted && (await fail(lane, row, error))
+      return signal.aborted || error instanceof Halted ? { type: 'halted' } : await fail(lane, row, error)
     } finally {
       inFlight -= 1
       if (inFlight === 0) for (const notifyDrained of drained.splice(0)) notifyDrained()
     }
   }
 
-  async function fail(lane: Lane, row: StoredEvent, error: unknown): Promise<boolean> {
-    lane.failure = lastError.remember(toErrorText(error))
-    lane.attempts += 1
-    const { attempts } = lane
-    // A released event that fails again is parked at once, because an operator is already dealing with it.
-    const isParkRequested = lane.isParkRequested === true
-    const advice = adviceOf(error)
-    const counted = advice?.never === undefined ? attempts : Number.POSITIVE_INFINITY
-    const next =
-      lane.released === undefined
-        ? (reaction.afterFailure?.(counted, row, isParkRequested) ?? 'again')
-        : 'park'
-    const what = `${reaction.key}: event ${eventIdOf(row)}: ${fullMessage(error)}`
-    const fields = { reaction: reaction.key, partition, index: row.index, attempt: attempts }
-    if (next === 'skip') {
-      log.error(fields, `${what}; skipped because of onError`)
-      return true
-    }
-    if (next === 'stop') {
-      isStopped = true
-      log.error(fields, `${what}; stopped on this partition because of onError`)
-      return false
-    }
-    if (next === 'park' && (await park(lane, row, fullMessage(error)))) {
-      const { kind, name } = readerOfKey(reaction.key)
-      log.error(fields, `${what}; parked: ${parkedCommand(kind, name)}`)
-      return true
-    }
-    const delayMs = Math.max(retryDelayMs(1), advice?.afterMs ?? retryDelayMs(attempts))
-    const key = `${reaction.key}: ${fullMessage(error)}`
-    throttledLog(log, clock, key).warn(fields, `${what}; retrying in ${delayMs} ms`)
-    const resume = (): void => {
-      if (lane.wake !== resume) return
-      delete lane.wake
-      init.onBackoffEnd(lane)
-    }
-    lane.wake = resume
-    void pause(clock, delayMs, signal).then(resume)
-    return false
+  async function fail(lane: OrderedLane, row: StoredEvent, error: unknown): Promise<RowResult> {
+    const judgement = policy.judge(lane, row, { error, isReleased: lane.released !== undefined })
+    const isUnparked = judgement.action === 'park' && !(await park(lane, row, judgement.message))
+    const action = isUnparked ? 'retry' : judgement.action
+    judgement.report(action)
+    if (action === 'retry') return { type: 'retry', delayMs: judgement.delayMs }
+    return { type: action === 'stop' ? 'stop' : 'done' }
   }
 
   /** Parks the row and holds back the later events of its aggregate. Returns false if parking is not possible now. */
-  async function park(lane: Lane, row: StoredEvent, message: string): Promise<boolean> {
+  async function park(lane: OrderedLane, row: StoredEvent, message: string): Promise<boolean> {
     if (parked === undefined || !canPark(environment)) return false
     const isAgain = lane.released?.event === eventIdOf(row)
-    const attempts = isAgain ? lane.released.attempts + 1 : lane.attempts
+    const attempts = isAgain ? lane.released.attempts + 1 : lane.attempts.count
     if (lane.released === undefined && parked.count >= parkedMax) {
-      reportError(new Error(`${parkedMax} events of partition ${partition} are parked, which is the limit`))
+      policy.reportError(
+        new Error(`${parkedMax} events of partition ${partition} are parked, which is the limit`),
+      )
       return false
     }
     const { promise: over, resolve: end } = Promise.withResolvers<void>()
@@ -142,7 +94,7 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
       await reaction.onPark?.(row, { message, attempts }, { signal, restore: restores.before(row.index) })
       await parked.park(row, { message, attempts })
     } catch (error) {
-      if (!signal.aborted) reportError(error)
+      if (!signal.aborted) policy.reportError(error)
       return false
     } finally {
       parking.delete(over)
@@ -158,9 +110,6 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
 
   return {
     perform,
-    reportError,
-    isStopped: () => isStopped,
-    lastError: () => lastError.last,
     whenParked: () => Promise.all(parking),
     whenIdle: () => (inFlight === 0 ? Promise.resolve() : new Promise(resolve => drained.push(resolve))),
   }

@@ -91,7 +91,7 @@ function lead(facts: Facts, position = 0, more: Partial<Reaction> = {}) {
         () => handler,
         async ({ event }) => void (await handler.handle(event, {} as never)),
         { renamed: new Map() },
-        { gateOf: () => undefined },
+        { gateOf: () => ({}) },
       ),
       more,
     ),

@@ -160,3 +160,53 @@ t.test('a fan-out does not fill the cache of aggregates, and evicts none from it
     t.same(applied, ['o2'], 'only the aggregate that was not cached before is replayed')
   }),
 )
+
+/** Two endless fan-outs, `mistake` and `wanted`, with one page per second. */
+function endless(world) {
+  const pages = { mistake: 0, wanted: 0 }
+  const activity = refunds({
+    giveUpAfter: '20h',
+    async handle({ aggregate: { id } }, { cursor = '0' }) {
+      await world.advance(1000)
+      pages[id] += 1
+      return { commands: [], cursor: `${Number(cursor) + 1}` }
+    },
+    onGiveUp: ({ aggregate }, { code, cursor }) => record(aggregate.id, `${code} at ${cursor}`, 'Stopped'),
+  })
+  return { pages, start: () => startShop(world, activity) }
+}
+
+for (const [when, afterMs, isRestarted] of [
+  ['in its first seconds', 2500, false],
+  ['after it was deferred', 15_000, false],
+  ['while it is paused on a new leader', 15_000, true],
+])
+  t.test(`an operator stops one fan-out ${when}`, t =>
+    onVirtualTime(t, async world => {
+      const { pages, start } = endless(world)
+      let node = await start()
+      for (const id of Object.keys(pages)) await node.execute('order', id, { type: 'Cancel', data: {} })
+      await world.advance(afterMs)
+      if (isRestarted) {
+        await node.handlers.pause('charge')
+        await world.advance(2000)
+        world.kill('a')
+        node = await start()
+        await world.advance(1000)
+      }
+      t.equal((await node.handlers.parked('charge')).length, 2)
+      t.equal(
+        (await node.handlers.dropParked('charge', { all: true })).handled,
+        0,
+        'dropping all failed events stops no fan-out',
+      )
+      const before = { ...pages }
+      t.same(await node.handlers.dropParked('charge', { of: 'mistake' }), { handled: 1 })
+      const seen = await untilSeen(world, node, 'mistake', 2)
+      t.same(seen, ['Cancel', `Stopped dropped at ${pages.mistake}`])
+      if (isRestarted) await node.handlers.resume('charge')
+      await world.advance(5000)
+      t.ok(pages.mistake <= before.mistake + 1, 'only the page in progress is finished')
+      t.ok(pages.wanted >= before.wanted + 4, 'the other fan-out continues')
+    }),
+  )
