@@ -34,6 +34,20 @@ export const callStatusFields = {
   failedAttempts: count()
     .exactOptional()
     .describe('The highest number of failed attempts at an event that is being retried.'),
+  unhandledRejections: z
+    .object({
+      count: count(),
+      event: z
+        .string()
+        .nullable()
+        .describe('The event whose call created the last such promise, if that is known.'),
+      message: z.string(),
+      time: time(),
+    })
+    .exactOptional()
+    .describe(
+      "Set if a promise of the handler's file was rejected in the last 15 minutes, and nobody awaited it.",
+    ),
   fanOuts: z
     .array(
       z.object({

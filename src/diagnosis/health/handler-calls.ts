@@ -50,3 +50,22 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
     todo: `fix what it calls, and it continues automatically; ${list} shows the events that keep failing`,
   }
 }
+
+export function findUnhandledRejections({
+  name,
+  isActivity,
+  unhandledRejections,
+}: ReactionStatus): Finding[] {
+  if (unhandledRejections === undefined) return []
+  const { count, event, message } = unhandledRejections
+  const origin =
+    event === null ? '' : `, ${count === 1 ? '' : 'most recently '}in the call for event ${event}`
+  return [
+    {
+      id: `handler ${name} unhandled`,
+      what: `${isActivity === true ? 'activity' : 'handler'} ${name} had ${counted(count, 'unhandled rejection')}${origin}`,
+      because: message,
+      todo: 'await that promise, or catch its error. The rejection did not fail the call, and its work is not retried',
+    },
+  ]
+}

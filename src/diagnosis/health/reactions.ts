@@ -12,7 +12,7 @@ import { counted } from '../../core/counted.ts'
 import { formatIds } from '../../core/format.ts'
 import { abbreviationText } from '../../readers/process/time-zone.ts'
 import type { StatusSources } from '../status-sources.ts'
-import { findCallProblem } from './handler-calls.ts'
+import { findCallProblem, findUnhandledRejections } from './handler-calls.ts'
 
 /** The lag includes the entry of the failing event. */
 function describeFailingHandler(lag: number): string {
@@ -74,7 +74,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
       tone: 'note',
     })),
   )
-  others.push(...parked, ...renamed)
+  others.push(...parked, ...reactions.flatMap(findUnhandledRejections), ...renamed)
   if (lost.length === 0) return others
   const stopped = lost.map(({ kind, name }) => `${kind} ${name}`).join(', ')
   const partitions = formatIds([...new Set(lost.flatMap(reaction => reaction.lost))])

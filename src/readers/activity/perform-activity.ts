@@ -15,7 +15,7 @@ import type { CallHandler, HandlerCall } from '../handler/run-handler.ts'
 import { sendTimeoutMs } from '../process/process-sends.ts'
 import { metadataOf } from '../process/process-waiting.ts'
 import type { PageProgress } from '../reactions/lane-state.ts'
-import { type LaneTurn, Postponed } from '../reactions/lane-turn.ts'
+import { type LaneTurn, Postponed, readmit } from '../reactions/lane-turn.ts'
 import { type PerformContext, type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
 import { idempotencyKeyOf } from '../reactions/restores.ts'
 import { type CallResult, invalidResult } from './activity-result.ts'
@@ -182,7 +182,7 @@ class ActivityRun {
    * call ends.
    */
   async #callAndRecord(release: () => void): Promise<FoundStep | undefined> {
-    const { environment, runtime, call } = this.#init
+    const { environment, runtime, call, gate } = this.#init
     const { clock, traceHandler } = environment
     const event = this.#event
     const beganMs = clock.wallTime()
@@ -195,7 +195,9 @@ class ActivityRun {
       this.#turn.throwIfHalted()
       const calling = (span: string | undefined): ReturnType<CallHandler> => {
         traceparent = span
-        return call({ ...this.#callOf(), traceparent, notAfterMs: this.#deadlineMs }, runtime.closed)
+        return call({ ...this.#callOf(), traceparent, notAfterMs: this.#deadlineMs }, runtime.closed, () =>
+          readmit(gate, this.#context.halt, this.#turn),
+        )
       }
       result = await (traceHandler?.(this.#settings.name, event, calling) ?? calling(undefined))
     } catch (error) {

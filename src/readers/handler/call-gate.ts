@@ -9,6 +9,8 @@ export type Release = () => void
 export interface GateRequest {
   readonly isRetry: boolean
   readonly isExpired?: (() => boolean) | undefined
+  /** True for a call that is repeated after a crash. It still has its slot, so it waits only for the rate limit. */
+  readonly hasSlot?: boolean
 }
 
 export interface CallGate {
@@ -40,7 +42,9 @@ export function createCallGate(init: {
   const { clock } = init
   const retries = new Set<Waiter>()
   const firstAttempts = new Set<Waiter>()
-  const queueOf = ({ isRetry }: GateRequest): Set<Waiter> => (isRetry ? retries : firstAttempts)
+  const repeats = new Set<Waiter>()
+  const queueOf = ({ isRetry, hasSlot }: GateRequest): Set<Waiter> =>
+    hasSlot === true ? repeats : isRetry ? retries : firstAttempts
   /** A signal gets one listener for all its waiters, because removing a listener takes linear time. */
   const watched = new WeakSet<AbortSignal>()
   const alarm = new Alarm(clock, admit)
@@ -66,7 +70,9 @@ export function createCallGate(init: {
   }
 
   function nextWaiter(): Waiter | undefined {
-    const [retry] = retries
+    const [repeat] = repeats
+    if (repeat !== undefined && running >= init.concurrency()) return repeat
+    const [retry] = repeat === undefined ? retries : repeats
     const [first] = firstAttempts
     return isRetryDue ? (retry ?? first) : (first ?? retry)
   }
@@ -74,24 +80,25 @@ export function createCallGate(init: {
   function admit(): void {
     for (let waiter = nextWaiter(); waiter !== undefined; waiter = nextWaiter()) {
       const isExpired = waiter.isExpired?.() === true
+      const needsSlot = waiter.hasSlot !== true
       if (!isExpired) {
-        if (running >= init.concurrency()) return
+        if (needsSlot && running >= init.concurrency()) return
         const waitMs = takeToken()
         if (waitMs > 0) {
           alarm.within(Math.min(waitMs, recheckMs))
           return
         }
-        running += 1
+        if (needsSlot) running += 1
         isRetryDue = !waiter.isRetry
       }
       queueOf(waiter).delete(waiter)
-      waiter.resolve(isExpired ? undefined : release)
+      waiter.resolve(isExpired || !needsSlot ? undefined : release)
     }
     alarm.cancel()
   }
 
   function dismissAborted(): void {
-    for (const waiter of [...retries, ...firstAttempts]) {
+    for (const waiter of [...repeats, ...retries, ...firstAttempts]) {
       if (!waiter.signal.aborted) continue
       queueOf(waiter).delete(waiter)
       waiter.resolve(undefined)

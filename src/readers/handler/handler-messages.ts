@@ -22,6 +22,8 @@ export type FromHandler =
   | { readonly type: 'load-failed'; readonly error: ErrorText }
   /** The handler sent a command to an aggregate of this type. */
   | { readonly type: 'sent'; readonly aggregateType: string }
+  /** A promise that nobody awaits was rejected. `event` is null unless a call has created the promise. */
+  | { readonly type: 'unhandled'; readonly error: ErrorText; readonly event: string | null }
   | { readonly type: 'read'; readonly id: number; readonly request: ReadRequest }
   | { readonly type: 'done'; readonly id: number; readonly result?: CallResult | undefined }
   | {

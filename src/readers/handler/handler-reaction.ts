@@ -7,7 +7,7 @@ import type { StoredEvent } from '../../core/record.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { activityReaction } from '../activity/activity-reaction.ts'
 import { formatCheckpointKey } from '../reactions/checkpoint-keys.ts'
-import type { LaneTurn } from '../reactions/lane-turn.ts'
+import { type LaneTurn, readmit } from '../reactions/lane-turn.ts'
 import {
   mayReactTo,
   mayWantKind,
@@ -35,11 +35,15 @@ export function handlerReaction(
   const { renamed, traceHandler: trace } = environment
   const { name, formerly, version, startFrom, filter, backfill, concurrency, activity } = settings()
 
-  async function callFor(row: StoredEvent, { signal, attempt, restore }: PerformContext): Promise<void> {
+  async function callFor(
+    row: StoredEvent,
+    { signal, halt, attempt, restore, turn }: PerformContext,
+  ): Promise<void> {
     const event = toEventEnvelope(row)
     const handling = { event, attempt, idempotencyKey: idempotencyKeyOf(formerly, event.id, restore) }
-    if (trace === undefined) await call(handling, signal)
-    else await trace(name, event, traceparent => call({ ...handling, traceparent }, signal))
+    const admitAgain = (): Promise<void> => readmit(gate, halt, turn)
+    if (trace === undefined) await call(handling, signal, admitAgain)
+    else await trace(name, event, traceparent => call({ ...handling, traceparent }, signal, admitAgain))
   }
 
   async function callInTurn(row: StoredEvent, context: PerformContext, turn: LaneTurn): Promise<void> {

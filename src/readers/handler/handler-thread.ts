@@ -8,7 +8,9 @@ import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import { createPluginThread, type PluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
 import { type StartThread, startThread } from '../../plugin/start-thread.ts'
 import { startTurns } from '../../plugin/start-turns.ts'
+import { throttledLog } from '../../time/throttled-log.ts'
 import type { CallResult } from '../activity/activity-result.ts'
+import type { UnhandledRejections } from '../reactions/call-status.ts'
 import { withAdvice } from './call-errors.ts'
 import type { HandlerSettings } from './define-handler.ts'
 import type { FromHandler, ToHandler } from './handler-messages.ts'
@@ -22,6 +24,8 @@ const graceMs = 2000
  * may be skipped.
  */
 const leftBehindMax = 5
+/** The status reports unhandled rejections until there has been none for this long. */
+const unhandledShownMs = 900_000
 
 export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | 'reload'> {
   readonly file: string
@@ -31,6 +35,8 @@ export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | '
   codeHash(): string | null
   state(): PluginThread<ToHandler>['state']
   lastError(): LastError | null
+  /** Returns undefined if there were none recently. */
+  unhandledRejections(): UnhandledRejections | undefined
   /** Rejects with the handler's error, with TIMEOUT, or if the thread exits. */
   readonly call: CallHandler
   close(): Promise<void>
@@ -38,8 +44,14 @@ export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | '
 
 interface Call {
   readonly message: Extract<ToHandler, { type: 'handle' }>
-  /** True once the call is posted to the thread, which starts its timeout. */
-  isDispatched: boolean
+  /**
+   * - `admitted`: it may be posted to the thread.
+   * - `dispatched`: it is posted, which starts its timeout.
+   * - `delayed`: it has lost its thread, or had to wait for one. The rate limit and a pause apply to it again.
+   * - `readmitting`: it waits for those.
+   */
+  state: 'admitted' | 'dispatched' | 'delayed' | 'readmitting'
+  readonly readmit: (() => Promise<void>) | undefined
   stopTimer: Cancel
   readonly finish: (error?: Error, result?: CallResult) => void
 }
@@ -66,6 +78,7 @@ export function createHandlerThread(init: {
   const lastError = createErrorMemory(clock)
   let settings: HandlerSettings | undefined
   let codeHash: string | undefined
+  let unhandled: UnhandledRejections | undefined
   let lastId = 0
   /** Counts the threads that have ended. Each numbers its reads from 1, so it must not get the answers for another. */
   let generation = 0
@@ -94,7 +107,7 @@ export function createHandlerThread(init: {
       for (const id of interrupted.keys()) forgetInterrupted(id)
       for (const call of calls.values()) {
         call.stopTimer()
-        call.isDispatched = false
+        if (call.state !== 'readmitting') call.state = 'delayed'
       }
     },
   })
@@ -120,6 +133,9 @@ export function createHandlerThread(init: {
         return
       case 'sent':
         init.onSent(name(), message.aggregateType)
+        return
+      case 'unhandled':
+        reportUnhandled(message)
         return
       case 'read':
         void answerRead(message)
@@ -165,13 +181,43 @@ export function createHandlerThread(init: {
   function dispatchNext(): void {
     if (thread.phase !== 'open') return
     const [suspect] = suspects
-    for (const call of suspect === undefined ? calls.values() : [suspect])
-      if (!call.isDispatched) dispatch(call)
+    for (const call of suspect === undefined ? calls.values() : [suspect]) {
+      if (call.state === 'delayed' && call.readmit !== undefined) awaitAdmission(call, call.readmit)
+      else if (call.state === 'admitted' || call.state === 'delayed') dispatch(call)
+    }
   }
+
+  function awaitAdmission(call: Call, admit: () => Promise<void>): void {
+    call.state = 'readmitting'
+    admit().then(() => {
+      call.state = mayDispatch(call) ? 'admitted' : 'delayed'
+      dispatchNext()
+    }, call.finish)
+  }
+
+  function mayDispatch(call: Call): boolean {
+    const [suspect = call] = suspects
+    return thread.phase === 'open' && suspect === call
+  }
+
+  function reportUnhandled({ error, event }: Extract<FromHandler, { type: 'unhandled' }>): void {
+    const count = (recentlyUnhandled()?.count ?? 0) + 1
+    unhandled = { count, event, message: error.message, time: new Date(clock.wallTime()).toISOString() }
+    const origin = event === null ? '' : ` in the call for event ${event}`
+    throttledLog(log, clock, `${file} unhandled ${error.message}`).error(
+      { handler: name(), file, event, stack: error.stack },
+      `handler ${name()}: a promise that nobody awaits was rejected${origin}: ${error.message}; await it, or catch its error`,
+    )
+  }
+
+  const recentlyUnhandled = (): UnhandledRejections | undefined =>
+    unhandled !== undefined && clock.wallTime() - Date.parse(unhandled.time) < unhandledShownMs
+      ? unhandled
+      : undefined
 
   function dispatch(call: Call): void {
     const timeoutMs = settings?.timeoutMs ?? 0
-    call.isDispatched = true
+    call.state = 'dispatched'
     thread.post(call.message)
     call.stopTimer = clock.after(timeoutMs + graceMs, () => {
       const message = `a call did not return within ${timeoutMs} ms, and blocks its thread`
@@ -196,7 +242,7 @@ export function createHandlerThread(init: {
   /** Handles a thread that has crashed or is blocked. */
   function lose(error: ErrorText): void {
     if (thread.isolate(error)) return
-    const dispatched = [...calls.values()].filter(({ isDispatched }) => isDispatched)
+    const dispatched = [...calls.values()].filter(({ state }) => state === 'dispatched')
     const isUnclear = blame(dispatched.length + interrupted.size).next === 'singly'
     if (isUnclear) for (const call of dispatched) suspects.add(call)
     lastError.remember(error)
@@ -210,17 +256,19 @@ export function createHandlerThread(init: {
     codeHash: () => codeHash ?? (lastError.last === null ? null : plugin.contentHash),
     state: () => thread.state,
     lastError: () => lastError.last,
-    call(handling, signal) {
+    unhandledRejections: recentlyUnhandled,
+    call(handling, signal, readmit) {
       lastId += 1
       const id = lastId
       return new Promise((resolve, reject) => {
         const onAbort = (): void => {
-          if (call.isDispatched) interrupt(id)
+          if (call.state === 'dispatched') interrupt(id)
           call.finish(new GlynError('UNAVAILABLE', `handler ${name()} was interrupted`))
         }
         const call: Call = {
           message: { type: 'handle', id, ...handling },
-          isDispatched: false,
+          state: 'admitted',
+          readmit,
           stopTimer: () => {},
           finish(error, result) {
             calls.delete(id)
@@ -233,6 +281,7 @@ export function createHandlerThread(init: {
           },
         }
         calls.set(id, call)
+        if (!mayDispatch(call)) call.state = 'delayed'
         signal.addEventListener('abort', onAbort)
         dispatchNext()
       })

@@ -12,6 +12,7 @@ import { type NormalHandler, normalizeHandler } from './define-handler.ts'
 import type { FromHandler, ToHandler } from './handler-messages.ts'
 import type { ReadRequest } from './read-context.ts'
 import { runHandler } from './run-handler.ts'
+import { watchRejections } from './unhandled-rejections.ts'
 
 const clock: Clock = {
   now: () => performance.now(),
@@ -35,20 +36,32 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
   const reads = new Map<number, PromiseWithResolvers<unknown>>()
   let lastReadId = 0
 
-  thread.load('handler', toHandler).then(
-    handler => {
-      thread.onMessage(message => {
-        if (message.type === 'abort') running.get(message.id)?.abort()
-        else if (message.type === 'handle') void handle(handler, message)
-        else if (message.type === 'close') thread.close()
-        else endRead(message)
-      })
-      const { handle: _, callbacks: __, ...settings } = handler
-      thread.post({ type: 'loaded', facts: settings, codeHash: thread.codeHash() })
-      releaseMemory()
-    },
-    (error: unknown) => thread.post({ type: 'load-failed', error: toErrorText(error) }),
+  const rejections = watchRejections((reason, event) =>
+    thread.post({ type: 'unhandled', error: toErrorText(reason), event }),
   )
+
+  rejections
+    .within(null, () => thread.load('handler', toHandler))
+    .then(
+      handler => {
+        thread.onMessage(message => {
+          if (message.type === 'abort') running.get(message.id)?.abort()
+          else if (message.type === 'handle')
+            void rejections.within(message.event.id, () => handle(handler, message))
+          else if (message.type === 'close') close()
+          else endRead(message)
+        })
+        const { handle: _, callbacks: __, ...settings } = handler
+        thread.post({ type: 'loaded', facts: settings, codeHash: thread.codeHash() })
+        releaseMemory()
+      },
+      (error: unknown) => thread.post({ type: 'load-failed', error: toErrorText(error) }),
+    )
+
+  function close(): void {
+    rejections.close()
+    thread.close()
+  }
 
   /** The node answers every read, at the latest when its timeout ends. */
   function read(request: ReadRequest): Promise<unknown> {

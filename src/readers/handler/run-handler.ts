@@ -27,8 +27,15 @@ export interface HandlerCall {
     | { readonly type: 'rejected'; readonly rejection: ProcessRejection }
 }
 
-/** Runs one call, on this thread or on the handler's own. See {@link runHandler}. */
-export type CallHandler = (call: HandlerCall, signal: AbortSignal) => Promise<CallResult | undefined>
+/**
+ * Runs one call, on this thread or on the handler's own. See {@link runHandler}. If a lost thread interrupts or delays the
+ * call, `readmit` is awaited before it starts again. A rejection of that ends the call.
+ */
+export type CallHandler = (
+  call: HandlerCall,
+  signal: AbortSignal,
+  readmit?: () => Promise<void>,
+) => Promise<CallResult | undefined>
 
 const noRead: Read = () =>
   Promise.reject(

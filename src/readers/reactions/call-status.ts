@@ -13,6 +13,18 @@ export interface FanOutProgress {
   readonly startedAt: string
 }
 
+/** The promises of a handler file that were rejected while nobody awaited them. They fail no call. */
+export interface UnhandledRejections {
+  /** Their number. It starts again after 15 minutes without one. */
+  readonly count: number
+  /** The id of the event whose call created the last such promise, or null if that is not known. */
+  readonly event: string | null
+  /** The reason of the last rejection. */
+  readonly message: string
+  /** The time of the last rejection, in ISO 8601. */
+  readonly time: string
+}
+
 /** These fields cover the partitions that this node leads. Earlier releases omit them. */
 export interface CallStatus {
   /** Set if the handler is paused. The activities of a restored cluster start paused. */

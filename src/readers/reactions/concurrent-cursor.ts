@@ -409,10 +409,11 @@ class ConcurrentCursor implements Cursor {
     row: StoredEvent,
   ): Promise<{ readonly error: unknown; readonly retryByMs: number } | undefined> {
     const { reaction, partition, restores, environment, signal } = this.#init
+    const halt = this.#halt.signal
     let retryByMs = Number.POSITIVE_INFINITY
     const turn = createLaneTurn(lane, {
       clock: this.#clock,
-      halt: this.#halt.signal,
+      halt,
       lastRestore: restores.before(Number.POSITIVE_INFINITY),
       retryBy(wallTimeMs) {
         retryByMs = wallTimeMs
@@ -423,7 +424,15 @@ class ConcurrentCursor implements Cursor {
       if (reached !== undefined) await lane.waitFor('global-order', reached)
       const restore = restores.before(row.index)
       const attempt = turn.attempt()
-      await reaction.perform(row, { partition, signal, attempt, restore, isLate: this.#isLate(row), turn })
+      await reaction.perform(row, {
+        partition,
+        signal,
+        halt,
+        attempt,
+        restore,
+        isLate: this.#isLate(row),
+        turn,
+      })
       return undefined
     } catch (error) {
       return { error, retryByMs }

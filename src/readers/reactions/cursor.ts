@@ -84,13 +84,21 @@ export function createCursor(init: CursorInit): Cursor {
   const isLate = ({ index }: StoredEvent): boolean => init.fill !== undefined && index <= init.fill.through
   const close = (row: StoredEvent): void => window.close(row)
   const policy = createFailurePolicy(init)
-  const performer = createRowPerformer({ ...init, isLate, onHeldBack: close, policy })
+  const performer = createRowPerformer({
+    ...init,
+    isLate,
+    onHeldBack: close,
+    policy,
+    halt: () => halt.signal,
+  })
+  /** Aborted while no call may start. A resume replaces it. */
+  let halt = new AbortController()
   let isPumping = false
   let isParkedOpen = parked === undefined
   let isDraining = false
   /** True once a failure has stopped the reaction on this partition. */
   let isStopped = false
-  signal.addEventListener('abort', cancelBackoffs)
+  signal.addEventListener('abort', endWaits)
 
   const isOver = (): boolean => signal.aborted || isStopped || isDraining
   const mayPerform = (): boolean => !isOver() && init.pausedBy?.() === undefined
@@ -179,7 +187,7 @@ export function createCursor(init: CursorInit): Cursor {
       lane.begin(row)
       const reached = mayReactTo(row) ? environment.whenReached?.(row, signal) : undefined
       if (reached !== undefined) await lane.waitFor('global-order', reached)
-      const allowed = mayPerform() ? reaction.whenAllowed?.(signal, lane.attempts.count > 0) : undefined
+      const allowed = mayPerform() ? reaction.whenAllowed?.(halt.signal, lane.attempts.count > 0) : undefined
       if (allowed !== undefined) await lane.waitFor('limit', allowed)
       if (!mayPerform()) break
       const result = await performer.perform(lane, row)
@@ -211,7 +219,8 @@ export function createCursor(init: CursorInit): Cursor {
     })
   }
 
-  function cancelBackoffs(): void {
+  function endWaits(): void {
+    halt.abort()
     for (const lane of lanes.all) lane.cancelTimer()
   }
 
@@ -224,7 +233,11 @@ export function createCursor(init: CursorInit): Cursor {
     advance,
     receive,
     position: () => window.position,
-    pauseChanged: startLanes,
+    pauseChanged() {
+      if (!mayPerform()) halt.abort()
+      else if (halt.signal.aborted) halt = new AbortController()
+      startLanes()
+    },
     status: () => ({
       position: window.position,
       state: isStopped ? 'stopped' : mostFailures(lanes.all) > 0 ? 'retrying' : 'running',
@@ -256,8 +269,8 @@ export function createCursor(init: CursorInit): Cursor {
     },
     drain() {
       isDraining = true
-      signal.removeEventListener('abort', cancelBackoffs)
-      cancelBackoffs()
+      signal.removeEventListener('abort', endWaits)
+      endWaits()
       return performer.whenIdle()
     },
   }

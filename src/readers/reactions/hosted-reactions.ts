@@ -260,13 +260,15 @@ export function createHostedReactions(init: {
     handle: CallHandler,
   ): CallHandler {
     const meter = meterOf('handler', formerly)
-    return async (call, signal) => {
+    return async (call, signal, readmit) => {
       if (call.task !== undefined) return await meter.time(0, () => handle(call, signal))
       const startedMs = clock.now()
       let end: 'done' | 'failed' = 'failed'
       try {
         // The later pages of an activity belong to the same event.
-        const result = await meter.time(call.cursor === undefined ? 1 : 0, () => handle(call, signal))
+        const result = await meter.time(call.cursor === undefined ? 1 : 0, () =>
+          handle(call, signal, readmit),
+        )
         end = 'done'
         return result
       } finally {
@@ -278,7 +280,7 @@ export function createHostedReactions(init: {
   const threadReaction = (thread: HandlerThread, info: HandlerSettings): Reaction =>
     handlerReaction(
       () => thread.settings() ?? info,
-      timed(info, (call, signal) => thread.call(call, signal)),
+      timed(info, thread.call),
       environment,
       runtime,
     )
@@ -361,7 +363,11 @@ export function createHostedReactions(init: {
           } as const,
           keys: [handlerKey({ formerly, version })],
           meter: meterOf('handler', formerly),
-          own: { state: thread.state(), lastError: thread.lastError() },
+          own: {
+            state: thread.state(),
+            lastError: thread.lastError(),
+            unhandledRejections: thread.unhandledRejections(),
+          },
         }
       })
       const ofInline = inline.map(({ settings, settings: { name, formerly, version } }) => ({

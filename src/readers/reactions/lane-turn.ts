@@ -53,6 +53,16 @@ export function createLaneTurn(
   }
 }
 
+/** Lets a call that a crash has interrupted wait for the rate limit. Throws {@link Halted} if it must not start again. */
+export async function readmit(
+  gate: CallGate,
+  halt: AbortSignal,
+  turn: Pick<LaneTurn, 'isDropped'> | undefined,
+): Promise<void> {
+  await gate.enter(halt, { isRetry: true, hasSlot: true })
+  if (halt.aborted || turn?.isDropped() === true) throw new Halted()
+}
+
 /** The event was not attempted, and continues when the reaction is resumed. */
 export class Halted extends Error {}
 

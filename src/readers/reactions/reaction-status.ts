@@ -4,7 +4,7 @@ import { type LastError, newestError } from '../../plugin/error-text.ts'
 import type { HeadHistory } from '../../time/head-history.ts'
 import type { ReaderCost } from '../../time/work-meter.ts'
 import type { TimerWarnings } from '../process/timer-notices.ts'
-import { type CallStatus, sumCallStatus } from './call-status.ts'
+import { type CallStatus, sumCallStatus, type UnhandledRejections } from './call-status.ts'
 import type { CursorStatus } from './cursor.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
@@ -53,6 +53,8 @@ export interface ReactionStatus extends TimerWarnings, CallStatus, Partial<Reade
    */
   readonly lost: readonly number[]
   readonly lastError: LastError | null
+  /** Set if a promise of the handler's file was rejected in the last 15 minutes, and nobody awaited it. */
+  readonly unhandledRejections?: UnhandledRejections
 }
 
 /** The part of the status that a node knows locally. */
@@ -85,7 +87,9 @@ export function createStatusOf({
     }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file' | 'isActivity'> &
       TimerWarnings & { readonly formerly: string },
     keys: readonly string[],
-    own: Pick<OwnReactionStatus, 'state' | 'lastError'>,
+    own: Pick<OwnReactionStatus, 'state' | 'lastError'> & {
+      readonly unhandledRejections?: UnhandledRejections | undefined
+    },
   ): OwnReactionStatus {
     const here = [...led.values()]
     const statuses = here.flatMap(partition =>
@@ -118,6 +122,7 @@ export function createStatusOf({
       parked: info.kind === 'handler' ? statuses.reduce((sum, { parked }) => sum + parked, 0) : 0,
       passedOver: info.kind === 'process' ? (passedOver.get(info.name) ?? 0) : 0,
       lost,
+      ...(own.unhandledRejections && { unhandledRejections: own.unhandledRejections }),
       ...sumCallStatus(isOpening ? [...statuses, { waits: { checkpoint: 0 } }] : statuses),
       lastError: newestError([own.lastError, ...unnamed, ...statuses.map(({ lastError }) => lastError)]),
     }

@@ -90,6 +90,8 @@ export interface PerformContext {
   readonly partition: number
   /** Aborted when this node stops leading the partition. */
   readonly signal: AbortSignal
+  /** Aborted while no call may start, because of a pause or the end of the cursor. */
+  readonly halt: AbortSignal
   /** The attempt number, starting at 1. */
   readonly attempt: number
   /** True if an operator wants the row parked after its next failure. */

@@ -32,6 +32,8 @@ export interface RowPerformerInit {
   /** Called for a row that leaves its lane, because an earlier event of its aggregate was parked. */
   readonly onHeldBack: (row: StoredEvent) => void
   readonly policy: FailurePolicy
+  /** Returns a signal that is aborted while no call may start. */
+  readonly halt: () => AbortSignal
 }
 
 export function createRowPerformer(init: RowPerformerInit): RowPerformer {
@@ -46,6 +48,7 @@ export function createRowPerformer(init: RowPerformerInit): RowPerformer {
     const context = {
       partition,
       signal,
+      halt: init.halt(),
       attempt: lane.attempts.count + 1,
       restore: restores.before(row.index),
       isParkRequested: lane.attempts.request === 'park',

@@ -1,0 +1,112 @@
+// One bad event costs only itself: a forgotten await ends no thread, and the repeats after a real crash obey the limits.
+import t from 'tap'
+import { eventually } from '../../support/eventually.ts'
+import { createPlace, reactionOf } from '../reactions/on-a-node.ts'
+import { ids, order, pay, payAll, problemsOf, seenBy } from './orders.ts'
+
+t.setTimeout(180_000)
+
+async function startWith(t, body: string, { options = '', head = '' } = {}) {
+  const place = createPlace(t)
+  place.write({
+    'handlers/charge.ts': `import { defineActivity, send } from 'glyn-node'
+      import { note } from './_note.ts'
+      ${head}
+      export default defineActivity({
+        name: 'charge',
+        filter: { eventTypes: ['Pay'] },
+        ${options}
+        async handle({ aggregate: { id } }, { load }) {
+          note('calls', id + ' ' + Date.now())
+          ${body}
+          return send('order', id, { type: 'Record', data: {} })
+        },
+      })`,
+  })
+  const node = await place.start({ aggregates: [order] })
+  await eventually(async () => (await reactionOf(node, 'charge'))?.state === 'running', 'the activity runs')
+  const untilRecorded = (all: readonly string[]) =>
+    eventually(
+      async () => (await Promise.all(all.map(id => seenBy(node, id)))).every(seen => seen.includes('Record')),
+      'all results are recorded',
+      120_000,
+    )
+  return { place, node, untilRecorded, calls: () => place.notes('calls').map(line => line.split(' ')) }
+}
+
+/** Makes a call wait until the order `gate` has an event. */
+const untilOpen = `while ((await load('order', 'gate').catch(() => ({ sequence: 0 }))).sequence === 0);`
+const open = node => node.execute('order', 'gate', { type: 'Open', data: {} })
+
+t.test('an unhandled rejection is reported with its event, and no call is repeated', async t => {
+  const listeners = process.listenerCount('unhandledRejection')
+  const body = `if (id === 'guest') void Promise.resolve().then(() => { throw new Error('no customer') }); else ${untilOpen}`
+  const { place, node, calls, untilRecorded } = await startWith(t, body, {
+    head: `void Promise.reject(new Error('at the import'))`,
+  })
+  const unhandled = async () => (await reactionOf(node, 'charge')).unhandledRejections
+  await eventually(async () => (await unhandled())?.count === 1, 'the rejection of the import is reported')
+  t.hasStrict(await unhandled(), { event: null, message: 'at the import' })
+  await payAll(node, ids(3))
+  await eventually(() => calls().length === 3, 'the good calls are in flight')
+  await pay(node, 'guest')
+  await eventually(async () => (await unhandled())?.count === 2, 'the rejection is reported')
+  await open(node)
+  await untilRecorded([...ids(3), 'guest'])
+  t.equal(calls().length, 4)
+  t.match(
+    await problemsOf(node),
+    /activity charge had 2 unhandled rejections, most recently in the call for event order\/guest\/1: no customer/,
+  )
+  t.ok(
+    place.lines.some(({ message }) =>
+      /rejected in the call for event order\/guest\/1: no customer/.test(message),
+    ),
+  )
+  t.equal(process.listenerCount('unhandledRejection'), listeners, 'the program has no further listener')
+})
+
+/** The order `crash` ends the thread in its first call, once the order `gate` has an event. The other calls hang until then. */
+const crashOnce = (place: string): string => `
+  if (!existsSync(${place})) {
+    if (id !== 'crash') await new Promise(() => {})
+    ${untilOpen}
+    writeFileSync(${place}, '')
+    process.exit(1)
+  }`
+const head = `import { existsSync, writeFileSync } from 'node:fs'`
+const marker = `new URL('../crashed', import.meta.url)`
+
+t.test('the repeats after a crash wait for the rate limit', async t => {
+  const { node, calls, untilRecorded } = await startWith(t, crashOnce(marker), {
+    head,
+    options: `rateLimit: '2/s',`,
+  })
+  const all = [...ids(4), 'crash']
+  await payAll(node, all)
+  await eventually(() => calls().length === 5, 'all calls are in flight')
+  await open(node)
+  await untilRecorded(all)
+  const times = calls()
+    .slice(5)
+    .map(([, time]) => Number(time))
+  t.equal(times.length, 5)
+  t.ok(times[4] - times[0] >= 1000, `five repeats at two a second took ${times[4] - times[0]} ms`)
+})
+
+t.test('a pause holds back the repeats after a crash', async t => {
+  const { node, calls, untilRecorded } = await startWith(t, crashOnce(marker), { head })
+  const all = [...ids(4), 'crash']
+  await payAll(node, all)
+  await eventually(() => calls().length === 5, 'all calls are in flight')
+  await node.handlers.pause('charge')
+  await open(node)
+  await eventually(
+    async () => (await reactionOf(node, 'charge')).waits?.paused === 5,
+    'the interrupted calls wait',
+  )
+  t.equal(calls().length, 5)
+  await node.handlers.resume('charge')
+  await untilRecorded(all)
+  t.equal(calls().length, 10)
+})
