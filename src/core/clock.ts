@@ -23,6 +23,8 @@ export interface Clock {
 export interface TimeSkips {
   /** The sum of all skips so far. */
   totalMs(): number
+  /** True if skipped time also counts for the backoff of ordered reactions. Otherwise a skip thins out their retries. */
+  readonly hasExactRetries?: boolean
   register(sleeper: Sleeper): Cancel
 }
 

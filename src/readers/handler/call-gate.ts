@@ -2,6 +2,7 @@
 // attempts take turns, so that neither can starve the other. Each kind is admitted in order of arrival.
 import type { Clock } from '../../core/clock.ts'
 import { Alarm } from '../../time/alarm.ts'
+import { skippingClock } from '../../time/skipping-clock.ts'
 
 /** Frees the slot of a call. Call it exactly once. */
 export type Release = () => void
@@ -39,7 +40,7 @@ export function createCallGate(init: {
   readonly concurrency: () => number
   readonly perSecond: () => number
 }): CallGate {
-  const { clock } = init
+  const clock = skippingClock(init.clock)
   const retries = new Set<Waiter>()
   const firstAttempts = new Set<Waiter>()
   const repeats = new Set<Waiter>()
@@ -48,6 +49,7 @@ export function createCallGate(init: {
   /** A signal gets one listener for all its waiters, because removing a listener takes linear time. */
   const watched = new WeakSet<AbortSignal>()
   const alarm = new Alarm(clock, admit)
+  const recheck = new Alarm(init.clock, admit)
   const bucket = { tokens: 1, atMs: clock.now() }
   let running = 0
   let isRetryDue = true
@@ -85,7 +87,8 @@ export function createCallGate(init: {
         if (needsSlot && running >= init.concurrency()) return
         const waitMs = takeToken()
         if (waitMs > 0) {
-          alarm.within(Math.min(waitMs, recheckMs))
+          alarm.within(waitMs)
+          if (waitMs > recheckMs) recheck.within(recheckMs)
           return
         }
         if (needsSlot) running += 1
@@ -95,6 +98,7 @@ export function createCallGate(init: {
       waiter.resolve(isExpired || !needsSlot ? undefined : release)
     }
     alarm.cancel()
+    recheck.cancel()
   }
 
   function dismissAborted(): void {

@@ -2,6 +2,7 @@
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
+import { skippingClock } from '../../time/skipping-clock.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import { type CallResult, toResult } from '../activity/activity-result.ts'
 import type { GiveUpReason } from '../activity/define-activity.ts'
@@ -76,7 +77,7 @@ export async function runHandler(
   }
   try {
     const returned: unknown = await withHardDeadline(
-      clock,
+      skippingClock(clock),
       timeoutMs,
       ending =>
         becauseOf({ event, traceparent, onSent }, () =>

@@ -9,6 +9,7 @@ import { eventIdOf, isBefore, nextPartPosition, parseEventId, type StoredEvent }
 import { forgottenEventType } from '../../core/system-types.ts'
 import { requireProgress } from '../../store/event-page.ts'
 import { Alarm } from '../../time/alarm.ts'
+import { skippingClock } from '../../time/skipping-clock.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { parkedCommand } from '../dead-letters/parked-command.ts'
 import {
@@ -89,9 +90,11 @@ class ConcurrentCursor implements Cursor {
     this.#check = new Alarm(clock, () => this.#deferSlowLanes())
     this.#retry = new Alarm(clock, () => this.advance())
     const unregister = clock.skips?.register({
-      isBusy: () => this.#runs.size > 0 || this.#backoffsMs().some(ms => ms <= 0),
-      dueInMs: () => Math.min(...this.#backoffsMs().filter(ms => ms > 0)),
-      wake: () => this.#wakeDue(),
+      isBusy: () => this.#deferring > 0,
+      dueInMs: () => this.#slowInMs(),
+      wake: () => {
+        if (this.#open.size > 0 && !this.#isOver) this.#deferSlowLanes()
+      },
     })
     signal.addEventListener('abort', () => {
       unregister?.()
@@ -518,26 +521,17 @@ class ConcurrentCursor implements Cursor {
   }
 
   #backOff(lane: AggregateLane, delayMs: number): void {
-    lane.backOff(this.#clock, delayMs, () => this.#start(lane))
+    lane.backOff(skippingClock(this.#clock), delayMs, () => this.#start(lane))
     if (this.#isOver) lane.cancelTimer()
   }
 
-  #backoffsMs(): readonly number[] {
+  /** The time until the next lane in the read window counts as slow. A test clock must not skip that moment. */
+  #slowInMs(): number {
     const nowMs = runningTime(this.#clock)
-    return this.#isOver
-      ? []
-      : this.#lanes().flatMap(({ state: { phase } }) =>
-          phase.type === 'backing-off' ? phase.untilMs - nowMs : [],
-        )
-  }
-
-  /** A test clock skips time without firing timers. */
-  #wakeDue(): void {
-    const nowMs = runningTime(this.#clock)
-    for (const lane of this.#lanes()) {
-      const { phase } = lane.state
-      if (phase.type === 'backing-off') this.#backOff(lane, phase.untilMs - nowMs)
-    }
+    const waits = [...this.#open.values()].flatMap(({ attempts: { startedMs } }) =>
+      startedMs === undefined ? [] : Object.values(slowMs).map(limitMs => startedMs + limitMs - nowMs),
+    )
+    return Math.min(...waits.filter(ms => ms > 0))
   }
 
   #deferSlowLanes(): void {

@@ -5,6 +5,7 @@
 import type { StoredEvent } from '../../core/record.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import { requireProgress } from '../../store/event-page.ts'
+import { skippingClock } from '../../time/skipping-clock.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import {
   isSameAggregateKey,
@@ -80,6 +81,7 @@ export function createCursor(init: CursorInit): Cursor {
   const { reaction, partition, environment, signal, parked } = init
   const { clock, store } = environment
   const window = new ReadWindow(init.position, reaction)
+  const backoffClock = clock.skips?.hasExactRetries === true ? skippingClock(clock) : clock
   const lanes = new Lanes(reaction.lanesMax)
   const isLate = ({ index }: StoredEvent): boolean => init.fill !== undefined && index <= init.fill.through
   const close = (row: StoredEvent): void => window.close(row)
@@ -213,7 +215,7 @@ export function createCursor(init: CursorInit): Cursor {
   function interrupt(lane: OrderedLane, result: RowResult): void {
     if (result.type === 'stop') isStopped = true
     if (result.type !== 'retry' || isOver()) return
-    lane.backOff(clock, result.delayMs, () => {
+    lane.backOff(backoffClock, result.delayMs, () => {
       lanes.requeue(lane)
       startLanes()
     })

@@ -11,6 +11,7 @@ export interface ClusterSettings {
   readonly startTimeMs: number | undefined
   readonly partitions: number
   readonly ioTimeoutMs: number
+  readonly hasExactRetries: boolean
 }
 
 const optionNames: OptionNames<TestClusterOptions> = {
@@ -24,13 +25,15 @@ const optionNames: OptionNames<TestClusterOptions> = {
   startTime: true,
   partitions: true,
   ioTimeoutMs: true,
+  exactRetries: true,
 }
 
 /** Throws INVALID_ARGUMENT and NON_POSITIVE_ARGUMENT. */
 export function checkOptions(options: TestClusterOptions): ClusterSettings {
   const unknown = Object.keys(options).find(name => !Object.hasOwn(optionNames, name))
   if (unknown !== undefined) throw invalid('an option', unknown, Object.keys(optionNames).join(', '))
-  const { nodes = 1, seed = 1, startTime, partitions = 4, ioTimeoutMs = 3000 } = options
+  const { nodes = 1, seed = 1, startTime, partitions = 4, ioTimeoutMs = 3000, exactRetries = false } = options
+  if (typeof exactRetries !== 'boolean') throw invalid('exactRetries', exactRetries, 'true or false')
   if (nodes !== 1 && nodes !== 3) throw invalid('nodes', nodes, '1 or 3')
   if (!Number.isSafeInteger(seed)) throw invalid('seed', seed, 'a whole number')
   const startTimeMs = startTime === undefined ? undefined : new Date(startTime).getTime()
@@ -46,6 +49,7 @@ export function checkOptions(options: TestClusterOptions): ClusterSettings {
     startTimeMs,
     partitions: checkPositive('partitions', partitions),
     ioTimeoutMs: checkPositive('ioTimeoutMs', ioTimeoutMs),
+    hasExactRetries: exactRetries,
   }
 }
 

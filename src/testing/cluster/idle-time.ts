@@ -1,6 +1,8 @@
 // Detects when a cluster is idle, and skips the time until it has work again.
 import type { Sleeper } from '../../core/clock.ts'
 import type { NodeInternals } from '../../node/node-ports.ts'
+import type { OwnReactionStatus } from '../../readers/reactions/reaction-status.ts'
+import type { WaitReason } from '../../readers/reactions/waits.ts'
 import { pause } from '../../time/waiting.ts'
 import type { VirtualWorld } from './virtual-world.ts'
 
@@ -26,25 +28,38 @@ export interface IdleTime {
 
 export interface IdleTimeInit {
   readonly world: VirtualWorld
+  /** If true, time is skipped only while nothing but a timer is awaited. Otherwise a cluster that stays busy is skipped too. */
+  readonly hasExactRetries: boolean
+  /** The number of a node's handler calls that only sleep or wait for the test. */
+  readonly blockedCalls: (node: string) => number
   /** True while a call of the test is pending. */
   readonly hasPendingCalls: () => boolean
   /** True while time must be simulated in full, however long that takes. */
   readonly forbidsSkips: () => boolean
 }
 
-export function createIdleTime({ world, hasPendingCalls, forbidsSkips }: IdleTimeInit): IdleTime {
+/** `settled` means that all work is done. `skippable` also allows work that only waits for its time. */
+type Goal = 'settled' | 'skippable'
+
+export function createIdleTime(init: IdleTimeInit): IdleTime {
+  const { world, hasExactRetries, hasPendingCalls, forbidsSkips } = init
   const { clock } = world
   const sleepers = (): readonly Sleeper[] =>
-    [...world.machines.values()].flatMap(({ sleepers }) => [...sleepers])
+    [world, ...world.machines.values()].flatMap(({ sleepers }) => [...sleepers])
 
   /** Why the cluster is not idle. The first reason is cheap to find. */
-  function* reasons(): Generator<string> {
+  function* reasons(goal: Goal): Generator<string> {
     for (const [name, { internals, sleepers }] of world.machines) {
       if (internals === undefined) yield `node ${name} is starting`
-      else for (const work of workOf(internals)) yield `on node ${name}, ${work}`
+      else {
+        const timed =
+          goal === 'skippable' ? { hasExactRetries, blockedCalls: init.blockedCalls(name) } : undefined
+        for (const work of workOf(internals, timed)) yield `on node ${name}, ${work}`
+      }
       if ([...sleepers].some(sleeper => sleeper.isBusy()))
         yield `on node ${name}, a timer, a removal or a consumer has work`
     }
+    if ([...world.sleepers].some(sleeper => sleeper.isBusy())) yield 'a sleep is ending'
     if (positions().size > 1) yield 'some nodes have not received all events'
   }
 
@@ -57,20 +72,21 @@ export function createIdleTime({ world, hasPendingCalls, forbidsSkips }: IdleTim
     )
 
   /** Null while the cluster is busy. */
-  const idlePosition = (): string | null => (reasons().next().done === true ? [...positions()].join() : null)
+  const idlePosition = (goal: Goal): string | null =>
+    reasons(goal).next().done === true ? [...positions()].join() : null
 
   async function settle(
     limitMs: number,
     isOver: () => boolean = () => false,
-    isWaitedFor = (): boolean => false,
+    goal: Goal = 'settled',
   ): Promise<boolean> {
     const startMs = clock.now()
-    let before = idlePosition()
+    let before = idlePosition(goal)
     for (let spentMs = 0; spentMs < limitMs && !isOver(); spentMs = clock.now() - startMs) {
       for (const sleeper of sleepers()) sleeper.wake()
       const intervalMs = Math.min(pollIntervalMsMax, Math.max(pollIntervalMs, spentMs / 10))
       await pause(clock, Math.min(intervalMs, limitMs - spentMs))
-      const position = isWaitedFor() ? null : idlePosition()
+      const position = goal === 'skippable' && hasPendingCalls() ? null : idlePosition(goal)
       if (position !== null && position === before) return true
       before = position
     }
@@ -84,21 +100,24 @@ export function createIdleTime({ world, hasPendingCalls, forbidsSkips }: IdleTim
     const leftMs = (): number => endMs - world.elapsedMs()
     let limitMs = patienceMs
     while (leftMs() > 0) {
-      const isIdle = await settle(Math.min(limitMs, leftMs()), undefined, hasPendingCalls)
+      const isIdle = await settle(Math.min(limitMs, leftMs()), undefined, 'skippable')
+      if (!isIdle && hasExactRetries) continue
       limitMs = isIdle ? patienceMs : shortPatienceMs
+      const settledAtMs = clock.now()
       while (leftMs() > 0 && forbidsSkips()) await pause(clock, Math.min(pollIntervalMsMax, leftMs()))
       // A message that crossed a skip would make the sender's clock look wrong.
       for (let waitedMs = 0; world.hasMessagesInFlight() && waitedMs < finishMsMax; waitedMs += 1)
         await pause(clock, 1)
       // Waiting may have given the cluster new work.
-      if (leftMs() <= 0 || forbidsSkips() || (isIdle && idlePosition() === null)) continue
+      const hasNewWork = isIdle && clock.now() > settledAtMs && idlePosition('skippable') === null
+      if (leftMs() <= 0 || forbidsSkips() || hasNewWork) continue
       world.skip(Math.ceil(Math.min(leftMs(), ...sleepers().map(sleeper => sleeper.dueInMs()))))
       for (const sleeper of sleepers()) sleeper.wake()
     }
     await settle(finishMsMax)
   }
 
-  return { settle, advance, reasons: () => [...reasons()] }
+  return { settle, advance, reasons: () => [...reasons('settled')] }
 }
 
 /** The heads of all data partitions, as this node knows them. */
@@ -110,7 +129,13 @@ export function positionOf({ parts }: NodeInternals): string {
     .join()
 }
 
-function* workOf({ parts, queries }: NodeInternals): Generator<string> {
+interface TimedWaits {
+  readonly hasExactRetries: boolean
+  readonly blockedCalls: number
+}
+
+/** With `timed`, work that only waits for its time is left out. */
+function* workOf({ parts, queries }: NodeInternals, timed: TimedWaits | undefined): Generator<string> {
   if (parts.host.pendingCount() + parts.router.underWay() > 0) yield 'commands are pending'
   const hasLeader = (partition: number): boolean => {
     const own = parts.engine.status(partition)
@@ -119,10 +144,33 @@ function* workOf({ parts, queries }: NodeInternals): Generator<string> {
     return leader !== null && parts.memberContacts.isThere(leader)
   }
   if (!parts.dataPartitions().every(hasLeader)) yield 'a partition has no leader'
-  for (const reaction of parts.reactions.status())
-    if (hasWork(reaction) && reaction.pausedBy === undefined) yield describe(reaction.kind, reaction)
+  const reactions = parts.reactions.status()
+  const calls = reactions.reduce((sum, { waits }) => sum + (waits?.call ?? 0), 0)
+  const mayWait = timed !== undefined && calls <= timed.blockedCalls
+  for (const reaction of reactions) {
+    const isWorking = (hasWork(reaction) && reaction.pausedBy === undefined) || isCalling(reaction)
+    if (isWorking && !(mayWait && waitsOnlyForTime(reaction, timed))) yield describe(reaction.kind, reaction)
+  }
   for (const query of queries.status())
     if (hasWork(query) || query.building !== null) yield describe('query', query)
+}
+
+/** A deferred event adds no lag, but its call still counts as work. */
+const isCalling = ({ calls }: OwnReactionStatus): boolean => (calls?.running ?? 0) + (calls?.waiting ?? 0) > 0
+
+/** The caller has checked that all calls in progress are blocked. */
+function waitsOnlyForTime(
+  { waits = {}, calls }: OwnReactionStatus,
+  { hasExactRetries }: TimedWaits,
+): boolean {
+  const timed: readonly WaitReason[] = ['call', 'rate-limit', 'concurrency', 'paused', 'retry-list']
+  // The concurrent cursor, which reports `calls`, always counts skipped time for its backoffs.
+  const isBackoffTimed = hasExactRetries || calls !== undefined
+  const reasons = Object.keys(waits) as WaitReason[]
+  return (
+    reasons.length > 0 &&
+    reasons.every(reason => timed.includes(reason) || (reason === 'backoff' && isBackoffTimed))
+  )
 }
 
 interface ReaderStatus {

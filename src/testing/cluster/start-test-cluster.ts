@@ -28,14 +28,16 @@ const afterFaultMs = 60_000
 interface Run {
   /** The functions that reject its pending calls. */
   readonly pending: Set<(error: Error) => void>
-  /** The number of handler calls in progress. */
+  /** The number of calls of handlers, activities, consumers and projections in progress. */
   handling: number
+  /** The number of calls of handlers and activities that only sleep or wait for the test. */
+  blocked: number
 }
 
 export async function startTestCluster(options: TestClusterOptions): Promise<TestCluster> {
-  const { names, seed, startTimeMs, partitions, ioTimeoutMs } = checkOptions(options)
+  const { names, seed, startTimeMs, partitions, ioTimeoutMs, hasExactRetries } = checkOptions(options)
   const application = await loadApplication(options)
-  const world = createVirtualWorld({ seed, startTimeMs })
+  const world = createVirtualWorld({ seed, startTimeMs, hasExactRetries })
   const { clock, driver } = world
   const userCalls = createUserCalls(driver, ioTimeoutMs)
   const runs = new Map<TestNodeName, Run>()
@@ -46,9 +48,11 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   const idleTime = createIdleTime({
     world,
     hasPendingCalls: () => pendingCalls > 0,
-    // A handler's timeout does not count skipped time.
+    hasExactRetries,
+    blockedCalls: name => runs.get(name as TestNodeName)?.blocked ?? 0,
+    // A call that waits for a node needs that node's time, and a consumer must renew its lease.
     forbidsSkips: () =>
-      clock.now() < lastFaultMs + afterFaultMs || [...runs.values()].some(run => run.handling > 0),
+      clock.now() < lastFaultMs + afterFaultMs || [...runs.values()].some(run => run.handling > run.blocked),
   })
 
   function nodeOptionsOf(name: TestNodeName, run: Run): Partial<NodeOptions> {
@@ -67,6 +71,9 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
             `${isActivity(handler) ? 'activity' : 'handler'} ${handler.name}`,
             context.signal,
             () => handler.handle(event, withWaitingReads(context, userCalls)),
+            isBlocked => {
+              run.blocked += isBlocked ? 1 : -1
+            },
           ),
       })),
       onLeft: () => kill(name),
@@ -83,12 +90,13 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     label: string,
     signal: AbortSignal,
     work: () => Result | Promise<Result>,
+    onBlocked: (isBlocked: boolean) => void = () => {},
   ): Promise<Result> {
     run.handling += 1
     const onFinish = (): void => {
       run.handling -= 1
     }
-    return await userCalls.run(label, work, { signal, onFinish })
+    return await userCalls.run(label, work, { signal, onFinish, onBlocked })
   }
 
   /** The consumer's function is treated like a handler, and the loop like a subscription. */
@@ -167,7 +175,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   }
 
   async function start(name: TestNodeName): Promise<void> {
-    const run: Run = { pending: new Set(), handling: 0 }
+    const run: Run = { pending: new Set(), handling: 0, blocked: 0 }
     runs.set(name, run)
     try {
       await whileUp(name, world.start(name, nodeOptionsOf(name, run)))
@@ -312,11 +320,11 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       checkOpen()
       await userCalls.wait(settle())
     },
-    sleep: async duration => await userCalls.wait(pause(clock, parseDelay(duration))),
+    sleep: async duration => await userCalls.block(pause(world.skippingClock, parseDelay(duration))),
     async waitFor(promise) {
       const result = Promise.resolve(promise)
       // The handler's own timeout is the deadline there.
-      if (userCalls.isInside()) return await userCalls.wait(result)
+      if (userCalls.isInside()) return await userCalls.block(result)
       const text = `waitFor: the promise is still pending after ${patienceMs / 1000} s of virtual time. To reach a later timer, use cluster.advance().`
       return await call(
         withHardDeadline(clock, patienceMs, () => result, { late: () => new GlynError('TIMEOUT', text) }),

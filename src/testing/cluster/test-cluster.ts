@@ -20,6 +20,11 @@ export interface TestClusterOptions<Size extends 1 | 3 = 1 | 3>
   readonly partitions?: number
   /** The real time that one call of a handler, or of a query function, may spend on I/O before the test fails. Default 3000. */
   readonly ioTimeoutMs?: number
+  /**
+   * If true, `advance` makes every retry at its time, as production does. By default, a handler, process manager or query that keeps
+   * failing is retried less often, which makes a long `advance` cheaper.
+   */
+  readonly exactRetries?: boolean
 }
 
 /**
@@ -45,7 +50,7 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
    * minutes of virtual time, as it does while a link is cut or a handler keeps failing.
    */
   settle(): Promise<void>
-  /** Waits for virtual time, and skips none of it. A mock uses it to be slow. */
+  /** Waits for virtual time, which includes the time that `advance` skips meanwhile. A mock uses it to be slow. */
   sleep(duration: string): Promise<void>
   /**
    * Lets the clock run until the promise settles. A mock uses it to block until the test releases it. A test uses it to wait for a mock, and

@@ -14,18 +14,25 @@ export interface UserCalls {
   isInside(): boolean
   /** Waits for something that needs virtual time. In a test this runs the clock, and in application code it lets the clock run. */
   wait<Result>(promise: Promise<Result>): Promise<Result>
+  /** Like `wait`, for something that the nodes do not work on, such as a sleep. Time may be skipped meanwhile. */
+  block<Result>(promise: Promise<Result>): Promise<Result>
 }
 
 interface CallOptions {
   readonly signal?: AbortSignal
   readonly onFinish?: () => void
+  /** Called when the call starts or stops waiting only in `block`. */
+  readonly onBlocked?: (isBlocked: boolean) => void
 }
 
 interface Call {
   readonly label: string
   isFinished: boolean
-  /** The number of pending calls of `wait`. */
+  /** The number of pending calls of `wait` and `block`, and of `block` alone. */
   waits: number
+  blocks: number
+  isBlocked: boolean
+  readonly onBlocked: CallOptions['onBlocked']
   release: Cancel | undefined
 }
 
@@ -33,6 +40,9 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
   const current = new AsyncLocalStorage<Call>()
 
   function update(call: Call): void {
+    const isBlocked = !call.isFinished && call.blocks > 0 && call.blocks === call.waits
+    if (isBlocked !== call.isBlocked) call.onBlocked?.(isBlocked)
+    call.isBlocked = isBlocked
     if (call.isFinished || call.waits > 0) {
       call.release?.()
       call.release = undefined
@@ -43,9 +53,32 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
     )
   }
 
+  async function wait<Result>(promise: Promise<Result>, blocks: 0 | 1): Promise<Result> {
+    const call = current.getStore()
+    if (call === undefined || call.isFinished) return await driver.drive(promise)
+    call.waits += 1
+    call.blocks += blocks
+    update(call)
+    try {
+      return await promise
+    } finally {
+      call.waits -= 1
+      call.blocks -= blocks
+      update(call)
+    }
+  }
+
   return {
-    async run(label, work, { signal, onFinish } = {}) {
-      const call: Call = { label, isFinished: false, waits: 0, release: undefined }
+    async run(label, work, { signal, onFinish, onBlocked } = {}) {
+      const call: Call = {
+        label,
+        isFinished: false,
+        waits: 0,
+        blocks: 0,
+        isBlocked: false,
+        onBlocked,
+        release: undefined,
+      }
       const finish = (): void => {
         if (call.isFinished) return
         call.isFinished = true
@@ -62,18 +95,8 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
       }
     },
     isInside: () => current.getStore()?.isFinished === false,
-    async wait(promise) {
-      const call = current.getStore()
-      if (call === undefined || call.isFinished) return await driver.drive(promise)
-      call.waits += 1
-      update(call)
-      try {
-        return await promise
-      } finally {
-        call.waits -= 1
-        update(call)
-      }
-    },
+    wait: promise => wait(promise, 0),
+    block: promise => wait(promise, 1),
   }
 }
 

@@ -18,6 +18,7 @@ import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
 import { createMemoryStore } from '../../store/memory/memory-store.ts'
 import type { PackingOptions } from '../../store/sqlite/packer.ts'
 import type { LocalStore } from '../../store/store.ts'
+import { skippingClock } from '../../time/skipping-clock.ts'
 import { bytesOf, createSeededPorts } from '../simulator/seeded-ports.ts'
 import { seededRandom } from '../simulator/seeded-random.ts'
 import { createSimulatedProcess, type SimulatedProcess } from '../simulator/simulated-process.ts'
@@ -28,6 +29,8 @@ export interface VirtualWorldInit {
   readonly seed: number
   /** The wall time at the start. Defaults to the beginning of 2026. */
   readonly startTimeMs?: number | undefined
+  /** See {@link TimeSkips}. */
+  readonly hasExactRetries?: boolean
   /** Creates the store of a node that compresses events, which the memory store cannot do. */
   readonly createPackedStore?: (storageId: string, packing: PackingOptions) => LocalStore
   readonly openObjectStore?: (location: string, node: string, clock: Clock) => ObjectStore
@@ -56,6 +59,10 @@ export interface VirtualWorld {
   readonly driver: TimeDriver
   /** The clock of the test and the network. It belongs to no node. */
   readonly clock: Clock
+  /** Like `clock`, but skipped time counts for its timers. */
+  readonly skippingClock: Clock
+  /** The timers of `skippingClock`. */
+  readonly sleepers: ReadonlySet<Sleeper>
   readonly random: Random
   readonly network: MemoryNetwork
   /** The log lines of all nodes: `<ms> <node> <level> <message> <fields>`. */
@@ -97,6 +104,7 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
   const random = seededRandom(seed)
   const disks = new Map<string, Disk>()
   const machines = new Map<string, Machine>()
+  const sleepers = new Set<Sleeper>()
   const logs: string[] = []
   let skippedMs = 0
   let lastArrivalMs = Number.NEGATIVE_INFINITY
@@ -128,16 +136,18 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
     return disk
   }
 
+  const skipsOf = (registered: Set<Sleeper>): TimeSkips => ({
+    totalMs: () => skippedMs,
+    hasExactRetries: init.hasExactRetries === true,
+    register(sleeper) {
+      registered.add(sleeper)
+      return () => void registered.delete(sleeper)
+    },
+  })
+
   function portsOf(name: string, machine: Machine): NodePorts {
-    const skips: TimeSkips = {
-      totalMs: () => skippedMs,
-      register(sleeper) {
-        machine.sleepers.add(sleeper)
-        return () => void machine.sleepers.delete(sleeper)
-      },
-    }
     return {
-      clock: { ...machine.process.clock, skips },
+      clock: { ...machine.process.clock, skips: skipsOf(machine.sleepers) },
       ...seeded,
       claimSecret: `seed ${seed}`,
       async openDirectory({ packing }) {
@@ -181,6 +191,8 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
     time,
     driver,
     clock,
+    skippingClock: skippingClock({ ...clock, skips: skipsOf(sleepers) }),
+    sleepers,
     random,
     network,
     logs,

@@ -1,0 +1,97 @@
+// The time that a test cluster skips passes for rate limits, timeouts, sleeps and, on request, all retries.
+import t, { type Test } from 'tap'
+import { defineHandler } from '../../src/index.ts'
+import { createTestCluster } from '../../src/testing/index.ts'
+import { charge, ids, order, pay, payAll, recordUnknown, seenBy } from '../readers/activity/orders.ts'
+
+async function startWith(t: Test, handler, options = {}) {
+  const cluster = await createTestCluster({
+    aggregates: [order],
+    handlers: [handler],
+    partitions: 1,
+    ...options,
+  })
+  t.teardown(() => cluster.close())
+  return cluster
+}
+
+const ordered = options => defineHandler({ name: 'mail', filter: { eventTypes: ['Pay'] }, ...options })
+
+for (const [kind, define] of Object.entries({ activity: charge, 'ordered handler': ordered }))
+  t.test(`the rate limit of an ${kind} admits its calls during one long advance`, async t => {
+    let calls = 0
+    const handle = (): void => {
+      calls += 1
+    }
+    const cluster = await startWith(t, define({ rateLimit: '2/h', handle }))
+    await payAll(cluster.nodes[0], ids(30))
+    const before = cluster.steps()
+    await cluster.advance('615m')
+    t.equal(calls, 21)
+    t.ok(cluster.steps() - before < 5000, `${cluster.steps() - before} steps`)
+  })
+
+t.test('a mock that sleeps for hours returns at its time', async t => {
+  const hours: number[] = []
+  const cluster = await startWith(
+    t,
+    ordered({
+      timeoutMs: 86_400_000,
+      async handle({ time }) {
+        await cluster.sleep('5h')
+        hours.push(Math.round((cluster.now().getTime() - Date.parse(time)) / 36_000) / 100)
+      },
+    }),
+  )
+  await payAll(cluster.nodes[0], ids(3))
+  await cluster.advance('12h')
+  t.same(hours, [5, 10])
+  t.ok(cluster.steps() < 5000, `${cluster.steps()} steps`)
+})
+
+t.test(
+  'a provider that never answers is called as often as in production, and costs a few steps per call',
+  async t => {
+    let calls = 0
+    const activity = charge({
+      timeoutMs: 30_000,
+      giveUpAfter: '2h',
+      onGiveUp: recordUnknown,
+      handle() {
+        calls += 1
+        return cluster.waitFor(new Promise(() => {}))
+      },
+    })
+    const cluster = await startWith(t, activity, { nodes: 3 })
+    await pay(cluster.nodes[0], 'a')
+    const before = cluster.steps()
+    await cluster.advance('3h')
+    t.same(await seenBy(cluster.nodes[0], 'a'), ['Pay', 'Unknown expired'])
+    // Each attempt takes its timeout and a backoff, which reaches 30 s after nine attempts.
+    t.equal(calls, 124)
+    t.ok(cluster.steps() - before < 100 * calls, `${cluster.steps() - before} steps`)
+  },
+)
+
+t.test(
+  'exactRetries retries a failing handler every 30 s, and the default thins its retries out',
+  async t => {
+    async function countCalls(options): Promise<number> {
+      let calls = 0
+      function handle(): never {
+        calls += 1
+        throw new Error('down')
+      }
+      const cluster = await startWith(t, ordered({ handle }), options)
+      await pay(cluster.nodes[0], 'a')
+      await cluster.advance('1h')
+      return calls
+    }
+    t.equal(await countCalls({ exactRetries: true }), 128)
+    t.ok((await countCalls({})) < 20)
+    await t.rejects(createTestCluster({ exactRetries: 'yes' }), {
+      code: 'INVALID_ARGUMENT',
+      message: /exactRetries/,
+    })
+  },
+)
