@@ -81,7 +81,8 @@ export function createIdleTime(init: IdleTimeInit): IdleTime {
     goal: Goal = 'settled',
   ): Promise<boolean> {
     const startMs = clock.now()
-    let before = idlePosition(goal)
+    // After a skip, a timer is always due. If it stores nothing, one check is enough.
+    let before = goal === 'skippable' ? [...positions()].join() : idlePosition(goal)
     for (let spentMs = 0; spentMs < limitMs && !isOver(); spentMs = clock.now() - startMs) {
       for (const sleeper of sleepers()) sleeper.wake()
       const intervalMs = Math.min(pollIntervalMsMax, Math.max(pollIntervalMs, spentMs / 10))
