@@ -1,5 +1,6 @@
 // The fields of a handler's status that describe its calls, its pause and its fan-outs.
 import { z } from 'zod'
+import { waitReasons } from '../readers/reactions/waits.ts'
 import { count, time } from './schema-of.ts'
 
 export const callStatusFields = {
@@ -23,6 +24,29 @@ export const callStatusFields = {
     .exactOptional()
     .describe(
       "The cluster's level is too low for activities, or the list of waiting retries or of refused commands is full.",
+    ),
+  waits: z
+    .partialRecord(z.enum(waitReasons), count())
+    .exactOptional()
+    .describe(
+      'The number of events that wait for each reason, without the events behind them. A reason that stops the whole reaction, such as `paused`, is present even if its number is 0. Later releases may add reasons.',
+    ),
+  failedAttempts: count()
+    .exactOptional()
+    .describe('The highest number of failed attempts at an event that is being retried.'),
+  unhandledRejections: z
+    .object({
+      count: count(),
+      event: z
+        .string()
+        .nullable()
+        .describe('The event whose call created the last such promise, if that is known.'),
+      message: z.string(),
+      time: time(),
+    })
+    .exactOptional()
+    .describe(
+      "Set if a promise of the handler's file was rejected in the last 15 minutes, and nobody awaited it.",
     ),
   fanOuts: z
     .array(

@@ -2,6 +2,7 @@
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
+import { skippingClock } from '../../time/skipping-clock.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import { type CallResult, toResult } from '../activity/activity-result.ts'
 import type { GiveUpReason } from '../activity/define-activity.ts'
@@ -27,8 +28,15 @@ export interface HandlerCall {
     | { readonly type: 'rejected'; readonly rejection: ProcessRejection }
 }
 
-/** Runs one call, on this thread or on the handler's own. See {@link runHandler}. */
-export type CallHandler = (call: HandlerCall, signal: AbortSignal) => Promise<CallResult | undefined>
+/**
+ * Runs one call, on this thread or on the handler's own. See {@link runHandler}. If a lost thread interrupts or delays the
+ * call, `readmit` is awaited before it starts again. A rejection of that ends the call.
+ */
+export type CallHandler = (
+  call: HandlerCall,
+  signal: AbortSignal,
+  readmit?: () => Promise<void>,
+) => Promise<CallResult | undefined>
 
 const noRead: Read = () =>
   Promise.reject(
@@ -69,7 +77,7 @@ export async function runHandler(
   }
   try {
     const returned: unknown = await withHardDeadline(
-      clock,
+      skippingClock(clock),
       timeoutMs,
       ending =>
         becauseOf({ event, traceparent, onSent }, () =>

@@ -5,6 +5,7 @@
 import type { StoredEvent } from '../../core/record.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import { requireProgress } from '../../store/event-page.ts'
+import { skippingClock } from '../../time/skipping-clock.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import {
   isSameAggregateKey,
@@ -13,14 +14,16 @@ import {
   type ParkedOwner,
 } from '../dead-letters/parked-events.ts'
 import type { PartitionCallStatus } from './call-status.ts'
-import { type Lane, Lanes } from './lanes.ts'
+import { createFailurePolicy } from './failure-policy.ts'
+import { countWaits, mostFailures } from './lane.ts'
+import { Lanes, type OrderedLane } from './lanes.ts'
 import type { BackfillRange } from './missed-events.ts'
 import type { RoutedRange } from './partition-routes.ts'
 import type { PausedBy } from './pauses.ts'
 import { mayReactTo, type Reaction, type ReactionEnvironment } from './reaction.ts'
 import { pageRows, ReadWindow, type RowCounts } from './read-window.ts'
 import type { Restores } from './restores.ts'
-import { createRowPerformer } from './row-performer.ts'
+import { createRowPerformer, type RowResult } from './row-performer.ts'
 
 /** The delay before a failed read is retried. */
 const readRetryMs = 1000
@@ -78,24 +81,28 @@ export function createCursor(init: CursorInit): Cursor {
   const { reaction, partition, environment, signal, parked } = init
   const { clock, store } = environment
   const window = new ReadWindow(init.position, reaction)
+  const backoffClock = clock.skips?.hasExactRetries === true ? skippingClock(clock) : clock
   const lanes = new Lanes(reaction.lanesMax)
   const isLate = ({ index }: StoredEvent): boolean => init.fill !== undefined && index <= init.fill.through
   const close = (row: StoredEvent): void => window.close(row)
+  const policy = createFailurePolicy(init)
   const performer = createRowPerformer({
     ...init,
     isLate,
     onHeldBack: close,
-    onBackoffEnd(lane) {
-      lanes.requeue(lane)
-      startLanes()
-    },
+    policy,
+    halt: () => halt.signal,
   })
-  const { perform } = performer
+  /** Aborted while no call may start. A resume replaces it. */
+  let halt = new AbortController()
   let isPumping = false
   let isParkedOpen = parked === undefined
   let isDraining = false
+  /** True once a failure has stopped the reaction on this partition. */
+  let isStopped = false
+  signal.addEventListener('abort', endWaits)
 
-  const isOver = (): boolean => signal.aborted || performer.isStopped() || isDraining
+  const isOver = (): boolean => signal.aborted || isStopped || isDraining
   const mayPerform = (): boolean => !isOver() && init.pausedBy?.() === undefined
   const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom
   const canRelease = (): boolean => lanes.released === undefined && parked?.hasReleased === true
@@ -111,7 +118,7 @@ export function createCursor(init: CursorInit): Cursor {
       },
       (error: unknown) => {
         isPumping = false
-        performer.reportError(error)
+        policy.reportError(error)
         clock.after(readRetryMs, advance)
       },
     )
@@ -177,35 +184,46 @@ export function createCursor(init: CursorInit): Cursor {
     }
   }
 
-  async function run(lane: Lane): Promise<void> {
-    let isPaused = false
+  async function run(lane: OrderedLane): Promise<void> {
     for (let row = lane.rows[0]; row !== undefined && mayPerform(); row = lane.rows[0]) {
+      lane.begin(row)
       const reached = mayReactTo(row) ? environment.whenReached?.(row, signal) : undefined
-      if (reached !== undefined) {
-        await reached
-        if (!mayPerform()) break
+      if (reached !== undefined) await lane.waitFor('global-order', reached)
+      const allowed = mayPerform() ? reaction.whenAllowed?.(halt.signal, lane.attempts.count > 0) : undefined
+      if (allowed !== undefined) await lane.waitFor('limit', allowed)
+      if (!mayPerform()) break
+      const result = await performer.perform(lane, row)
+      if (result.type !== 'done') {
+        interrupt(lane, result)
+        break
       }
-      const allowed = reaction.whenAllowed?.(signal)
-      if (allowed !== undefined) {
-        await allowed
-        if (!mayPerform()) break
-      }
-      isPaused = !(await perform(lane, row))
-      if (isPaused) break
       lane.rows.shift()
-      lane.attempts = 0
-      delete lane.isParkRequested
+      lane.send({ type: 'finish' })
       window.countPerformed()
       close(row)
       // Held-back events lie before the position, and are redelivered unless the position is stored.
       settle(lane.released !== undefined)
       const backpressure = init.whenRoom?.()
-      if (backpressure !== undefined) await backpressure
+      if (backpressure !== undefined) await lane.waitFor('checkpoint', backpressure)
       if (lanes.mustYield) break
     }
-    lanes.end(lane, isPaused)
+    lanes.end(lane)
     startLanes()
     advance()
+  }
+
+  function interrupt(lane: OrderedLane, result: RowResult): void {
+    if (result.type === 'stop') isStopped = true
+    if (result.type !== 'retry' || isOver()) return
+    lane.backOff(backoffClock, result.delayMs, () => {
+      lanes.requeue(lane)
+      startLanes()
+    })
+  }
+
+  function endWaits(): void {
+    halt.abort()
+    for (const lane of lanes.all) lane.cancelTimer()
   }
 
   function settle(forceReport = false): void {
@@ -217,14 +235,20 @@ export function createCursor(init: CursorInit): Cursor {
     advance,
     receive,
     position: () => window.position,
-    pauseChanged: startLanes,
+    pauseChanged() {
+      if (!mayPerform()) halt.abort()
+      else if (halt.signal.aborted) halt = new AbortController()
+      startLanes()
+    },
     status: () => ({
       position: window.position,
-      state: performer.isStopped() ? 'stopped' : lanes.isRetrying ? 'retrying' : 'running',
+      state: isStopped ? 'stopped' : mostFailures(lanes.all) > 0 ? 'retrying' : 'running',
       waitingSinceMs: window.waitingSinceMs,
       parked: parked?.count ?? 0,
-      lastError: performer.lastError(),
+      lastError: policy.lastError(),
       pausedBy: init.pausedBy?.(),
+      waits: countWaits(lanes.all, reaction, init.pausedBy?.() && 'paused'),
+      failedAttempts: mostFailures(lanes.all),
     }),
     async parked() {
       await parked?.open()
@@ -240,9 +264,15 @@ export function createCursor(init: CursorInit): Cursor {
       return count
     },
     failing: () => lanes.failing(),
-    urge: async (action, isChosen) => lanes.urge(action, isChosen),
+    async urge(action, isChosen) {
+      const count = lanes.urge(action, isChosen)
+      startLanes()
+      return count
+    },
     drain() {
       isDraining = true
+      signal.removeEventListener('abort', endWaits)
+      endWaits()
       return performer.whenIdle()
     },
   }
