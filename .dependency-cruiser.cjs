@@ -87,6 +87,12 @@ module.exports = {
       from: { path: '^src/readers/query/thread/' },
       to: { path: '^src/readers/query/(host/|query-host)' },
     },
+    {
+      name: 'reaction-engine-knows-no-reader',
+      severity: 'error',
+      from: { path: '^src/readers/reactions/' },
+      to: { path: '^src/readers/(reaction-host|handler|activity|process|consumer|query)/' },
+    },
     { name: 'no-cycles', severity: 'error', from: {}, to: { circular: true } },
     { name: 'no-unresolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },
     {

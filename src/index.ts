@@ -224,7 +224,6 @@ export {
   type GiveUpReason,
 } from './readers/activity/define-activity.ts'
 export type { RefusedCommand } from './readers/dead-letters/refused-commands.ts'
-export { PermanentError, RetryAfterError } from './readers/handler/call-errors.ts'
 export type { RateLimit } from './readers/handler/call-limits.ts'
 export {
   type AnyHandler,
@@ -299,9 +298,10 @@ export type {
   ParkedSelection,
   ParkedSummary,
 } from './readers/query/thread/parked-operations.ts'
+export type { ReactionStatus } from './readers/reaction-host/reaction-status.ts'
+export { PermanentError, RetryAfterError } from './readers/reactions/call-errors.ts'
 export type { CallStatus, FanOutProgress } from './readers/reactions/call-status.ts'
 export type { PausedBy } from './readers/reactions/pauses.ts'
-export type { ReactionStatus } from './readers/reactions/reaction-status.ts'
 export type { TlsFiles } from './server/tls-files.ts'
 export { checkAppends } from './store/check-append.ts'
 export type { PostgresOptions } from './store/postgres/postgres-options.ts'

@@ -1,7 +1,7 @@
 // The status that a node reports for its cluster: members, partitions, problems and replica placement.
 import type { QuarantineStatus } from '../aggregates/quarantine.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
-import type { ReactionStatus } from '../readers/reactions/reaction-status.ts'
+import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts'
 import type { ArchiveState } from './archive-status.ts'
 import type { ConsumerStatus } from './consumers-api.ts'
 import type { CommandCounts } from './inspection.ts'

@@ -6,7 +6,7 @@ import type { DefinitionCode } from '../plugin/code-hash.ts'
 import { hashBytes } from '../plugin/plugin-parts.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { QueryHost } from '../readers/query/query-host.ts'
-import type { Reactions } from '../readers/reactions/reactions.ts'
+import type { Reactions } from '../readers/reaction-host/reactions.ts'
 
 /** The number of hex digits of a version, and of each hash that is sent to other members. */
 const hashLength = 8

@@ -6,7 +6,7 @@ import type { AnyAggregate } from '../core/aggregate.ts'
 import { isSystemType } from '../core/system-types.ts'
 import { activityProcess } from '../readers/activity/activity-steps.ts'
 import type { QueryHost } from '../readers/query/query-host.ts'
-import type { Reactions } from '../readers/reactions/reactions.ts'
+import type { Reactions } from '../readers/reaction-host/reactions.ts'
 import type { EventKind } from '../store/store.ts'
 import type { FilterReader } from './filter-names.ts'
 

@@ -19,7 +19,7 @@ import type { QueryHealthSources } from '../features/queries/index.ts'
 import type { RetentionHealthSources } from '../features/retention/index.ts'
 import type { SharedStoreHealthSources } from '../features/shared-store/index.ts'
 import type { StuckTimers } from '../readers/process/timers.ts'
-import type { ReactionStatus } from '../readers/reactions/reaction-status.ts'
+import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
 import type { FilterNameIssues } from './filter-names.ts'
 

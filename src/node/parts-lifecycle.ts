@@ -9,7 +9,7 @@ import type { LevelRaiser } from '../cluster/raise-level.ts'
 import type { MemberReplacing } from '../cluster/replace-members.ts'
 import type { ClaimReservations } from '../features/claims/index.ts'
 import type { Mesh, RecordRules, TopicHandler } from '../mesh/mesh.ts'
-import type { ReactionLeadership } from '../readers/reactions/reaction-leadership.ts'
+import type { ReactionLeadership } from '../readers/reaction-host/reaction-leadership.ts'
 import type { NodeParts } from './node-parts.ts'
 
 type ManagedParts = Omit<

@@ -12,7 +12,7 @@ import { isNodeNewEnough, nodeVersionMin } from '../../platform/version.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
 import { normalizeQuery } from '../../readers/query/define-query.ts'
-import { loadReactions } from '../../readers/reactions/load-reactions.ts'
+import { loadReactions } from '../../readers/reaction-host/load-reactions.ts'
 import { isNearlyFull } from '../disk.ts'
 import { type DoctorCheck, type DoctorOptions, notOk, ok, skipped, textOf } from './doctor-check.ts'
 

@@ -4,7 +4,7 @@ import type { Finding } from '../../api/health-check.ts'
 import { counted } from '../../core/counted.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'
-import type { ReactionStatus } from '../../readers/reactions/reaction-status.ts'
+import type { ReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
 
 /** Returns undefined if the general checks of reactions apply. */
 export function findCallProblem(reaction: ReactionStatus): Finding | undefined {

@@ -3,7 +3,7 @@ import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { ClosedPartition } from '../../aggregates/closed-partition.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import type { RaftEngine } from '../../replication/raft-engine.ts'
 
 /** A partition reopens automatically after this time. */

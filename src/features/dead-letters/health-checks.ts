@@ -2,7 +2,7 @@
 // their reader.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
-import type { ReactionStatus } from '../../readers/reactions/reaction-status.ts'
+import type { ReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
 
 export interface DeadLetterHealthSources {
   readonly reactions: readonly Pick<ReactionStatus, 'name' | 'formerly' | 'refused' | 'isActivity'>[]

@@ -22,7 +22,7 @@ import {
   type ParkedInput,
   redeliveryCommands,
 } from '../../readers/process/process-waiting.ts'
-import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import { readEvent } from '../../readers/read-event.ts'
 import type { EventUpcaster } from '../../readers/upcast-events.ts'
 

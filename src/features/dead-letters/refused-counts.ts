@@ -8,7 +8,7 @@ import {
   refusedAggregate,
   refusedKey,
 } from '../../readers/dead-letters/refused-commands.ts'
-import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import type { RaftEngine } from '../../replication/raft-engine.ts'
 import { createAggregateFold } from '../../store/fold-aggregate.ts'
 import type { LocalStore } from '../../store/store.ts'

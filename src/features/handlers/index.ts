@@ -6,7 +6,7 @@ import type { ReadOptions } from '../../api/node-api.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { levelForActivities } from '../../readers/activity/activity-steps.ts'
-import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import { createHandlerReads, type HandlerReadsNeeds } from './handler-reads.ts'
 
 export interface HandlersNeeds extends HandlerReadsNeeds {

@@ -8,7 +8,7 @@ import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { GlynError } from '../../core/errors.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import { type RefusedCommands, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
-import type { LeftBehindAnswer, LeftBehindRequest } from '../../readers/reactions/left-behind.ts'
+import type { LeftBehindAnswer, LeftBehindRequest } from '../../readers/reaction-host/left-behind.ts'
 import { canPark } from '../../readers/reactions/reaction.ts'
 
 const settleTimeoutMs = 10_000

@@ -19,7 +19,7 @@ import {
 import { currentTypes, upcastEvent } from '../../core/upcast.ts'
 import { keyOf } from '../../readers/dead-letters/parked-events.ts'
 import type { InstanceState } from '../../readers/process/process-aggregate.ts'
-import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import { type LastEvent, readsType } from '../../readers/reader.ts'
 import { type Blocker, describeLoadFailure, groupByText } from './blocker.ts'
 import { markRemoved } from './delete-aggregate.ts'

@@ -8,7 +8,7 @@ import type { StoredEvent } from '../../core/record.ts'
 import { isSystemType, type Removed, removedEventType } from '../../core/system-types.ts'
 import { currentTypes } from '../../core/upcast.ts'
 import { instanceType, type Reacted, reactedType } from '../../readers/process/process-aggregate.ts'
-import type { Reactions } from '../../readers/reactions/reactions.ts'
+import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import type { EventKind } from '../../store/store.ts'
 import {
   endAggregates,

@@ -3,8 +3,8 @@ import { isPromise } from '../../core/check-definition.ts'
 import { toJsonCommand } from '../../core/command.ts'
 import { messageOf } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
-import { withAdvice } from '../handler/call-errors.ts'
 import { type Send, send } from '../process/actions.ts'
+import { withAdvice } from '../reactions/call-errors.ts'
 import type { ActivityPage } from './define-activity.ts'
 
 export type StoredSend = Pick<Send, 'aggregate' | 'command'>

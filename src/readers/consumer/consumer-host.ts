@@ -6,7 +6,7 @@ import { newestError } from '../../plugin/error-text.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { createWaker, type Waker } from '../../time/waker.ts'
 import type { ParkedOwner } from '../dead-letters/parked-events.ts'
-import type { PartitionReactions } from '../reactions/partition-reactions.ts'
+import type { PartitionReactions } from '../reaction-host/partition-reactions.ts'
 import type { Consumers, StoredConsumer } from './consumer.ts'
 import {
   type ConsumerPartition,

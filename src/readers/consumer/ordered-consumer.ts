@@ -10,11 +10,11 @@ import { firstEntries } from '../../store/event-page.ts'
 import { createOrderedReader } from '../../store/ordered-reader.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import type { ParkedEvents } from '../dead-letters/parked-events.ts'
+import type { AllEvents } from '../reactions/all-events.ts'
 import { type CheckpointPositions, formatCheckpointKey } from '../reactions/checkpoint-keys.ts'
 import type { Checkpointer } from '../reactions/checkpointer.ts'
 import { type ReactionEnvironment, type ReactionLog, whyUnclear } from '../reactions/reaction.ts'
 import { type Restores, readRestored, restoresIn } from '../reactions/restores.ts'
-import type { AllEvents } from './all-events.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
 import {
   type ConsumerBatch,

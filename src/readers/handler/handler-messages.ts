@@ -3,7 +3,7 @@
 import type { ErrorCode } from '../../core/errors.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import type { CallResult } from '../activity/activity-result.ts'
-import type { RetryAdvice } from './call-errors.ts'
+import type { RetryAdvice } from '../reactions/call-errors.ts'
 import type { HandlerSettings } from './define-handler.ts'
 import type { ReadRequest } from './read-context.ts'
 import type { HandlerCall } from './run-handler.ts'

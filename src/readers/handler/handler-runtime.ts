@@ -1,8 +1,8 @@
 // The state that the handlers and activities of a node share across partitions and leaderships.
 import { GlynError } from '../../core/errors.ts'
 import type { FoundStep } from '../activity/activity-steps.ts'
+import { type CallGate, createCallGate } from '../reactions/call-gate.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
-import { type CallGate, createCallGate } from './call-gate.ts'
 import { callsPerSecond } from './call-limits.ts'
 import type { HandlerSettings } from './define-handler.ts'
 import type { Read } from './read-context.ts'

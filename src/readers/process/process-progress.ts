@@ -4,7 +4,7 @@ import { isUnsupportedMethod, type MemberCalls } from '../../cluster/member-call
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { pause } from '../../time/waiting.ts'
-import type { Reactions } from '../reactions/reactions.ts'
+import type { Reactions } from '../reaction-host/reactions.ts'
 
 const method = 'reactions.told'
 const timeoutMs = 10_000

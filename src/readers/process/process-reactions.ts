@@ -11,9 +11,9 @@ import { removedEventType } from '../../core/system-types.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import type { WorkMeter } from '../../time/work-meter.ts'
+import type { LeadershipContext } from '../reaction-host/partition-reactions.ts'
 import { timerKey } from '../reactions/checkpoint-aggregate.ts'
 import { processKeys } from '../reactions/names.ts'
-import type { LeadershipContext } from '../reactions/partition-reactions.ts'
 import {
   canPark,
   mayReactTo,

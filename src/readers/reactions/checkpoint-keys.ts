@@ -241,3 +241,21 @@ function parseJson(json: string | undefined): unknown {
     return undefined
   }
 }
+
+/** A range, up to `through`, in which a handler does the work that another one left. */
+export interface StandIn {
+  /** The other handler. */
+  readonly of: HandlerKey
+  /** The formatted key of the other handler, under which the stand-in stores its position. */
+  readonly key: string
+  readonly through: number
+}
+
+/** `by` is the checkpoint key of the handler that took over. All its versions share the same stand-ins. */
+export function standInsOf(positions: CheckpointPositions, by: string): readonly StandIn[] {
+  const handler = parseCheckpointKey(by)
+  if (handler.type !== 'handler') return []
+  return entriesOfType(positions, 'stand-in')
+    .filter(([key]) => key.by === handler.name)
+    .map(([{ of }, through]) => ({ of, key: formatCheckpointKey(of), through }))
+}

@@ -1,6 +1,6 @@
 // What the concurrent cursor offers to a reaction while it performs one event.
 import { type Clock, runningTime } from '../../core/clock.ts'
-import type { CallGate, Release } from '../handler/call-gate.ts'
+import type { CallGate, Release } from './call-gate.ts'
 import type { Lane } from './lane.ts'
 import type { PageProgress } from './lane-state.ts'
 

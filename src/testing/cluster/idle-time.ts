@@ -1,7 +1,7 @@
 // Detects when a cluster is idle, and skips the time until it has work again.
 import type { Sleeper } from '../../core/clock.ts'
 import type { NodeInternals } from '../../node/node-ports.ts'
-import type { OwnReactionStatus } from '../../readers/reactions/reaction-status.ts'
+import type { OwnReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
 import type { WaitReason } from '../../readers/reactions/waits.ts'
 import { pause } from '../../time/waiting.ts'
 import type { VirtualWorld } from './virtual-world.ts'

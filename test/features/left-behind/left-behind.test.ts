@@ -3,7 +3,7 @@ import t from 'tap'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { after, cancel, send } from '../../../src/readers/process/actions.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
-import type { Reactions } from '../../../src/readers/reactions/reactions.ts'
+import type { Reactions } from '../../../src/readers/reaction-host/reactions.ts'
 import { createPartition } from '../../readers/reactions/one-partition.ts'
 
 /** Ends after ten seconds what was placed, unless it is paid. */

@@ -7,12 +7,12 @@ import { silentLog } from '../../../src/core/log.ts'
 import type { Outcome } from '../../../src/core/outcome.ts'
 import type { StoredEvent } from '../../../src/core/record.ts'
 import { createEventRouter } from '../../../src/pubsub/event-router.ts'
-import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import {
   createReactions,
   type Reactions,
   type ReactionsInit,
-} from '../../../src/readers/reactions/reactions.ts'
+} from '../../../src/readers/reaction-host/reactions.ts'
+import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { oncePerTurn } from '../../../src/time/waiting.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 

@@ -1,6 +1,6 @@
 // A leader must not take a checkpoint that it does not know yet for one that is past all events.
 import t from 'tap'
-import { checkpointOfReaction, describeOrphans } from '../../../src/readers/reactions/pending-readers.ts'
+import { checkpointOfReaction, describeOrphans } from '../../../src/readers/reaction-host/pending-readers.ts'
 
 const last = { aggregate: { type: 'order', id: 'o1' }, partition: 1, index: 5 }
 

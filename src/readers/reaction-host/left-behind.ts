@@ -18,20 +18,20 @@ import {
 } from '../process/process-aggregate.ts'
 import { stepsIn } from '../process/process-sends.ts'
 import type { StuckTimers, Timers } from '../process/timers.ts'
-import { type PendingTimer, timerKey } from './checkpoint-aggregate.ts'
+import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
 import {
-  type CheckpointPositions,
   entriesOfType,
   formatCheckpointKey,
   type HandlerKey,
   type ProcessKey,
   parseCheckpointKey,
   readerOfKey,
-} from './checkpoint-keys.ts'
-import type { Checkpointer } from './checkpointer.ts'
-import { beganAt } from './missed-events.ts'
-import { ownersOf, processKeys } from './names.ts'
-import type { ReactionEnvironment } from './reaction.ts'
+  standInsOf,
+} from '../reactions/checkpoint-keys.ts'
+import type { Checkpointer } from '../reactions/checkpointer.ts'
+import { beganAt } from '../reactions/missed-events.ts'
+import { ownersOf, processKeys } from '../reactions/names.ts'
+import type { ReactionEnvironment } from '../reactions/reaction.ts'
 
 export interface ReactionOwner {
   readonly kind: 'handler' | 'process'
@@ -58,24 +58,6 @@ export interface LeftBehindInit {
 
 const stepsPerRead = 100
 const sendTimeoutMs = 10_000
-
-/** A range, up to `through`, in which a handler does the work that another one left. */
-export interface StandIn {
-  /** The other handler. */
-  readonly of: HandlerKey
-  /** The formatted key of the other handler, under which the stand-in stores its position. */
-  readonly key: string
-  readonly through: number
-}
-
-/** `by` is the checkpoint key of the handler that took over. All its versions share the same stand-ins. */
-export function standInsOf(positions: CheckpointPositions, by: string): readonly StandIn[] {
-  const handler = parseCheckpointKey(by)
-  if (handler.type !== 'handler') return []
-  return entriesOfType(positions, 'stand-in')
-    .filter(([key]) => key.by === handler.name)
-    .map(([{ of }, through]) => ({ of, key: formatCheckpointKey(of), through }))
-}
 
 /** Returns the key that names the owner's list of parked events, which all versions of a handler share. */
 const baseKeyOf = ({ kind, name }: ReactionOwner): string =>

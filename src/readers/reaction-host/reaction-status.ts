@@ -4,8 +4,8 @@ import { type LastError, newestError } from '../../plugin/error-text.ts'
 import type { HeadHistory } from '../../time/head-history.ts'
 import type { ReaderCost } from '../../time/work-meter.ts'
 import type { TimerWarnings } from '../process/timer-notices.ts'
-import { type CallStatus, sumCallStatus, type UnhandledRejections } from './call-status.ts'
-import type { CursorStatus } from './cursor.ts'
+import { type CallStatus, sumCallStatus, type UnhandledRejections } from '../reactions/call-status.ts'
+import type { CursorStatus } from '../reactions/cursor.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
 /**

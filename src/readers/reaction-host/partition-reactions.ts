@@ -13,23 +13,23 @@ import {
 } from '../consumer/consumer-partition.ts'
 import { type ConsumerRoute, createConsumerRoute } from '../consumer/consumer-route.ts'
 import { createTimers, type StuckTimers, type Timers } from '../process/timers.ts'
-import type { Checkpoint, Loss } from './checkpoint-aggregate.ts'
-import type { CheckpointPositions } from './checkpoint-keys.ts'
-import { type Checkpointer, createCheckpointer } from './checkpointer.ts'
-import type { Cursor } from './cursor.ts'
-import type { LeftBehindInit } from './left-behind.ts'
-import { type LoadedCheckpoint, loadCheckpoint } from './load-checkpoint.ts'
-import { ownersOf } from './names.ts'
+import type { Checkpoint, Loss } from '../reactions/checkpoint-aggregate.ts'
+import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
+import { type Checkpointer, createCheckpointer } from '../reactions/checkpointer.ts'
+import type { Cursor } from '../reactions/cursor.ts'
+import { type LoadedCheckpoint, loadCheckpoint } from '../reactions/load-checkpoint.ts'
+import { ownersOf } from '../reactions/names.ts'
 import {
   createPartitionCursors,
   type LastReader,
   type PartitionCursors,
   type PartitionCursorsInit,
-} from './partition-cursors.ts'
-import { createPartitionRoutes, type PartitionRoutes } from './partition-routes.ts'
-import { type Reaction, type ReactionEnvironment, retryDelayMs } from './reaction.ts'
-import type { Restores } from './restores.ts'
-import { sharePages } from './share-pages.ts'
+} from '../reactions/partition-cursors.ts'
+import { createPartitionRoutes, type PartitionRoutes } from '../reactions/partition-routes.ts'
+import { type Reaction, type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
+import type { Restores } from '../reactions/restores.ts'
+import { sharePages } from '../reactions/share-pages.ts'
+import type { LeftBehindInit } from './left-behind.ts'
 
 /** After a loss of events, this is how often the partition checks whether an operator has resumed the reactions. */
 const resumePollMs = 1000

@@ -16,6 +16,8 @@ import { handlerKey } from '../handler/handler-reaction.ts'
 import type { Read } from '../handler/read-context.ts'
 import { processOf } from '../process/process-aggregate.ts'
 import type { StuckTimers } from '../process/timers.ts'
+import { processKeys, withLeftBehind } from '../reactions/names.ts'
+import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import type { LastEvent } from '../reader.ts'
 import {
   createHostedReactions,
@@ -25,7 +27,6 @@ import {
 } from './hosted-reactions.ts'
 import { createLeaderships, type Leadership, type LeadershipEvents } from './leaderships.ts'
 import { handleLeft, type LeftBehindRequest } from './left-behind.ts'
-import { processKeys, withLeftBehind } from './names.ts'
 import { createPartitionReactions, type LastReader, type PartitionReactions } from './partition-reactions.ts'
 import {
   checkpointOfReaction,
@@ -33,7 +34,6 @@ import {
   describePendingSteps,
   type PendingWork,
 } from './pending-readers.ts'
-import type { ReactionEnvironment } from './reaction.ts'
 import { byName, createStatusOf, type OwnReactionStatus, type ReactionStatus } from './reaction-status.ts'
 
 export interface ReactionsInit {

@@ -30,10 +30,10 @@ import { type AnyProcess, checkProcess } from '../process/define-process.ts'
 import { processAggregate } from '../process/process-aggregate.ts'
 import { instanceOf, processReactions } from '../process/process-reactions.ts'
 import { createTimerNotices, type TimerNotices, type TimerWarnings } from '../process/timer-notices.ts'
-import { checkpointAggregate, resumedAggregate } from './checkpoint-aggregate.ts'
-import { processKeys } from './names.ts'
+import { checkpointAggregate, resumedAggregate } from '../reactions/checkpoint-aggregate.ts'
+import { processKeys } from '../reactions/names.ts'
+import type { Reaction, ReactionEnvironment } from '../reactions/reaction.ts'
 import type { LeadershipContext } from './partition-reactions.ts'
-import type { Reaction, ReactionEnvironment } from './reaction.ts'
 import type { OwnReactionStatus, ReactionStatus } from './reaction-status.ts'
 
 /** A handler file, which runs on its own thread, or a definition in code, which runs on the main thread. */
@@ -278,12 +278,7 @@ export function createHostedReactions(init: {
   }
 
   const threadReaction = (thread: HandlerThread, info: HandlerSettings): Reaction =>
-    handlerReaction(
-      () => thread.settings() ?? info,
-      timed(info, thread.call),
-      environment,
-      runtime,
-    )
+    handlerReaction(() => thread.settings() ?? info, timed(info, thread.call), environment, runtime)
 
   /** Counts an event for an ended instance. That is usually intended, so it is logged only once. */
   function countIgnored(process: string, instance: string, event: EventEnvelope): void {

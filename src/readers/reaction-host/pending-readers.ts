@@ -2,10 +2,11 @@
 // it through `reader-view.ts`.
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { isSameAggregateKey } from '../dead-letters/parked-events.ts'
+import { standInsOf } from '../reactions/checkpoint-keys.ts'
+import { lastFilterOf } from '../reactions/missed-events.ts'
+import { ownersOf, processKeys } from '../reactions/names.ts'
 import { type LastEvent, readsType } from '../reader.ts'
-import { type LeftBehindInit, leftCheckpointKeys, parkedOfLeft, standInsOf } from './left-behind.ts'
-import { lastFilterOf } from './missed-events.ts'
-import { ownersOf, processKeys } from './names.ts'
+import { type LeftBehindInit, leftCheckpointKeys, parkedOfLeft } from './left-behind.ts'
 import type { PartitionReactions } from './partition-reactions.ts'
 
 /** Unfinished work on an aggregate that does not show in the checkpoint of a loaded reader. */
