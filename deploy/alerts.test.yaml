@@ -158,9 +158,18 @@ tests:
   - name: a handler is paused for ten minutes
     interval: 1m
     input_series:
-      - { series: 'glyn_reaction_waiting{instance="a",kind="handler",name="charge",reason="paused"}', values: 1x10 }
-      - { series: 'glyn_reaction_waiting{instance="b",kind="handler",name="charge",reason="paused"}', values: 1x10 }
-      - { series: 'glyn_reaction_waiting{instance="a",kind="handler",name="mail",reason="call"}', values: 1x10 }
+      - {
+          series: 'glyn_reaction_waiting{instance="a",kind="handler",name="charge",reason="paused"}',
+          values: 1x10,
+        }
+      - {
+          series: 'glyn_reaction_waiting{instance="b",kind="handler",name="charge",reason="paused"}',
+          values: 1x10,
+        }
+      - {
+          series: 'glyn_reaction_waiting{instance="a",kind="handler",name="mail",reason="call"}',
+          values: 1x10,
+        }
     promql_expr_test:
       - expr: count by (name) (ALERTS{alertname="GlynHandlerPaused",alertstate="firing"})
         eval_time: 3m
