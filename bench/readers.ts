@@ -155,7 +155,7 @@ async function measureShape(shape: Shape, settings: BenchSettings, cleanUp: Clea
     figures.memory = await memoryAtRest(node)
   }
 
-  await measure({ inFlight, warmUpMs: settings.compileMs, durationMs: 0, send: load.sendAny })
+  await measure({ inFlight, warmUpMs: loadMs, durationMs: 0, send: load.sendAny })
   await load.drain()
   if (steps.includes('rate')) {
     const startedMs = performance.now()

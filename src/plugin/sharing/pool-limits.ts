@@ -8,6 +8,8 @@ export interface PoolLimits {
    * deployment would need as much memory as a thread per file.
    */
   readonly trialsMax: number
+  /** Vacant trial threads end when no trial has begun for this long. Reusing one is much cheaper than starting one. */
+  readonly vacantMs: number
   /** A file that keeps a shared thread busy for this long without a break gets a thread of its own. */
   readonly blockMsMax: number
   /** Replaces `blockMsMax` for a file that is loading, and for a thread that is stalled by no single file. */
@@ -21,6 +23,7 @@ export interface PoolLimits {
 export const poolLimits: PoolLimits = {
   trialMs: 10_000,
   trialsMax: 8,
+  vacantMs: 5000,
   blockMsMax: 2000,
   stallMsMax: 8000,
   reviewMs: 1000,

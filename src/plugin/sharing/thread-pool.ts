@@ -46,6 +46,7 @@ export class ThreadPool {
   readonly #excluded = new Set<LoneFile>()
   readonly #groups = new Map<ThreadCode['name'], ThreadGroups>()
   #lastId = 0
+  #lastTrialAtMs = 0
   #cancelReview: Cancel
   #cancelTrialReview: Cancel | undefined
 
@@ -79,7 +80,10 @@ export class ThreadPool {
       isLeaving: false,
     }
     thread.add(tenant)
-    if (!mayShare) this.#reviewTrialsSoon()
+    if (!mayShare) {
+      this.#lastTrialAtMs = this.#init.clock.now()
+      this.#reviewTrialsSoon()
+    }
     return {
       post: message => thread.post(tenant, message),
       terminate: () => this.#terminate(thread, tenant),
@@ -221,9 +225,10 @@ export class ThreadPool {
   #review(): void {
     const { clock, limits } = this.#init
     this.#cancelReview = clock.after(limits.reviewMs, () => this.#review())
+    const expectsTrials = clock.now() - this.#lastTrialAtMs < limits.vacantMs
     for (const thread of this.#running()) {
       const tenants = thread.tenants()
-      if (tenants.length === 0) thread.end()
+      if (tenants.length === 0 && !expectsTrials) thread.end()
       if (thread.group === null) continue
       for (const tenant of tenants)
         if (thread.state === 'retiring' || tenant.movable.workload() === 'building') thread.move(tenant)

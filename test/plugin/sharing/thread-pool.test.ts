@@ -57,7 +57,7 @@ for (const isReusable of [true, false])
       add(name)
       t.equal(workerOf(name).plugins.size, 1)
       workerOf(name).isReusable = isReusable
-      await clock.advance(10)
+      await clock.advance(reviewMs + 10)
     }
     t.equal(alone().length, trialsMax)
     t.equal(workers.length, isReusable ? trialsMax + 2 : 31)
