@@ -22,7 +22,7 @@ export interface PoolLimits {
 
 export const poolLimits: PoolLimits = {
   trialMs: 10_000,
-  trialsMax: 8,
+  trialsMax: 4,
   vacantMs: 5000,
   blockMsMax: 2000,
   stallMsMax: 8000,
