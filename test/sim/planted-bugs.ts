@@ -442,7 +442,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'order-by-arrival',
     what: 'a query with `order` goes on with a cut before the partition that is next has come here',
     seedsMax: 20,
-    world: orderedWorld,
+    // With four nodes, some partitions arrive late, through gossip.
+    world: { ...orderedWorld, nodes: 4 },
     changes: [
       {
         file: 'src/readers/query/thread/cluster-order.ts',
