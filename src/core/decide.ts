@@ -3,7 +3,7 @@
 import type { AnyAggregate, Rejection } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import type { AggregateKey, Command, CommandContext } from './command.ts'
-import { GlynError, messageOf } from './errors.ts'
+import { fullMessage, GlynError } from './errors.ts'
 import type { DomainEvent } from './event.ts'
 import { noteEventFields } from './event-fields.ts'
 import { showValue } from './format.ts'
@@ -159,7 +159,7 @@ function applyForgotten(aggregate: AnyAggregate, state: unknown, { type }: Forgo
 }
 
 function failedAt(call: string, cause: unknown): GlynError {
-  const text = `${call} threw: ${messageOf(cause)}${errorLocationOf(cause)}`
+  const text = `${call} threw: ${fullMessage(cause)}${errorLocationOf(cause)}`
   const details = { misfit: 'apply-failed' satisfies Misfit }
   return new GlynError('AGGREGATE_FAILED', text, { cause, details })
 }
@@ -199,7 +199,7 @@ function callHandle(
   try {
     return aggregate.handle(state, command, context) as unknown
   } catch (cause) {
-    const text = `${aggregate.type}: handle(${command.type}) threw: ${messageOf(cause)}${errorLocationOf(cause)}`
+    const text = `${aggregate.type}: handle(${command.type}) threw: ${fullMessage(cause)}${errorLocationOf(cause)}`
     throw new GlynError('AGGREGATE_FAILED', text, { cause })
   }
 }
@@ -244,7 +244,7 @@ function record(
   try {
     read = data === undefined ? {} : toJson(data, 'data')
   } catch (cause) {
-    return refuse(`${type} with data that is not JSON: ${messageOf(cause)}`)
+    return refuse(`${type} with data that is not JSON: ${fullMessage(cause)}`)
   }
   if (read === undefined) return refuse(`${type} with data that is not JSON`)
   const text = JSON.stringify(read)

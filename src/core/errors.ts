@@ -1,4 +1,5 @@
 // Defines every error code, whether a retry can help, and the CLI's exit code. What each code means is in error-summaries.ts.
+import { describeThrown, fieldOf, isObject, truncate } from './thrown-value.ts'
 
 interface ErrorKind {
   readonly retryable: boolean
@@ -126,31 +127,79 @@ export function fromErrorBody(body: ErrorBody): GlynError {
   return new GlynError('INTERNAL', `${body.code}: ${body.message}`, { details: body.details })
 }
 
-// Messages include the chain of causes, because `fetch failed` alone does not reveal that the connection was refused.
-
-/** The number of nested causes to include. */
-const causesMax = 5
-
-/** Returns the message of any thrown value, without its causes. */
+/** Returns the message of an error of Node.js or of this package, without its causes. For user code, use {@link fullMessage}. */
 export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
-/** Returns the message of any thrown value, with its causes. A GlynError's message is already complete. */
-export function fullMessage(error: unknown): string {
-  const parts: string[] = []
+/** A getter can invent a new cause each time, so the search for the root cause needs a limit. */
+const causesReadMax = 10_000
+/** Of a long chain, this many messages are shown from each end. */
+const shownPerEnd = 4
+/** Stored reasons are truncated, so a long wrapper must leave space for its cause. */
+const wrapperCharactersMax = 1000
+/** The limit on the members of aggregate errors that one message shows. */
+const membersMax = 10
+
+/**
+ * Turns any thrown value into readable text, and never throws. The text includes the causes, because `fetch failed`
+ * alone does not reveal that the connection was refused. A GlynError's message is already complete.
+ */
+export const fullMessage = (error: unknown): string =>
+  describeChain(error, { seen: new Set(), membersLeft: membersMax }) || 'no reason was given'
+
+interface Search {
+  readonly seen: Set<unknown>
+  membersLeft: number
+}
+
+function describeChain(error: unknown, search: Search): string {
+  const texts = new Set<string>()
   let at = error
-  for (let depth = 0; depth <= causesMax && at !== undefined && at !== null; depth += 1) {
-    const text = ownMessage(at)
-    if (text !== '' && !parts.some(part => part.includes(text))) parts.push(text)
-    if (!(at instanceof Error) || isGlynError(at)) break
-    at = at.cause
+  do {
+    search.seen.add(at)
+    const members = describeMembers(at, search)
+    // A connection attempt to several addresses fails with one error per address and no message of its own.
+    if (members === '' || fieldOf(at, 'message') !== '') texts.add(describeThrown(at))
+    texts.add(members)
+    const isComplete = fieldOf(at, 'name') === 'GlynError' && isErrorCode(fieldOf(at, 'code'))
+    at = isComplete ? undefined : fieldOf(at, 'cause')
+  } while (at !== undefined && at !== null && !search.seen.has(at) && search.seen.size < causesReadMax)
+  return joinCauses([...texts].filter(text => text !== ''))
+}
+
+/** Describes the errors inside an AggregateError, a SuppressedError, or a GraphQL or validation error. */
+function describeMembers(error: unknown, search: Search): string {
+  // An object without a message shows all its fields anyway.
+  if (typeof fieldOf(error, 'message') !== 'string') return ''
+  const list =
+    fieldOf(error, 'name') === 'SuppressedError'
+      ? [fieldOf(error, 'suppressed'), fieldOf(error, 'error')]
+      : fieldOf(error, 'errors')
+  const count = fieldOf(list, 'length')
+  if (typeof count !== 'number') return ''
+  const texts = new Set<string>()
+  let index = 0
+  for (; index < count && search.membersLeft > 0; index += 1) {
+    search.membersLeft -= 1
+    const member = fieldOf(list, index)
+    if (!isObject(member) || !search.seen.has(member)) texts.add(describeChain(member, search))
+  }
+  return [...texts, ...(index < count ? [`${count - index} more`] : [])].join(', ')
+}
+
+function joinCauses(texts: readonly string[]): string {
+  const omitted = texts.length - 2 * shownPerEnd
+  const shown = omitted > 1 ? texts.toSpliced(shownPerEnd, omitted, `(${omitted} more causes)`) : texts
+  const parts: string[] = []
+  for (const [index, text] of shown.entries()) {
+    // Many wrappers repeat the message of their cause.
+    if (parts.some(part => quotes(part, text))) continue
+    parts.push(index === shown.length - 1 ? text : truncate(text, wrapperCharactersMax))
   }
   return parts.join(': ')
 }
 
-/** A connection attempt to several addresses fails with one error per address and no message of its own. */
-function ownMessage(error: unknown): string {
-  if (!(error instanceof Error)) return String(error)
-  if (error.message === '' && error instanceof AggregateError && error.errors.length > 0)
-    return error.errors.map(ownMessage).join(', ')
-  return error.message === '' ? error.name : error.message
+/** Only whole words count, so that `order 14045 failed` does not hide the cause `404`. */
+function quotes(wrapper: string, text: string): boolean {
+  const start = wrapper.lastIndexOf(text)
+  return start !== -1 && !/\w/.test(wrapper.charAt(start - 1) + wrapper.charAt(start + text.length))
 }

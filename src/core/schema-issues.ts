@@ -2,7 +2,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
-import { GlynError, messageOf } from './errors.ts'
+import { fullMessage, GlynError } from './errors.ts'
 import { currentVersion, errorLocationOf } from './upcast.ts'
 
 export interface SchemaIssues {
@@ -24,7 +24,7 @@ export function validateSync(
   try {
     result = schema['~standard'].validate(data)
   } catch (cause) {
-    return fail(`threw: ${messageOf(cause)}${errorLocationOf(cause)}`, cause)
+    return fail(`threw: ${fullMessage(cause)}${errorLocationOf(cause)}`, cause)
   }
   if (isPromise(result)) return fail(explainPromise(schema, data))
   if (typeof result !== 'object' || result === null) return fail(`returned ${String(result)}`)
@@ -36,8 +36,8 @@ function explainPromise(schema: StandardSchemaV1, data: unknown): string {
   try {
     ;(schema as { parse?: (data: unknown) => unknown }).parse?.(data)
   } catch (cause) {
-    if (!messageOf(cause).includes('synchronous parse'))
-      return `threw: ${messageOf(cause)}${errorLocationOf(cause)}`
+    if (!fullMessage(cause).includes('synchronous parse'))
+      return `threw: ${fullMessage(cause)}${errorLocationOf(cause)}`
   }
   return 'is asynchronous'
 }

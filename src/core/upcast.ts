@@ -1,7 +1,7 @@
 // Upcasts stored events step by step to their current version, following renames and splits.
 import type { AnyAggregate } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
-import { GlynError, messageOf } from './errors.ts'
+import { fullMessage, GlynError } from './errors.ts'
 import type { DomainEvent } from './event.ts'
 import type { RenamedTypes } from './event-filter.ts'
 import { showValue } from './format.ts'
@@ -9,6 +9,7 @@ import { toJson } from './json.ts'
 import { limits } from './limits.ts'
 import type { StoredEvent } from './record.ts'
 import { isOwnEvent } from './system-types.ts'
+import { stackOf } from './thrown-value.ts'
 import {
   type EventRename,
   type EventSplit,
@@ -82,10 +83,14 @@ export function upcastEvent(
     try {
       data = step(data)
     } catch (cause) {
-      throw new GlynError('AGGREGATE_FAILED', `${call} threw: ${messageOf(cause)}${errorLocationOf(cause)}`, {
-        cause,
-        details: { misfit: 'upcast-failed' satisfies Misfit },
-      })
+      throw new GlynError(
+        'AGGREGATE_FAILED',
+        `${call} threw: ${fullMessage(cause)}${errorLocationOf(cause)}`,
+        {
+          cause,
+          details: { misfit: 'upcast-failed' satisfies Misfit },
+        },
+      )
     }
     requireSyncResult(data, call, 'upcast-failed')
     version += 1
@@ -117,7 +122,7 @@ function partsOf(
   try {
     if (split !== undefined) parts = split(data)
   } catch (cause) {
-    fail(`threw: ${messageOf(cause)}${errorLocationOf(cause)}`, cause)
+    fail(`threw: ${fullMessage(cause)}${errorLocationOf(cause)}`, cause)
   }
   requireSyncResult(parts, call, 'upcast-failed')
   if (!Array.isArray(parts))
@@ -139,7 +144,7 @@ function partsOf(
     try {
       return { type: name, version: own, data: toJson(partData, 'data') }
     } catch (cause) {
-      return fail(`${where} ${name} with data that is not JSON: ${messageOf(cause)}`, cause)
+      return fail(`${where} ${name} with data that is not JSON: ${fullMessage(cause)}`, cause)
     }
   })
 }
@@ -230,7 +235,7 @@ function misfitError(aggregate: AnyAggregate, event: Required<DomainEvent>, misf
  * inside a package, this is the call site.
  */
 export function errorLocationOf(cause: unknown): string {
-  const stack = cause instanceof Error ? (cause.stack ?? '') : ''
+  const stack = stackOf(cause) ?? ''
   const frame = stack
     .split('\n')
     .find(line => /^\s+at .*:\d+:\d+\)?$/.test(line) && !/node_modules|[( ]node:/.test(line))

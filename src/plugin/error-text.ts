@@ -1,7 +1,7 @@
 // Errors of user code as plain text, which can cross threads and appear in logs and status.
-import { inspect } from 'node:util'
 import type { Clock } from '../core/clock.ts'
 import { fullMessage } from '../core/errors.ts'
+import { stackOf } from '../core/thrown-value.ts'
 import { plainStack } from './plugin-files.ts'
 
 /** The most recent error. */
@@ -19,11 +19,9 @@ export const textLengthMax = 8192
 export const cutText = (text: string): string =>
   text.length > textLengthMax ? `${text.slice(0, textLengthMax)}…` : text
 
-/** Converts any thrown value to text. */
+/** Converts any thrown value to text, and never throws. */
 export function toErrorText(error: unknown): ErrorText {
-  if (!(error instanceof Error))
-    return { message: cutText(typeof error === 'string' ? error : inspect(error)), stack: null }
-  const stack = plainStack(error)
+  const stack = stackOf(error) === undefined ? null : plainStack(error)
   const message = cutText(fullMessage(error))
   return { message, stack: stack === null ? null : cutText(stack) }
 }

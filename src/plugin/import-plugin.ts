@@ -1,7 +1,7 @@
 // Imports a plugin file with a deadline, once per version of its content.
 import { basename } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { GlynError, messageOf } from '../core/errors.ts'
+import { fullMessage, GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { errorLocationOf } from '../core/upcast.ts'
 import { realTimers, withHardDeadline } from '../time/waiting.ts'
@@ -68,7 +68,7 @@ export function checkDefinition<Definition>(file: string, kind: string, check: (
   try {
     return check()
   } catch (cause) {
-    const why = messageOf(cause)
+    const why = fullMessage(cause)
     throw new GlynError('PLUGIN_FAILED', `${file}: the default export is not a valid ${kind}: ${why}`, {
       cause,
     })
@@ -93,7 +93,8 @@ export function partsOfImported(plugin: PluginFile): readonly CodePart[] {
 
 /** The error may come from any part of the plugin: `file` itself or one of its imports. */
 function describeImportError(error: unknown, file: string, parts: readonly Pick<CodePart, 'file'>[]): string {
-  if (!(error instanceof Error)) return `the module threw ${showValue(error)}`
+  if (!(error instanceof Error))
+    return `the module threw ${typeof error === 'string' ? showValue(error) : fullMessage(error)}`
   const { code } = error as NodeJS.ErrnoException
   if (code === 'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING') {
     return 'Node.js does not run .ts files under node_modules; copy the directory elsewhere (glyn-node init)'
@@ -106,5 +107,5 @@ function describeImportError(error: unknown, file: string, parts: readonly Pick<
   }
   const location = errorLocationOf(error)
   const isOfParts = parts.some(part => location.startsWith(` (${basename(part.file)}:`))
-  return `${error.name === 'Error' ? '' : `${error.name}: `}${error.message}${isOfParts ? location : ''}`
+  return `${error.name === 'Error' ? '' : `${error.name}: `}${fullMessage(error)}${isOfParts ? location : ''}`
 }

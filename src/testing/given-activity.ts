@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Rejection } from '../core/aggregate.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
-import { GlynError, messageOf } from '../core/errors.ts'
+import { fullMessage, GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { passesFilter } from '../core/event-filter.ts'
 import { systemClock } from '../platform/system-clock.ts'
@@ -115,8 +115,8 @@ export function givenActivity(
     while (one.page <= pagesMax) {
       const { cursor } = await call(one).catch((error: unknown) => {
         if (adviceOf(error)?.never === 'permanent' && activity.onGiveUp !== undefined)
-          return giveUp(one, 'permanent', messageOf(error))
-        Object.assign(one, { attempt: one.attempt + 1, lastMessage: messageOf(error) })
+          return giveUp(one, 'permanent', fullMessage(error))
+        Object.assign(one, { attempt: one.attempt + 1, lastMessage: fullMessage(error) })
         throw error
       })
       if (cursor === undefined) return

@@ -4,7 +4,7 @@ import type { AnyAggregate } from '../core/aggregate.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
 import type { EitherFormOf, EventOf } from '../core/aggregate-types.ts'
 import type { AggregateKey, Metadata } from '../core/command.ts'
-import { GlynError, messageOf } from '../core/errors.ts'
+import { fullMessage, GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { type Forgotten, forgottenEventType } from '../core/system-types.ts'
 import type { FieldNames } from '../core/unknown-fields.ts'
@@ -178,7 +178,7 @@ async function handleAll(
     const { index, failure } = await applyBatch(run, { partition, events, throughIndex })
     if (failure === null) continue
     const event = events.find(({ position }) => position.index > index)
-    const why = messageOf(failure.error)
+    const why = fullMessage(failure.error)
     throw new GlynError('QUERY_FAILED', `query ${query.name}: handle failed at ${event?.id}: ${why}`, {
       cause: failure.error,
     })

@@ -8,7 +8,7 @@ import { type Decided, decide } from '../core/decide.ts'
 import { noGroup } from '../core/decide-in-group.ts'
 import { deepFreeze } from '../core/deep-freeze.ts'
 import { parseDelay } from '../core/delay.ts'
-import { GlynError } from '../core/errors.ts'
+import { fullMessage, GlynError, isGlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { passesFilter } from '../core/event-filter.ts'
 import { accessTo, onCopies, type StateAccess } from '../core/state-access.ts'
@@ -220,7 +220,7 @@ function runStep(process: AnyProcess, scenario: Scenario, instance: string, comm
   try {
     decided = ask(accessTo(deepFreeze))
   } catch (cause) {
-    const why = cause instanceof Error && cause.cause instanceof Error ? cause.cause.message : String(cause)
+    const why = fullMessage(isGlynError(cause) && cause.cause !== undefined ? cause.cause : cause)
     const text = `process ${process.name}: ${describeCommand(command)} failed: ${why}`
     throw new GlynError('AGGREGATE_FAILED', text, { cause })
   }

@@ -199,7 +199,7 @@ class ActivityRun {
       result = await (traceHandler?.(this.#settings.name, event, calling) ?? calling(undefined))
     } catch (error) {
       if (adviceOf(error)?.never !== 'permanent' || this.#settings.activity?.hasOnGiveUp !== true) throw error
-      return this.#giveUp('permanent', messageOf(error))
+      return this.#giveUp('permanent', fullMessage(error))
     } finally {
       release()
     }

@@ -1,5 +1,6 @@
 // The errors with which a handler or an activity says whether and when its call is retried.
 import { durationMs } from '../../core/delay.ts'
+import { fieldOf } from '../../core/thrown-value.ts'
 
 /** What an error says about retries. It is plain data, so that it can leave the handler's thread. */
 export interface RetryAdvice {
@@ -18,7 +19,7 @@ export const withAdvice = <Thrown extends Error>(error: Thrown, advice: RetryAdv
   advice === undefined ? error : Object.defineProperty(error, adviceKey, { value: advice })
 
 export const adviceOf = (error: unknown): RetryAdvice | undefined =>
-  (error as { readonly [adviceKey]?: RetryAdvice } | null | undefined)?.[adviceKey]
+  fieldOf(error, adviceKey) as RetryAdvice | undefined
 
 /**
  * Throw this if a retry cannot succeed, as for a declined card. An activity then records the result of `onGiveUp`.
@@ -35,8 +36,8 @@ export class PermanentError extends Error {
 
 /**
  * Throw this to choose when the event is retried: `new RetryAfterError(response.headers.get('retry-after'))`. `when` is
- * a delay such as `30s`, a `Date`, or the value of a `Retry-After` header (seconds or an HTTP date). If it is missing or
- * malformed, the usual backoff applies. The delay is at most one day, and does not postpone giving up.
+ * a delay such as `30s`, a `Date`, or the value of a `Retry-After` header (seconds or an HTTP date). If it is missing,
+ * malformed, zero or in the past, the usual backoff applies. The delay is at most one day, and does not postpone giving up.
  */
 export class RetryAfterError extends Error {
   override readonly name = 'RetryAfterError'
@@ -55,16 +56,18 @@ const whenKey = Symbol.for('glyn-node.retryAfter')
 
 /** Converts the time of a {@link RetryAfterError} to advice. That needs the clock, which the error does not have. */
 export function resolveRetryAfter(error: unknown, wallTimeMs: number): unknown {
-  if (!(error instanceof Error) || !(whenKey in error)) return error
-  const delayMs = delayMsOf(error[whenKey], wallTimeMs)
-  if (Number.isNaN(delayMs)) return error
+  const delayMs = delayMsOf(fieldOf(error, whenKey), wallTimeMs)
+  // Without a delay, the retries would call an overloaded provider in a tight loop.
+  if (Number.isNaN(delayMs) || delayMs <= 0) return error
   // The user's code may throw the same error again, so the advice goes on a copy.
-  const copy = Object.assign(new Error(error.message, { cause: error.cause }), { stack: error.stack })
-  return withAdvice(copy, { afterMs: Math.min(retryAfterMsMax, Math.max(0, delayMs)) })
+  const { message, cause, stack } = error as RetryAfterError
+  const copy = Object.assign(new Error(message, { cause }), { stack })
+  return withAdvice(copy, { afterMs: Math.min(retryAfterMsMax, delayMs) })
 }
 
 function delayMsOf(when: unknown, wallTimeMs: number): number {
   if (when instanceof Date) return when.getTime() - wallTimeMs
+  if (typeof when !== 'string' && typeof when !== 'number') return Number.NaN
   const text = String(when).trim()
   if (/^\d+$/.test(text)) return Number(text) * 1000
   return text.endsWith('GMT') ? Date.parse(text) - wallTimeMs : durationMs(text)

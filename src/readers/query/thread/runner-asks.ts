@@ -1,6 +1,6 @@
 // Serves the requests that a runner receives: questions for the plugin, and operations on dead letters.
 import type { AggregateKey } from '../../../core/command.ts'
-import { GlynError, isGlynError, messageOf, toErrorBody } from '../../../core/errors.ts'
+import { fullMessage, GlynError, isGlynError, toErrorBody } from '../../../core/errors.ts'
 import { encodeJson } from '../../../core/json.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
@@ -134,7 +134,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
 
   const explain = ({ kind, question }: Pick<AskMessage, 'kind' | 'question'>, error: unknown): unknown => {
     if (isGlynError(error)) return error
-    const why = messageOf(error)
+    const why = fullMessage(error)
     const what = kind === 'question' || kind === 'watch' ? question : `${kind} of parked entries`
     return new GlynError('QUERY_FAILED', `query ${query.name}: ${what} threw: ${why}`)
   }
