@@ -221,7 +221,9 @@ export {
   type HandlerDefinition,
   type HandlerFunction,
   type NodeHandlerContext,
+  type WithUuid,
 } from './readers/handler/define-handler.ts'
+export { deriveUuid } from './readers/handler/idempotency-uuid.ts'
 export type { ReadContext } from './readers/handler/read-context.ts'
 export {
   type After,

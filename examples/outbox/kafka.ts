@@ -13,10 +13,10 @@ export const toKafka = (producer: Producer, topic: string) =>
   defineHandler({
     name: 'kafka',
     startFrom: 'beginning',
-    async handle(event, { idempotencyKey }) {
+    async handle(event, { idempotencyUuid }) {
       // Messages with the same key go to one Kafka partition, which keeps the order of an aggregate.
       const key = `${event.aggregate.type}/${event.aggregate.id}`
-      const headers = { 'idempotency-key': idempotencyKey }
+      const headers = { 'idempotency-key': idempotencyUuid }
       await producer.send({ topic, messages: [{ key, value: JSON.stringify(event), headers }] })
     },
   })

@@ -6,13 +6,13 @@ export const toWebhook = (url: string, secret: string) =>
   defineHandler({
     name: 'webhook',
     filter: { aggregateTypes: ['order'] },
-    async handle(event, { idempotencyKey, signal }) {
+    async handle(event, { idempotencyUuid, signal }) {
       const body = JSON.stringify(event)
       const response = await fetch(url, {
         method: 'POST',
         headers: {
           'content-type': 'application/json',
-          'idempotency-key': idempotencyKey,
+          'idempotency-key': idempotencyUuid,
           'x-signature': createHmac('sha256', secret).update(body).digest('hex'),
         },
         body,

@@ -2,7 +2,9 @@
 import { PermanentError, RetryAfterError } from 'glyn-node'
 
 export interface ChargeRequest {
-  /** The idempotency key. The provider charges each reference at most once. */
+  /** The idempotency key. The provider charges each key at most once. */
+  readonly key: string
+  /** The shop's name for the payment, which lookups and webhooks use. */
   readonly reference: string
   readonly card: string
   readonly cents: number

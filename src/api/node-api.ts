@@ -10,7 +10,7 @@ import type { Position } from '../core/position.ts'
 import type { NewQueryMessage } from '../core/query-message.ts'
 import type { AccessToken } from '../core/rights.ts'
 import type { Timing } from '../core/timings.ts'
-import type { HandlerFunction } from '../readers/handler/define-handler.ts'
+import type { HandlerContext, HandlerFunction, WithUuid } from '../readers/handler/define-handler.ts'
 import type { QueryQuestion } from '../readers/query/define-query.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { Append, AppendResult } from '../store/shared-store.ts'
@@ -335,7 +335,7 @@ export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonAp
    */
   consume<Event extends DomainEvent = DomainEvent>(
     name: string,
-    handle: HandlerFunction<Event>,
+    handle: HandlerFunction<Event, WithUuid<HandlerContext>>,
     options?: ConsumeOptions,
   ): Promise<void>
   /** Keeps a read model in your own database, in which each event counts exactly once. See {@link Project}. */

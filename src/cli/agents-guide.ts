@@ -74,8 +74,8 @@ npx glyn-node status                  # says what is wrong, and what to do
 7. **Pass \`{ after: outcome.token }\` to a query** to read your own write. Do not sleep.
 8. **A query writes only to its \`db\`.** It is rebuilt from the first event when its file changes. Write \`create table if not exists\` in \`init\`.
 9. **Events are ordered per aggregate.** A reader that needs an order across aggregates must ask for \`order: 'cluster'\`.
-10. **A handler can receive an event more than once.** Pass its \`idempotencyKey\` to the service that it calls. If the service's answer must
-    become a command, write an activity.
+10. **A handler can receive an event more than once.** Pass its \`idempotencyUuid\` to the service that it calls. For money, derive the key
+    from business data with \`deriveUuid\`. If the service's answer must become a command, write an activity.
 11. **A process manager also receives the events that its own commands cause.** Make sure that it cannot loop. Use its timers, not \`setTimeout\`.
 12. **Rename a query, handler or process manager only with \`formerly\`.** Checkpoints and timers belong to the name.
 13. **Give an aggregate a \`subject\` before it stores personal data**, so that the data can be erased.

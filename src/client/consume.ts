@@ -7,7 +7,7 @@ import { fullMessage, GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
 import { restoreName } from '../core/system-types.ts'
 import { systemClock } from '../platform/system-clock.ts'
-import type { HandlerFunction } from '../readers/handler/define-handler.ts'
+import type { HandlerContext, HandlerFunction, WithUuid } from '../readers/handler/define-handler.ts'
 import { runHandler } from '../readers/handler/run-handler.ts'
 import { idempotencyKeyOf } from '../readers/reactions/restores.ts'
 import { backoffMs, pause, repeat } from '../time/waiting.ts'
@@ -29,7 +29,7 @@ const messageCharactersMax = 2000
 export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
   consumers: ConsumersApi,
   name: string,
-  handle: HandlerFunction<Event>,
+  handle: HandlerFunction<Event, WithUuid<HandlerContext>>,
   options: ConsumeOptions = {},
   { clock, random }: { readonly clock: Clock; readonly random: Random } = {
     clock: systemClock,
@@ -114,12 +114,7 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
           if (lost.signal.aborted) return
           onError(error, event)
           const text = fullMessage(error).slice(0, messageCharactersMax)
-          return await end(() =>
-            consumers.nack(name, lease, {
-              event: event.id,
-              error: text === '' ? 'no reason was given' : text,
-            }),
-          )
+          return await end(() => consumers.nack(name, lease, { event: event.id, error: text }))
         }
         done = index + 1
       }

@@ -62,7 +62,7 @@ export function givenHandler(
     handled = []
     for (const event of events) {
       if (!passesFilter(normal.filter, event)) continue
-      const call = { event, attempt: 1, idempotencyKey: `${normal.name}:${event.id}` }
+      const call = { event, attempt: 1, idempotencyKey: `${normal.formerly}:${event.id}` }
       await runHandler(reading, call, { signal, clock: systemClock })
       handled.push(event.type)
     }

@@ -47,7 +47,9 @@ t.test('docs/handlers.md', async t => {
       },
     },
   })
-  await t.resolves(project.job('report-service.js').waitFor(blockWith(page, 'large-deposits:').text))
+  const body = '{"account":"acc-1","amount":1000}'
+  t.match(blockWith(page, body).text, /^[0-9a-f-]{36} /)
+  await t.resolves(project.job('report-service.js').waitFor(new RegExp(`[0-9a-f-]{36} ${body}`)))
 })
 
 /** A process manager that sets a timer for each new account. */
@@ -136,5 +138,5 @@ t.test('the webhook of docs/outbox.md', async t => {
   await project.start('npx glyn-node start --topic orders')
   await project.succeed('npx glyn-node send-command order o-1 PlaceOrder sku=widget quantity:=1')
   await eventually(() => keys.length > 0, 'the webhook is called')
-  t.ok(quotedIn(page, `idempotency-key: ${keys[0]}`))
+  t.match(keys[0], /^[0-9a-f-]{36}$/)
 })

@@ -3,10 +3,13 @@ import '../support/resolve-glyn-node.ts'
 import t from 'tap'
 import type { Payments } from '../../examples/once/charge-once.ts'
 import { defineAggregate } from '../../src/core/aggregate.ts'
+import { deriveUuid } from '../../src/index.ts'
+import { givenActivity } from '../../src/testing/index.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 
 // The example imports `glyn-node`, which resolves only after the hook above is registered.
 const { chargeOrders } = await import('../../examples/once/charge-once.ts')
+const { chargePayments, cutover } = await import('../../examples/once/switch-key.ts')
 const hourMs = 3_600_000
 
 const order = defineAggregate({
@@ -46,3 +49,16 @@ for (const [when, outageMs] of [
       t.equal(charges.length, 1)
     }),
   )
+
+t.test('after a cutover, earlier events keep the old key, and later ones get the new key', async t => {
+  const keys: string[] = []
+  const requested = (payment: number, timeMs: number) => ({
+    aggregate: { type: 'order', id: 'o-1' },
+    type: 'PaymentRequested',
+    data: { payment, cents: 500 },
+    time: new Date(timeMs).toISOString(),
+  })
+  const activity = givenActivity(chargePayments(async ({ key }) => void keys.push(key)))
+  await activity.when([requested(1, Date.parse(cutover) - 1), requested(2, Date.parse(cutover))])
+  t.strictSame(keys, ['charge:order/o-1/1', deriveUuid('charge', 'o-1', 2)])
+})

@@ -1,5 +1,7 @@
 // The compiler checks the events, reads and commands of activities. `types.system.ts` compiles this file.
 import {
+  type ActivityContext,
+  type ActivityDefinition,
   type AnyActivity,
   type Command,
   createNode,
@@ -7,7 +9,11 @@ import {
   defineAggregate,
   defineHandler,
   defineQuery,
+  deriveUuid,
+  type HandlerContext,
+  type NodeHandlerContext,
   send,
+  type WithUuid,
 } from 'glyn-node'
 import { same } from './same.ts'
 
@@ -69,4 +75,30 @@ const mail = defineHandler({
 declare const event: Parameters<typeof mail.handle>[0]
 await mail.handle(event, { idempotencyKey: 'key', attempt: 1, signal: AbortSignal.abort() })
 
-await createNode({ topic: 'shop', handlers: [any, charge, mail] })
+declare const reads: Pick<NodeHandlerContext, 'load' | 'query'>
+const context: HandlerContext = { idempotencyKey: 'key', attempt: 1, signal: AbortSignal.abort() }
+const activityContext: ActivityContext = { ...context, ...reads, cursor: undefined }
+await charge.handle(event, activityContext)
+declare const earlier: Omit<ActivityDefinition, 'kind'>
+defineActivity(earlier)
+
+// A function that glyn-node calls always has the UUID.
+defineActivity({
+  name: 'a',
+  filter,
+  handle: (_, { idempotencyUuid }) => void same<typeof idempotencyUuid, string>(),
+})
+defineActivity({ name: 'a', handle: (_, { idempotencyUuid }) => void same<typeof idempotencyUuid, string>() })
+defineHandler({
+  name: 'a',
+  filter,
+  handle: (_, { idempotencyUuid }) => void same<typeof idempotencyUuid, string>(),
+})
+const declared = (_: unknown, { idempotencyUuid }: WithUuid<HandlerContext>): void =>
+  void idempotencyUuid.length
+defineHandler({ name: 'a', handle: declared })
+// @ts-expect-error: a missing part would give different payments the same key.
+deriveUuid('charge', undefined)
+
+const node = await createNode({ topic: 'shop', handlers: [any, charge, mail, declared] })
+await node.consume('a', (_, { idempotencyUuid }) => void same<typeof idempotencyUuid, string>())

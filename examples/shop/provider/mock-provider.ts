@@ -30,22 +30,24 @@ const hangMs = 15_000
 
 export function createMockProvider({ sleep, notify }: MockOptions): MockProvider {
   const charges = new Map<string, Charge>()
+  const chargesByKey = new Map<string, Charge>()
   const refunds = new Set<string>()
   const voided = new Set<string>()
   const attempts = new Map<string, number>()
 
-  async function charge({ reference, card, cents }: ChargeRequest): Promise<ProviderResponse> {
-    const attempt = (attempts.get(reference) ?? 0) + 1
-    attempts.set(reference, attempt)
+  async function charge({ key, reference, card, cents }: ChargeRequest): Promise<ProviderResponse> {
+    const attempt = (attempts.get(key) ?? 0) + 1
+    attempts.set(key, attempt)
     await sleep(card === 'slow' ? 3000 : 200)
     if (card === 'down' || (card === 'flaky' && attempt <= 2))
       return { status: 503, retryAfter: '2', body: { error: 'The provider is unavailable.' } }
-    let found = charges.get(reference)
+    let found = chargesByKey.get(key)
     if (found === undefined) {
       if (card === 'declined' || voided.has(reference))
         return { status: 402, body: { error: 'The card was declined.' } }
-      found = { id: `ch-${charges.size + 1}`, reference, cents }
+      found = { id: `ch-${chargesByKey.size + 1}`, reference, cents }
       charges.set(reference, found)
+      chargesByKey.set(key, found)
       if (card !== 'silent') for (const delayMs of [7000, 8000]) notify(found, delayMs)
     }
     if (card === 'silent' || (card === 'timeout' && attempt <= 2)) await sleep(hangMs)

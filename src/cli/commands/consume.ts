@@ -6,8 +6,9 @@ import type { HandlerContext } from '../../api/consumers-api.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { consumeEvents } from '../../client/consume.ts'
 import { createRetryingCalls } from '../../client/http-client.ts'
-import { messageOf } from '../../core/errors.ts'
+import { fullMessage } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
+import type { WithUuid } from '../../readers/handler/define-handler.ts'
 import { type CommandContext, type Io, isGone, writeData, writeJson, writeLine } from '../io.ts'
 import { parseCount, parseDuration } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
@@ -29,9 +30,10 @@ Exit code 0 of the program acknowledges the event. After any other exit code,
 the event is retried with backoff, and the end of the program's stderr is kept
 as the reason.
 
-GLYN_IDEMPOTENCY_KEY is the same for every attempt. Many APIs forget an
-idempotency key after 24 hours, so before you charge money, also check for an
-earlier charge. See docs/consumers.md.`
+GLYN_IDEMPOTENCY_UUID and GLYN_IDEMPOTENCY_KEY are the same for every attempt.
+Send the UUID to other services. Many APIs forget an idempotency key after 24
+hours, so before you charge money, also check for an earlier charge. See
+docs/consumers.md.`
 
 const concurrencyMax = 1000
 /** The length of the tail of the program's stderr that is kept as the failure reason. */
@@ -54,7 +56,7 @@ export function createConsumeCommand({ io }: CommandContext): Command {
     async (name: string, [program, ...args]: readonly string[], flags: Flags) => {
       const stop = new AbortController()
       const unsubscribe = io.onStopSignal(() => stop.abort())
-      const handle = (event: EventEnvelope, context: HandlerContext): Promise<void> =>
+      const handle = (event: EventEnvelope, context: WithUuid<HandlerContext>): Promise<void> =>
         program === undefined ? writeJson(io.stdout, event) : run(io, { program, args, event, context })
       try {
         await withControlClient(io, flags, async client => {
@@ -65,7 +67,7 @@ export function createConsumeCommand({ io }: CommandContext): Command {
             onError(error, event) {
               // The reader of stdout has exited.
               if (isGone(error)) stop.abort()
-              const text = showText(messageOf(error))
+              const text = showText(fullMessage(error))
               void writeLine(io.stderr, event === null ? text : `${event.id}: ${text}`)
             },
           })
@@ -84,7 +86,7 @@ async function run(
     readonly program: string
     readonly args: readonly string[]
     readonly event: EventEnvelope
-    readonly context: HandlerContext
+    readonly context: WithUuid<HandlerContext>
   },
 ): Promise<void> {
   const { program, args, event, context } = call
@@ -93,6 +95,7 @@ async function run(
     env: {
       ...io.env,
       GLYN_IDEMPOTENCY_KEY: context.idempotencyKey,
+      GLYN_IDEMPOTENCY_UUID: context.idempotencyUuid,
       GLYN_ATTEMPT: String(context.attempt),
     },
     stdio: ['pipe', 'pipe', 'pipe'],

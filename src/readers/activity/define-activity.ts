@@ -11,7 +11,7 @@ import {
   withNamedFilter,
 } from '../../core/event-filter.ts'
 import { checkHandlerOptions } from '../handler/check-handler-options.ts'
-import type { HandlerContext, HandlerDefinition } from '../handler/handler-types.ts'
+import type { HandlerContext, HandlerDefinition, WithUuid } from '../handler/handler-types.ts'
 import type { ReadContext } from '../handler/read-context.ts'
 import type { Send } from '../process/actions.ts'
 import type { ProcessRejection } from '../process/define-process.ts'
@@ -21,7 +21,7 @@ import { invalidField } from '../reactions/check-options.ts'
 export interface ActivityContext extends HandlerContext, ReadContext {
   /**
    * `<activity>:<event id>`, followed by `:page-2` and so on for later pages. It is the same for every attempt on every
-   * node. After a restore, the same business event can get another key, so for money use a key from the event's data.
+   * node. After a restore, the same business event can get another key, so for money use `deriveUuid`.
    */
   readonly idempotencyKey: string
   /** Aborted when the call times out or the node has stopped. A leader change does not abort it. */
@@ -51,15 +51,17 @@ export interface GiveUpReason {
    * the event.
    */
   readonly code: 'expired' | 'permanent' | 'dropped'
-  /** The message of the last error, if this node knows one. */
+  /** The message of the last error with its causes, if this node knows one. */
   readonly message: string
   /** The cursor of the page that has no result. It is absent for the first page. */
   readonly cursor?: string
 }
 
 /** A handler that returns commands. At most one result is recorded per event, and each of its commands takes effect once or is rejected once. */
-export interface ActivityDefinition<Event extends DomainEvent = DomainEvent>
-  extends Pick<
+export interface ActivityDefinition<
+  Event extends DomainEvent = DomainEvent,
+  Context extends ActivityContext = ActivityContext,
+> extends Pick<
     HandlerDefinition,
     'name' | 'formerly' | 'filter' | 'handlesRemoved' | 'rateLimit' | 'startFrom' | 'backfill' | 'timeoutMs'
   > {
@@ -80,7 +82,7 @@ export interface ActivityDefinition<Event extends DomainEvent = DomainEvent>
   /** The number of attempts before an event is parked. Defaults to 10. */
   readonly attempts?: number
   /** Makes the call and returns its result. It is called at least once per event, unless the activity gives up first. */
-  handle(event: EnvelopeOf<Event>, context: ActivityContext): ActivityResult | Promise<ActivityResult>
+  handle(event: EnvelopeOf<Event>, context: Context): ActivityResult | Promise<ActivityResult>
   /** Returns the commands to record in place of a result. If it throws, the event is parked. */
   onGiveUp?(event: EnvelopeOf<Event>, reason: GiveUpReason): ActivityCommands
   /**
@@ -102,13 +104,16 @@ export function defineActivity<
   Type extends FilteredType<Definition> = DeliveredType<Definition>,
   HandlesRemoved extends boolean = false,
 >(
-  definition: Omit<ActivityDefinition<ReaderEvents<Definition, Type, HandlesRemoved>>, 'kind' | 'filter'> & {
+  definition: Omit<
+    ActivityDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, WithUuid<ActivityContext>>,
+    'kind' | 'filter'
+  > & {
     readonly filter: AggregatesFilter<Definition, Type>
     readonly handlesRemoved?: HandlesRemoved
   },
 ): ActivityDefinition<ReaderEvents<Definition, NoInfer<Type>, NoInfer<HandlesRemoved>>>
 export function defineActivity<Event extends DomainEvent = DomainEvent>(
-  definition: Omit<ActivityDefinition<Event>, 'kind'>,
+  definition: Omit<ActivityDefinition<Event, WithUuid<ActivityContext>>, 'kind'>,
 ): ActivityDefinition<Event>
 // This overload allows nothing new. The compiler uses the last overload to explain a mistake.
 export function defineActivity<
@@ -116,7 +121,10 @@ export function defineActivity<
   Type extends FilteredType<Definition> = DeliveredType<Definition>,
   HandlesRemoved extends boolean = false,
 >(
-  definition: Omit<ActivityDefinition<ReaderEvents<Definition, Type, HandlesRemoved>>, 'kind' | 'filter'> & {
+  definition: Omit<
+    ActivityDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, WithUuid<ActivityContext>>,
+    'kind' | 'filter'
+  > & {
     readonly filter?: EitherFilter<Definition, Type>
     readonly handlesRemoved?: HandlesRemoved
   },

@@ -14,13 +14,14 @@ import type { UnknownField } from '../../core/unknown-fields.ts'
 import { type AnyActivity, checkActivity, isActivity } from '../activity/define-activity.ts'
 import { checkReactionName, type EventFilter, invalidField } from '../reactions/check-options.ts'
 import { checkHandlerOptions } from './check-handler-options.ts'
-import type { HandlerDefinition, HandlerFunction, NodeHandlerContext } from './handler-types.ts'
+import type { HandlerDefinition, HandlerFunction, NodeHandlerContext, WithUuid } from './handler-types.ts'
 
 export type {
   HandlerContext,
   HandlerDefinition,
   HandlerFunction,
   NodeHandlerContext,
+  WithUuid,
 } from './handler-types.ts'
 
 /** A handler of the full form. Every definition is assignable to this type. */
@@ -57,7 +58,7 @@ export function defineHandler<
   HandlesRemoved extends boolean = false,
 >(
   definition: Omit<
-    HandlerDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, NodeHandlerContext>,
+    HandlerDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, WithUuid<NodeHandlerContext>>,
     'filter'
   > & {
     readonly filter: AggregatesFilter<Definition, Type>
@@ -65,7 +66,7 @@ export function defineHandler<
   },
 ): HandlerDefinition<ReaderEvents<Definition, NoInfer<Type>, NoInfer<HandlesRemoved>>>
 export function defineHandler<Event extends DomainEvent = DomainEvent>(
-  definition: HandlerDefinition<Event, NodeHandlerContext>,
+  definition: HandlerDefinition<Event, WithUuid<NodeHandlerContext>>,
 ): HandlerDefinition<Event>
 // This overload allows nothing new. The compiler uses the last overload to explain a mistake.
 export function defineHandler<
@@ -74,7 +75,7 @@ export function defineHandler<
   HandlesRemoved extends boolean = false,
 >(
   definition: Omit<
-    HandlerDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, NodeHandlerContext>,
+    HandlerDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, WithUuid<NodeHandlerContext>>,
     'filter'
   > & {
     readonly filter?: EitherFilter<Definition, Type>

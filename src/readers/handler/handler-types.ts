@@ -7,16 +7,26 @@ import type { ReadContext } from './read-context.ts'
 /** The context that a handler receives with each event. */
 export interface HandlerContext {
   /**
-   * `<handler>:<event id>`: the same for every attempt, after every restart and on every node. Pass it as the `Idempotency-Key` of an API,
-   * or store it in a unique column. Many APIs forget a key after 24 hours, and a retry can come later than that: before you charge
-   * money, also look for an earlier charge (see "Late retries can charge twice" in docs/handlers.md).
+   * `<handler>:<event id>`: the same for every attempt, after every restart and on every node. It contains the aggregate id,
+   * so it can be too long for an API, or have characters that no HTTP header can hold. Send `idempotencyUuid` instead.
    */
   readonly idempotencyKey: string
+  /**
+   * The idempotency key in UUID form. Pass it as the `Idempotency-Key` of an API, or store it in a unique column. It is the same for
+   * every attempt, also after a restore, and differs between unrelated clusters. For money, use `deriveUuid`, and see "Late retries
+   * can charge twice" in docs/handlers.md.
+   *
+   * Every call receives it. It is optional only for tests that build a context themselves; see {@link WithUuid}.
+   */
+  readonly idempotencyUuid?: string
   /** Aborted when the call times out, the node stops or another node becomes the partition's leader. */
   readonly signal: AbortSignal
   /** The attempt number on this node, starting at 1. */
   readonly attempt: number
 }
+
+/** A context as `defineHandler`, `defineActivity` and `consume` pass it to your function: `idempotencyUuid` is always set. */
+export type WithUuid<Context extends HandlerContext> = Context & { readonly idempotencyUuid: string }
 
 /** The context of a handler that runs in a node. Unlike a consumer, it can read aggregates and queries. */
 export interface NodeHandlerContext extends HandlerContext, ReadContext {}

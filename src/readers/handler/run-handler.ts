@@ -1,7 +1,8 @@
 // Runs one call of a handler or an activity on the current thread, with a timeout.
 import type { Clock } from '../../core/clock.ts'
-import { GlynError } from '../../core/errors.ts'
+import { fullMessage, GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
+import { isReadable } from '../../core/thrown-value.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import { type CallResult, toResult } from '../activity/activity-result.ts'
 import type { GiveUpReason } from '../activity/define-activity.ts'
@@ -9,6 +10,7 @@ import type { ProcessRejection } from '../process/define-process.ts'
 import { becauseOf } from '../reactions/cause.ts'
 import { resolveRetryAfter } from './call-errors.ts'
 import type { NormalHandler } from './define-handler.ts'
+import { idempotencyUuidOf } from './idempotency-uuid.ts'
 import { type Read, readContextOf } from './read-context.ts'
 
 export interface HandlerCall {
@@ -63,6 +65,7 @@ export async function runHandler(
   const kind = callbacks === undefined ? 'handler' : 'activity'
   const context = {
     idempotencyKey,
+    idempotencyUuid: idempotencyUuidOf(idempotencyKey, event),
     attempt,
     ...readContextOf(read),
     ...(kind === 'activity' ? { cursor } : {}),
@@ -82,6 +85,8 @@ export async function runHandler(
     )
     return kind === 'activity' ? toResult(returned, 'handle') : undefined
   } catch (error) {
+    // The callers classify the error, which must not fail in turn.
+    if (!isReadable(error)) throw new Error(fullMessage(error))
     throw resolveRetryAfter(error, clock.wallTime())
   }
 }

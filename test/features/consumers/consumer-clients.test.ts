@@ -7,6 +7,7 @@ import { connect } from '../../../src/client/connect.ts'
 import type { EventEnvelope } from '../../../src/core/event.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createNode } from '../../../src/node/create-node.ts'
+import { idempotencyUuidOf } from '../../../src/readers/handler/idempotency-uuid.ts'
 import { createControlServer } from '../../../src/server/control-server.ts'
 import { counter } from '../../support/counter.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -72,13 +73,15 @@ t.test(
     const url = ['--url', server.url ?? '']
     const io = createMemoryIo(t.testdir(), { env: { PATH: process.env['PATH'] ?? '' } })
     const program =
-      'read event; [ $GLYN_ATTEMPT = 2 ] && echo "$GLYN_IDEMPOTENCY_KEY" || { echo no ink >&2; exit 3; }'
+      'read event; [ $GLYN_ATTEMPT = 2 ] && echo "$GLYN_IDEMPOTENCY_KEY $GLYN_IDEMPOTENCY_UUID" || { echo no ink >&2; exit 3; }'
     t.match(await runCli(io.cwd, ['consume', 'programs', ...url]), { code: 5, err: /no consumer "programs"/ })
     await consumers.create('programs')
     const ended = run(['consume', 'programs', ...url, '--', 'sh', '-c', program], io)
     await node.execute('counter', 'cli', { type: 'Add', data: { by: 1 } })
     await eventually(() => io.out() !== '', 'the program is done')
-    t.equal(io.out(), 'programs:counter/cli/1\n')
+    const [event] = await node.loadEvents('counter', 'cli')
+    const key = 'programs:counter/cli/1'
+    t.equal(io.out(), `${key} ${event && idempotencyUuidOf(key, event)}\n`)
     t.equal(io.err(), 'counter/cli/1: sh exited with exit code 3: no ink\n')
     io.signal('SIGTERM')
     t.equal(await ended, 0)

@@ -8,6 +8,7 @@ import t from 'tap'
 import type { AnyAggregate } from '../../../src/core/aggregate.ts'
 import { createNode } from '../../../src/node/create-node.ts'
 import { installPluginResolution } from '../../../src/plugin/resolve-hook.ts'
+import { idempotencyUuidOf } from '../../../src/readers/handler/idempotency-uuid.ts'
 import type { AnyProcess } from '../../../src/readers/process/define-process.ts'
 import { simulate } from '../../../src/testing/simulate.ts'
 import { directoryOf } from '../../support/directory-of.ts'
@@ -66,7 +67,8 @@ t.test('the config folder: a present once, and a report with a key for a large d
   t.match(present, { commandId: 'glyn:out/welcome/1.0/ann', metadata: { user: 'OpenAccount' } })
   await act('DepositMoney', { amount: 1000 })
   await eventually(() => reports.length === 2, 'the report, and once more')
-  const key = 'large-deposits:bank_account/ann/3'
+  const [, , deposit] = await node.loadEvents('bank_account', 'ann')
+  const key = deposit && idempotencyUuidOf('large-deposits:bank_account/ann/3', deposit)
   const body = JSON.stringify({ account: 'ann', amount: 1000 })
   t.strictSame(reports, [
     { key, body },

@@ -1,5 +1,5 @@
 // Charges the card for each requested payment, and records the answer.
-import { defineActivity, send } from 'glyn-node'
+import { defineActivity, deriveUuid, send } from 'glyn-node'
 import { type Payments, payments, referenceOf } from '../../payments.ts'
 import order from '../aggregates/order.ts'
 
@@ -12,9 +12,10 @@ export const createCharge = (provider: Payments) =>
     timeoutMs: 5000,
     giveUpAfter: '1m',
     async handle({ aggregate, data: { payment, card, cents } }, { signal }) {
-      // Unlike `idempotencyKey`, this key stays the same if a restored cluster creates the event again.
+      // Unlike `idempotencyUuid`, this key stays the same if a restored cluster creates the event again.
+      const key = deriveUuid('charge', aggregate.id, payment)
       const reference = referenceOf(aggregate.id, payment)
-      const chargeId = await provider.charge({ reference, card, cents }, signal)
+      const chargeId = await provider.charge({ key, reference, card, cents }, signal)
       return send(order, aggregate.id, { type: 'RecordCharge', data: { payment, chargeId } })
     },
     onGiveUp: ({ aggregate, data: { payment } }, { code, message }) =>
