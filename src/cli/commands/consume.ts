@@ -8,7 +8,6 @@ import { consumeEvents } from '../../client/consume.ts'
 import { createRetryingCalls } from '../../client/http-client.ts'
 import { fullMessage } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
-import type { WithUuid } from '../../readers/handler/define-handler.ts'
 import { type CommandContext, type Io, isGone, writeData, writeJson, writeLine } from '../io.ts'
 import { parseCount, parseDuration } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
@@ -56,7 +55,7 @@ export function createConsumeCommand({ io }: CommandContext): Command {
     async (name: string, [program, ...args]: readonly string[], flags: Flags) => {
       const stop = new AbortController()
       const unsubscribe = io.onStopSignal(() => stop.abort())
-      const handle = (event: EventEnvelope, context: WithUuid<HandlerContext>): Promise<void> =>
+      const handle = (event: EventEnvelope, context: Required<HandlerContext>): Promise<void> =>
         program === undefined ? writeJson(io.stdout, event) : run(io, { program, args, event, context })
       try {
         await withControlClient(io, flags, async client => {
@@ -86,7 +85,7 @@ async function run(
     readonly program: string
     readonly args: readonly string[]
     readonly event: EventEnvelope
-    readonly context: WithUuid<HandlerContext>
+    readonly context: Required<HandlerContext>
   },
 ): Promise<void> {
   const { program, args, event, context } = call
