@@ -154,7 +154,7 @@ t.test('the flags decide what is stored', async t => {
   const run = (flags: string) => world.cli(`import ${file} --data-dir a ${flags}`)
   const records = '--records --type counter --event Added'
   t.match(await run(records), { code: 2, err: /--date-order/ })
-  t.match(await run(`${records} --date-order ydm`), { code: 2, err: /allowed: dmy/ })
+  t.match(await run(`--date-order ydm ${records}`), { code: 2, err: /allowed: dmy/ })
   t.match(await run(`${records} --decimal de`), { code: 2, err: /allowed: point/ })
   t.match(await run('--decimal comma'), { code: 2, err: /need --records/ })
   const { out } = await run(`${records} --date-order DMY --decimal , --json`)

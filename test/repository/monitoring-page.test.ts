@@ -29,7 +29,7 @@ async function scrape(t: Test): Promise<string> {
     disk: { path: '/data', freeBytes: 1, totalBytes: 2, daysLeft: 90 },
     archive: { isWriter: true, completeUntil: time, left: { entries: 1 } },
     queries: real.queries.map(query => ({ ...query, messages: { handled: 1 } })),
-    reactions: ['handler', 'process'].map(kind => ({ ...reader, kind })),
+    reactions: ['handler', 'process'].map(kind => ({ ...reader, kind, waits: { call: 1 } })),
     consumers: [reader],
   } as unknown as NodeStatus
   const metrics = createMetrics(() => ({ ...node, status: async () => status }))

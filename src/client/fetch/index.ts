@@ -3,7 +3,7 @@
  *
  * @module client
  */
-// Everything that this file imports, except types, must run in a browser and fit into 10 KB.
+// Everything that this file imports, except types, must run in a browser and fit into 11 KB gzipped.
 export type { Ticket, TicketScope } from '../../api/ticket-api.ts'
 export type { WatchHistory, WatchOptions, WatchUpdate } from '../../api/watch-api.ts'
 export { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
