@@ -34,6 +34,7 @@ export const tableHeadings = {
   'large-clusters': 'simulated nodes',
   threads: 'threads for partitions',
   costs: 'cost',
+  'test-cluster': 'a simulated day',
   check: 'check against export',
   'check-memory': 'memory of check',
   'sql-events': 'sql --events against export',
