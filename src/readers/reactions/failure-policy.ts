@@ -142,7 +142,7 @@ export function createFailurePolicy(init: {
     lastError: () => errors.last,
     reportError(error) {
       errors.remember(toErrorText(error))
-      const text = `${reaction.key}: ${String(error)}; retrying`
+      const text = `${reaction.key}: ${fullMessage(error)}; retrying`
       throttledLog(log, clock, text).error({ reaction: reaction.key, partition }, text)
     },
   }
