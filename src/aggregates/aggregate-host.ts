@@ -91,7 +91,6 @@ export interface AggregateHost extends AggregateReads {
   committed(partition: number, range: { readonly from: number; readonly to: number }): void
   roleChanged(partition: number, change: RoleChange): void
   read(partition: number, read: ConfirmedRead): void
-  readonly recent: NonNullable<Journal['recent']>
   /** Discards the state of aggregates whose keys were destroyed, so that no decrypted data stays in memory. */
   forgetKeysOf(aggregates: readonly AggregateKey[]): void
   /** Evicts the actor, so that the next command reloads it. Returns false if it is in use. */
@@ -222,7 +221,6 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
     committed: journal.committed,
     roleChanged: leaderships.roleChanged,
     read: journal.read,
-    recent: (partition, range) => journal.recent?.(partition, range),
     forgetKeysOf(forgotten) {
       actors.forgetKeysOf(forgotten)
       refusals.forget(forgotten)

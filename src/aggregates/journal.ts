@@ -15,7 +15,6 @@ import type { Append, AppendResult } from '../store/shared-store.ts'
 import type { Snapshot } from '../store/store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import type { ActorInit, AggregateActor, Proposal } from './aggregate-actor.ts'
-import type { RecentEntries } from './recent-entries.ts'
 
 export interface Journal {
   readonly cipher: SubjectCipher
@@ -31,14 +30,6 @@ export interface Journal {
   committed(partition: number, range: { readonly from: number; readonly to: number }): void
   /** Called when Raft has confirmed a read. */
   read(partition: number, read: ConfirmedRead): void
-  /**
-   * Returns recently committed events, if this node leads the partition and has the whole range in memory. Omitted on a
-   * shared store.
-   */
-  recent?(
-    partition: number,
-    range: Parameters<RecentEntries['between']>[0],
-  ): readonly StoredEvent[] | undefined
   /** Stops all writing. */
   stop(): void
 }

@@ -17,7 +17,6 @@ import { unknownOutcome } from './leaderships.ts'
 import { createLocalHistory, type LocalHistory } from './local-history.ts'
 import { keptOutcomeKey, retriesKey } from './outcomes.ts'
 import { createReadBarrier } from './read-barrier.ts'
-import { createRecentEntries, type RecentEntries } from './recent-entries.ts'
 
 interface Pending {
   readonly proposal: Proposal
@@ -79,7 +78,6 @@ export function createRaftJournal(init: {
       led.get(partition)?.committed(range)
     },
     read: (partition, read) => led.get(partition)?.confirmed(read),
-    recent: (partition, range) => led.get(partition)?.recent(range),
     stop() {},
   }
 }
@@ -87,7 +85,6 @@ export function createRaftJournal(init: {
 interface RaftPartitionJournal extends PartitionJournal {
   committed(range: { readonly from: number; readonly to: number }): void
   confirmed(read: ConfirmedRead): void
-  readonly recent: RecentEntries['between']
 }
 
 function leadPartition(
@@ -106,7 +103,6 @@ function leadPartition(
   let isServing = false
   /** Keyed by log index. */
   const pending = new Map<number, Pending>()
-  const recent = createRecentEntries(partition)
   const barrier = createReadBarrier({ engine, clock, partition, commitIndex, nextRound })
 
   function serveWhenComplete(): void {
@@ -229,7 +225,6 @@ function leadPartition(
       const loaded = { state, sequence, index: commitIndex }
       return sequence > 0 && sequence === removedSequence ? { ...loaded, hasEnded: true } : loaded
     },
-    recent: recent.between,
     async readStream(aggregate, range) {
       await barrier.pass()
       return history.readStream(aggregate, { partition, ...range, throughIndex: commitIndex })
@@ -253,25 +248,17 @@ function leadPartition(
       for (const { bytes } of pending.values()) waiting.bytes -= bytes
       waiting.count -= pending.size
       pending.clear()
-      recent.forget()
       barrier.end(unknownOutcome(partition))
     },
     committed(range) {
       commitIndex = range.to
       serveWhenComplete()
-      if (pending.size === 0) recent.forget()
-      else {
+      if (pending.size > 0) {
         const raft = engine.group(partition)
         for (let index = range.from; index <= range.to; index += 1) {
           const found = pending.get(index)
-          if (found === undefined) {
-            recent.forget()
-            continue
-          }
+          if (found === undefined) continue
           pending.delete(index)
-          // Encrypted events are not cached, because they may be erased at any time.
-          if (found.keys.length > 0) recent.forget()
-          else recent.committed({ index, record: found.proposal.record, bytes: found.bytes })
           waiting.count -= 1
           waiting.bytes -= found.bytes
           const replicas = raft?.replicasAt(index) ?? 1

@@ -319,8 +319,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/features/ordering/event-order.ts',
-        find: 'settings?.clusterId} ',
-        replace: 'level} ',
+        find: 'clusterId = controller.state().settings?.clusterId',
+        replace: "clusterId = 'any'",
       },
     ],
   },
