@@ -19,7 +19,8 @@ import { accountId, type CleanUp } from './settings.ts'
 const aggregates = fileURLToPath(new URL('../config/aggregates', import.meta.url))
 const names = { topic: 'bench_events', scope: 'bench' }
 export const partitions = 32
-const readyTimeoutMs = 60_000
+/** The first start of a node with 800 new files takes minutes. */
+const readyTimeoutMs = 600_000
 const settleTimeoutMs = 120_000
 const accountType = 'bank_account'
 

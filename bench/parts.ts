@@ -37,6 +37,7 @@ export const parts: readonly Part[] = [
     name: 'readers',
     summary: 'many queries, handlers and process managers, with and without shared threads',
   },
+  { name: 'unmatched-readers', summary: 'ten times as many readers that match nothing (5 minutes)' },
   { name: 'watch', page: 'manual', summary: 'a thousand live queries' },
   { name: 'visibility', page: 'manual', summary: 'the lag of a query on another node' },
   { name: 'projection', page: 'manual', obstacle: postgresIsMissing, summary: 'a read model in PostgreSQL' },

@@ -1,0 +1,237 @@
+// Measures what many queries, handlers and process managers cost one node, with a thread per file and with shared threads.
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { createHttpClient } from './load/http-client.ts'
+import { atEvenRate, measure } from './measure.ts'
+import { type ChildNode, eventually, processOf, startChildNode } from './nodes.ts'
+import {
+  createReaderLoad,
+  noReaders,
+  type ReaderApp,
+  type ReaderCounts,
+  type ReaderLoad,
+  writeReaderApp,
+} from './reader-app.ts'
+import {
+  type Figure,
+  inMegabytes,
+  inMicros,
+  inMs,
+  inSeconds,
+  median,
+  plain,
+  type Row,
+  row,
+} from './report/figures.ts'
+import { createScope } from './run-part.ts'
+import type { BenchSettings, CleanUp } from './settings.ts'
+
+const inFlight = 32
+/** The rate at which CPU time and read latency are measured. It is far from any limit. */
+const perSecond = 200
+const startMsMax = 600_000
+
+const columns = {
+  rate: `commands per second, ${inFlight} in flight`,
+  unreadCpu: 'CPU time of a command that no reader matches',
+  matchingCpu: 'CPU time of a command with matches',
+  read: 'a write and its read, p50',
+  memory: 'memory',
+  start: 'time to start',
+  firstMemory: 'memory after the first start',
+  firstStart: 'time of the first start',
+} as const
+type Column = keyof typeof columns
+
+const shapeLabels = {
+  none: 'none',
+  oneQuery: 'one query',
+  alone: 'many, a thread per file',
+  shared: 'many, shared threads',
+  baseline: 'many, shared threads, after the first start',
+  tenfold: 'many, and ten times as many that match nothing, shared threads',
+} as const
+type ShapeName = keyof typeof shapeLabels
+
+interface Shape {
+  readonly readers: ReaderCounts
+  readonly unmatched?: ReaderCounts
+  readonly isShared?: true
+  readonly steps: readonly ('restart' | 'rate' | 'cpu' | 'read')[]
+}
+
+type Figures = Partial<Record<Column, Figure>>
+type Ratio = { readonly of: readonly [ShapeName, ShapeName]; readonly column: Column } & Pick<
+  Figure,
+  'required' | 'goal'
+>
+
+const ratios: readonly Ratio[] = [
+  ...(['alone', 'shared'] as const).flatMap((shape): Ratio[] => [
+    { of: [shape, 'none'], column: 'rate', required: { min: 0.5 }, goal: { min: 0.8 } },
+    { of: [shape, 'none'], column: 'unreadCpu', required: { max: 1.3 }, goal: { max: 1.05 } },
+    { of: [shape, 'none'], column: 'matchingCpu', required: { max: 2.2 }, goal: { max: 1.5 } },
+    { of: [shape, 'oneQuery'], column: 'read', required: { max: 2 } },
+  ]),
+  { of: ['shared', 'none'], column: 'memory', required: { max: 2.8 }, goal: { max: 2 } },
+  { of: ['shared', 'none'], column: 'start', goal: { max: 3 } },
+  { of: ['shared', 'none'], column: 'firstMemory', required: { max: 2.8 }, goal: { max: 2 } },
+  { of: ['shared', 'none'], column: 'firstStart' },
+  { of: ['tenfold', 'baseline'], column: 'rate', required: { min: 0.75 } },
+]
+
+/** Measures these shapes of the application, and returns their figures and the ratios between them. */
+export async function measureReaders(
+  names: readonly ShapeName[],
+  settings: BenchSettings,
+  cleanUp: CleanUp,
+): Promise<Row[]> {
+  const readers = settings.readers.counts
+  const { queries, handlers, processes } = readers
+  const unmatched = { queries: 10 * queries, handlers: 10 * handlers, processes: 10 * processes }
+  const shapes: Record<ShapeName, Shape> = {
+    // This one also fills the compile cache, so its start is not reported.
+    oneQuery: { readers: { ...noReaders, queries: 1 }, steps: ['read'] },
+    alone: { readers, steps: ['rate', 'cpu', 'read'] },
+    none: { readers: noReaders, steps: ['restart', 'rate', 'cpu'] },
+    shared: { readers, isShared: true, steps: ['restart', 'rate', 'cpu', 'read'] },
+    baseline: { readers, isShared: true, steps: ['rate'] },
+    tenfold: { readers, unmatched, isShared: true, steps: ['rate'] },
+  }
+  const results = new Map<string, Figures>()
+  for (const name of names) {
+    const scope = createScope(cleanUp)
+    const figures = await measureShape(
+      shapes[name],
+      { ...settings, folder: join(settings.folder, name) },
+      scope.cleanUp,
+    )
+    results.set(name, figures)
+    await scope.end()
+  }
+  return [
+    ...names.map(name => toRow(shapeLabels[name], results.get(name) ?? {})),
+    ...ratios
+      .filter(({ of }) => of.every(name => results.has(name)))
+      .map(({ of: [above, below], column, ...bounds }) => {
+        const valueIn = (name: ShapeName): number => results.get(name)?.[column]?.value ?? Number.NaN
+        const label = `${columns[column]}: ${shapeLabels[above]} ÷ ${shapeLabels[below]}`
+        return row('reader-ratios', label, {
+          value: { ...plain(valueIn(above) / valueIn(below)), ...bounds },
+        })
+      }),
+  ]
+}
+
+function toRow(label: string, figures: Figures): Row {
+  const cells = Object.entries(columns).flatMap(([column, heading]) => {
+    const figure = figures[column as Column]
+    return figure === undefined ? [] : [[heading, figure] as const]
+  })
+  return row('readers', label, Object.fromEntries(cells))
+}
+
+async function measureShape(shape: Shape, settings: BenchSettings, cleanUp: CleanUp): Promise<Figures> {
+  const { restMs, loadMs, pacedMs } = settings.readers
+  const { readers, unmatched = noReaders, steps } = shape
+  const app: ReaderApp = { folder: settings.folder, readers, unmatched }
+  const config = writeReaderApp(app)
+  const flags = ['--http', '127.0.0.1:0', ...(shape.isShared ? ['--shared-threads', '2'] : [])]
+  const figures: Figures = {}
+
+  async function start(): Promise<{ node: ChildNode; load: ReaderLoad; time: Figure }> {
+    const startedMs = performance.now()
+    const node = await startChildNode(app.folder, 'node', cleanUp, { config, flags })
+    await untilRunning(node, app)
+    const time = inSeconds((performance.now() - startedMs) / 1000)
+    if (shape.isShared) await untilShared(node)
+    const client = createHttpClient(node.http ?? '')
+    cleanUp(() => client.close())
+    return { node, load: createReaderLoad(app, client), time }
+  }
+
+  /** V8 takes several seconds to return the memory that the start needed. */
+  async function memoryAtRest(node: ChildNode): Promise<Figure> {
+    await sleep(restMs)
+    return inMegabytes((await processOf(node.control)).memoryBytes)
+  }
+
+  let { node, load, time } = await start()
+  if (readers.handlers > 0 || steps.includes('restart')) figures.firstStart = time
+  if (steps.includes('restart')) {
+    figures.firstMemory = await memoryAtRest(node)
+    await node.signal('SIGTERM')
+    ;({ node, load, time } = await start())
+    figures.start = time
+    figures.memory = await memoryAtRest(node)
+  }
+
+  await measure({ inFlight, warmUpMs: loadMs, durationMs: 0, send: load.sendAny })
+  await load.drain()
+  if (steps.includes('rate')) {
+    const startedMs = performance.now()
+    const { count } = await measure({ inFlight, warmUpMs: 0, durationMs: loadMs, send: load.sendAny })
+    await load.drain()
+    figures.rate = plain((count * 1000) / (performance.now() - startedMs))
+  }
+  if (steps.includes('cpu')) {
+    figures.matchingCpu = await cpuPerCommand(node, pacedMs, load.sendAny)
+    await load.drain()
+    figures.unreadCpu = await cpuPerCommand(node, pacedMs, load.sendUnread)
+  }
+  if (steps.includes('read')) figures.read = await readAfterWrite(load, loadMs / 2)
+  await load.drain()
+  await load.checkUnmatched()
+  return figures
+}
+
+/** Waits until every query has caught up, and every handler and process manager runs. */
+async function untilRunning(node: ChildNode, { readers, unmatched }: ReaderApp): Promise<void> {
+  const countOf = (kind: keyof ReaderCounts): number => readers[kind] + unmatched[kind]
+  const expected = countOf('queries') + countOf('handlers') + countOf('processes')
+  const missing = async (): Promise<string | null> => {
+    const { queries, reactions } = await node.status()
+    const running = [...queries, ...reactions].filter(({ state }) => state === 'running').length
+    return running === expected ? null : `${running} of ${expected} are running`
+  }
+  await eventually('all readers to run', missing, startMsMax)
+}
+
+async function untilShared(node: ChildNode): Promise<void> {
+  await eventually(
+    'all files to share threads',
+    async () => {
+      const alone = (await node.status()).node.sharedThreads?.alone
+      return alone?.length === 0 ? null : `alone: ${JSON.stringify(alone)}`
+    },
+    startMsMax,
+  )
+}
+
+/** Includes the work that readers finish shortly after the last command, but not the cost of reading the metrics. */
+async function cpuPerCommand(
+  node: ChildNode,
+  durationMs: number,
+  send: () => Promise<unknown>,
+): Promise<Figure> {
+  const cpuSeconds = async (): Promise<number> => (await processOf(node.control)).cpuSeconds
+  const before = await cpuSeconds()
+  const sent = await atEvenRate({ perSecond, durationMs, send })
+  await sleep(200)
+  const after = await cpuSeconds()
+  const readingCost = (await cpuSeconds()) - after
+  return inMicros(((after - before - readingCost) * 1e6) / sent)
+}
+
+async function readAfterWrite(load: ReaderLoad, durationMs: number): Promise<Figure> {
+  const waits: number[] = []
+  const readRepeatedly = async (): Promise<void> => {
+    for (const endMs = performance.now() + durationMs; performance.now() < endMs; await sleep(20)) {
+      const startedMs = performance.now()
+      await load.writeAndRead()
+      waits.push(performance.now() - startedMs)
+    }
+  }
+  await Promise.all([atEvenRate({ perSecond, durationMs, send: load.sendOther }), readRepeatedly()])
+  return inMs(median(waits, wait => wait))
+}
