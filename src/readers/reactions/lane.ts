@@ -2,7 +2,6 @@
 import { type Cancel, type Clock, runningTime } from '../../core/clock.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { type LaneInput, type LaneState, newLane, nextLaneState, waitOf } from './lane-state.ts'
-import type { Reaction } from './reaction.ts'
 import type { WaitReason, Waits } from './waits.ts'
 
 export class Lane {
@@ -78,7 +77,7 @@ export class Lane {
 /** Counts why these lanes wait. `haltedBy` is what keeps the cursor from starting the ready ones. */
 export function countWaits(
   lanes: Iterable<Lane>,
-  reaction: Pick<Reaction, 'limitReached'>,
+  reaction: { limitReached?(): 'rate-limit' | 'concurrency' },
   haltedBy: WaitReason | undefined,
 ): Waits {
   const limit = reaction.limitReached?.() ?? 'concurrency'
