@@ -23,6 +23,8 @@ export interface QueryLimits extends ThreadLimits {
   readonly paceMs: number
   /** The minimum interval between the batches of a query that was not asked in the last second. */
   readonly unreadPaceMs: number
+  /** That interval grows by `paceMs` for each query on the node, up to this limit. */
+  readonly unreadPaceMsMax: number
   /** The longest delay before entries that a query filters out are checkpointed. That costs as much as a small batch. */
   readonly checkpointMs: number
   /** The same delay while the query is watched, because the position token of a watch is its checkpoint. */
@@ -65,6 +67,7 @@ export const queryLimits: QueryLimits = {
   firstLookMs: 1000,
   paceMs: 10,
   unreadPaceMs: 100,
+  unreadPaceMsMax: 500,
   checkpointMs: 5000,
   watchedCheckpointMs: 200,
   readMsMax: 30_000,

@@ -126,7 +126,7 @@ t.test('one that ends or is closed gives its turn to the next', async t => {
 for (const [count, kind, batches] of [
   [2, 'recently asked', 50],
   [2, 'unread', 6],
-  [60, 'unread', 6],
+  [60, 'unread', 2],
 ] as const) {
   t.test(`${count} ${kind} queries get 50 events in half a second in ${batches} batches each`, async t => {
     const { clock, queries, threads, heard, open, commit } = createQueries(count)

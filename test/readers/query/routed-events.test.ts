@@ -11,7 +11,7 @@ import { createManualClock } from '../../mesh/manual-clock.ts'
 import { createMemorySource } from './memory-source.ts'
 
 /** A query of `Paid` events on three partitions, which has caught up. */
-async function setUp(t: Test, fields: Partial<AnyQuery> = {}) {
+async function setUp(t: Test, fields: Partial<AnyQuery> = {}, others: AnyQuery[] = []) {
   const clock = createManualClock()
   const source = createMemorySource(null, clock)
   const seen = { ids: [] as string[], transactions: 0 }
@@ -31,7 +31,7 @@ async function setUp(t: Test, fields: Partial<AnyQuery> = {}) {
     return database
   }
   const host = createQueryHost({
-    queries: [query],
+    queries: [query, ...others],
     dataDirectory: '/none',
     connect,
     source,
@@ -92,6 +92,32 @@ t.test('a match that waits for its batch is not done, but the entries before it 
   await clock.advance(queryLimits.unreadPaceMs)
   t.match(status(), { lag: 0, positions: { 2: 5 } })
 })
+
+for (const [queries, paceMs] of [
+  [1, 100],
+  [30, 300],
+  [60, 500],
+] as const)
+  t.test(
+    `an unread query among ${queries} gets a batch every ${paceMs} ms, and catches up for a question`,
+    async t => {
+      const others = Array.from({ length: queries - 1 }, (_, index) =>
+        defineQuery({ name: `refunded${index}`, filter: { eventTypes: ['Refunded'] }, handle() {} }),
+      )
+      const { clock, host, seen, append } = await setUp(t, {}, others)
+      append(1, 'Paid')
+      await clock.advance(1)
+      append(1, 'Paid')
+      await clock.advance(paceMs - 10)
+      t.equal(seen.ids.length, 1)
+      await clock.advance(20)
+      t.equal(seen.ids.length, 2)
+      append(1, 'Paid')
+      const asked = host.ask('paid', 'count', {}, { timeoutMs: 1000 })
+      await clock.advance(1)
+      t.equal(await asked, 3)
+    },
+  )
 
 t.test('a failure in one partition neither loses nor repeats the events of the others', async t => {
   let isBroken = true

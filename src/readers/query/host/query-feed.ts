@@ -26,8 +26,10 @@ export interface QueryFeedInit {
   readonly clock: Clock
   readonly limits: Pick<
     QueryLimits,
-    'paceMs' | 'unreadPaceMs' | 'checkpointMs' | 'watchedCheckpointMs' | 'batchMs'
+    'paceMs' | 'unreadPaceMs' | 'unreadPaceMsMax' | 'checkpointMs' | 'watchedCheckpointMs' | 'batchMs'
   >
+  /** Returns the number of queries on this node. */
+  count(): number
   /** Whether the read model is incomplete, or is built alongside the serving one. */
   isBuilding(): boolean
   /** Called when the runner has, or is about to have, entries to process. */
@@ -235,7 +237,10 @@ export class QueryFeed {
 
   #paceMs(): number {
     const { limits } = this.#init
-    return this.#isUnread() && !this.#init.isBuilding() ? limits.unreadPaceMs : limits.paceMs
+    if (!this.#isUnread() || this.#init.isBuilding()) return limits.paceMs
+    // All unread queries together then cost as many batches as one query that is being read.
+    const sharedMs = limits.paceMs * this.#init.count()
+    return Math.max(limits.unreadPaceMs, Math.min(sharedMs, limits.unreadPaceMsMax))
   }
 
   #isUnread(): boolean {

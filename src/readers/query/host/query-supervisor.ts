@@ -111,6 +111,7 @@ class Supervisor implements QuerySupervisor {
       asks,
       clock,
       limits,
+      count: () => init.count(),
       isBuilding: () => completion.isBuilding || !identity.isServing,
       onWork: () => this.#failures.watch(),
       post,
