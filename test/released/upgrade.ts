@@ -5,6 +5,7 @@ import { createBatchSender, createControlTarget } from '../../src/cli/batch-targ
 import { createControlClient } from '../../src/client/control-client.ts'
 import { thisRelease } from '../../src/core/level.ts'
 import {
+  ask,
   askInWords,
   createWorkplace,
   eventually,
@@ -16,6 +17,7 @@ import {
 import { createSteadyClient } from '../e2e/steady-client.ts'
 import { parseFlags } from '../support/parse-flags.ts'
 import { checkOut, lastRelease } from './check-out.ts'
+import { addReactions } from './upgrade-reactions.ts'
 
 const usage = `npm run upgrade -- [--from ${lastRelease}]
 
@@ -43,6 +45,7 @@ const { from } = parseFlags(usage, { from: { type: 'string', default: lastReleas
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 const released = checkOut(from)
 const place = createWorkplace()
+const checkReactions = addReactions(released.folder, join(place.folder, 'calls.ndjson'))
 
 /** A copy of this checkout that writes what the release cannot read, and does not wait for an hour before it does. */
 function makeLater(folder: string): string {
@@ -130,6 +133,10 @@ async function upgrade(): Promise<number> {
   }
   tell('the end')
   for (const { dataDir } of Object.values(nodes)) await hasAll(dataDir, accepted)
+  if (checkReactions !== undefined) {
+    const { amount } = await ask(['query', 'balance', 'total', '--data-dir', a.dataDir])
+    print(await checkReactions(a.dataDir, amount))
+  }
   print(await askInWords(['status', '--data-dir', a.dataDir]))
   return failed
 }
