@@ -8,7 +8,7 @@ t.test(
   async t => {
     const lines: string[] = []
     const { violation, story, consumed, removed } = await simulate({
-      ...worlds.consumers(1),
+      ...worlds.consumers(3),
       ends: true,
       ordered: true,
       restores: false,
