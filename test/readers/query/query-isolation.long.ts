@@ -163,6 +163,8 @@ t.test('an answer that never comes is not blamed on the events that are handled 
     },
     limits: { batchMsMax: 500 },
   })
+  // Until the read model is complete, a question waits, and the event would overtake it.
+  await host.ask('count', 'count', {}, { timeoutMs: 60_000 })
   const asking = host.ask('count', 'never', {}, { timeoutMs: 60_000 })
   source.append(1, { id: 'a', events: [deposit(1)] })
   await t.rejects(asking, { code: 'QUERY_FAILED', message: /its answer to never did not return/ })
