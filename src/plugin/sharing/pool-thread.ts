@@ -44,7 +44,7 @@ export interface PoolThreadInit {
   onLoaded(tenant: Tenant, loaded: LoadedCode): void
   /** Called after a message was delivered to a tenant's owner, because its workload may have changed. */
   onReport(): void
-  /** Called when a tenant has closed by itself or on request. Its modules stay in the thread. */
+  /** Called when a tenant has closed, whether or not it was asked to. Its modules stay in the thread. */
   onClosed(tenant: Tenant, thread: { readonly isReusable: boolean }): void
   /** Called at most once. The thread ends afterwards. */
   onFailure(failure: ThreadFailure): void
