@@ -33,6 +33,9 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
       level: count.optional(),
       oldEvents: name.optional(),
       zone: name.optional(),
+      processVersions: z.record(z.string(), count).optional(),
+      hasUnloadedFiles: z.boolean().optional(),
+      holdsLevel: z.boolean().optional(),
       isMissing: z.boolean().optional(),
       replaces: name.optional(),
     }),
@@ -40,6 +43,7 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
   'remove-node': z.looseObject({ peerId: name, isLeaving: z.boolean().optional() }),
   'drain-node': z.looseObject({ peerId: name, isDraining: z.boolean() }),
   'raise-level': z.looseObject({ level: count }),
+  'activate-process': z.looseObject({ process: name, version: count }),
   'change-settings': z.looseObject({
     settings: z.looseObject({ replicas: count.optional(), replaceAfterMs: z.int().min(0).optional() }),
   }),

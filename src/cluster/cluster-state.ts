@@ -66,6 +66,12 @@ export interface ClusterNode {
    * - `archive-alone`: it offloads them, and the archive may be the only copy.
    */
   readonly oldEvents?: 'offloaded' | 'archive-alone'
+  /** The version of each process manager that the node has loaded, by its original name. Omitted if it has none. */
+  readonly processVersions?: Readonly<Record<string, number>>
+  /** Set if a file of an aggregate, a handler or a process manager has not loaded. */
+  readonly hasUnloadedFiles?: boolean
+  /** Set if the node runs with `--hold-level`, which keeps the cluster level from rising. */
+  readonly holdsLevel?: boolean
   /** Set by the controller's leader, like `replaces`. Other nodes take over this node's replicas until it is back. */
   readonly isMissing?: boolean
   /** The peer id of a member with the same name, which this node replaces if that member is missing. */
@@ -135,6 +141,8 @@ export type ControllerCommand =
   | { readonly type: 'await-erasures'; readonly recovery: string; readonly isCopyExpected: boolean }
   /** Has no effect unless `recovery` is the pending one. */
   | { readonly type: 'settle-erasures'; readonly recovery: string; readonly outcome: 'applied' | 'skipped' }
+  /** Lets this version of a process manager, by its original name, do work. It has no effect if a newer one is active. */
+  | { readonly type: 'activate-process'; readonly process: string; readonly version: number }
   /**
    * Allows the features of this level to be written. It has no effect while any member understands only a lower level.
    */
@@ -142,6 +150,9 @@ export type ControllerCommand =
 
 /** The level that the global order needs. Earlier releases do not hide its cuts from readers. */
 export const levelForCuts = 4
+
+/** Earlier releases would run any version of a process manager, and would misread migrated instances. */
+export const levelForProcessVersions = 6
 
 /**
  * The cluster level that each command needs. Below it, some member would ignore the command and diverge from the
@@ -167,6 +178,7 @@ export const commandLevels: Readonly<Record<ControllerCommand['type'], number>> 
   'extend-token': 3,
   'revoke-token': 3,
   'begin-cuts': levelForCuts,
+  'activate-process': levelForProcessVersions,
 }
 
 /**
@@ -224,6 +236,8 @@ export interface ClusterState {
   readonly locations: KnownLocations
   /** Null once every member has the erasures of the key copy, and if the cluster was never recovered. */
   readonly pendingErasures: PendingErasures | null
+  /** The active version of each process manager, by its original name. It never decreases. Read it with `activeVersionOf`. */
+  readonly processVersions: ReadonlyMap<string, number>
   /** The feature level that every member understands, and that may therefore be written. It never decreases. */
   readonly level: number
 }
@@ -236,6 +250,7 @@ export const emptyClusterState: ClusterState = {
   backups: [],
   locations: {},
   pendingErasures: null,
+  processVersions: new Map(),
   level: firstLevel,
 }
 
@@ -334,6 +349,11 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
     case 'revoke-token': {
       const tokens = new Map(state.tokens)
       return tokens.delete(command.name) ? { ...state, tokens } : state
+    }
+    case 'activate-process': {
+      const { process, version } = command
+      if (version <= (state.processVersions.get(process) ?? 1)) return state
+      return { ...state, processVersions: new Map(state.processVersions).set(process, version) }
     }
     case 'raise-level': {
       const isUnderstood = members(state).every(node => levelOf(node) >= command.level)
