@@ -250,6 +250,7 @@ export {
   type End,
   end,
   every,
+  type Firing,
   type ProcessAction,
   type ScheduleOptions,
   type Send,

@@ -41,6 +41,9 @@ export const withoutOwnMetadata = (metadata: Metadata): Metadata =>
  */
 export const restoreName = `${systemPrefix}restore`
 
+/** The metadata name for the date for which a timer was scheduled. The timer's commands carry it. */
+export const scheduledForName = `${systemPrefix}scheduledFor`
+
 /**
  * The rejection code for a process manager's command whose id already has the outcome of another command, which was
  * sent before a restore and is lost.

@@ -14,7 +14,12 @@ import { passesFilter } from '../core/event-filter.ts'
 import { accessTo, onCopies, type StateAccess } from '../core/state-access.ts'
 import type { Send } from '../readers/process/actions.ts'
 import { type AnyProcess, checkProcess } from '../readers/process/define-process.ts'
-import { abbreviatedZonesOf, type StoredTimer, scheduleOf } from '../readers/process/instance-timers.ts'
+import {
+  abbreviatedZonesOf,
+  type StoredTimer,
+  scheduledDate,
+  scheduleOf,
+} from '../readers/process/instance-timers.ts'
 import { type InstanceState, processAggregate, type Reacted } from '../readers/process/process-aggregate.ts'
 import { instanceOf } from '../readers/process/process-reactions.ts'
 import { abbreviationText } from '../readers/process/time-zone.ts'
@@ -37,7 +42,7 @@ export interface GivenProcess<Process extends AnyProcess> {
   after(delay: string): GivenProcess<Process>
   /**
    * Advances the clock as if the cluster were down meanwhile. The due timers then fire late, unless `skipAfter` skips
-   * them, and a schedule fires once for all missed occurrences.
+   * them, and a schedule fires once for all missed occurrences, or once for each with `catchUp`.
    */
   afterDowntime(delay: string): GivenProcess<Process>
   /**
@@ -60,6 +65,7 @@ interface Timer {
   readonly name: string
   readonly setBy: number
   readonly dueMs: number
+  readonly scheduledFor: string
 }
 
 interface Sent {
@@ -184,7 +190,7 @@ function advanceClock(process: AnyProcess, begun: Scenario, untilMs: number): Sc
   for (;;) {
     const [first] = scenario.timers.filter(({ dueMs }) => dueMs <= untilMs).sort((a, b) => a.dueMs - b.dueMs)
     if (first === undefined) return { ...scenario, nowMs: untilMs }
-    const { instance, name, setBy, dueMs } = first
+    const { instance, name, setBy, dueMs, scheduledFor } = first
     const timers = scenario.timers.filter(timer => timer !== first)
     const asked = scenario.instances.get(instance)?.timers[name]?.again
     const event = scenario.events.find(
@@ -193,7 +199,10 @@ function advanceClock(process: AnyProcess, begun: Scenario, untilMs: number): Sc
         one.aggregate.type === asked.aggregate.type &&
         one.aggregate.id === asked.aggregate.id,
     )
-    const command = { type: 'Fire', data: { name, setBy, ...(event === undefined ? {} : { event }) } }
+    const command = {
+      type: 'Fire',
+      data: { name, setBy, scheduledFor, ...(event === undefined ? {} : { event }) },
+    }
     scenario = runStep(
       process,
       { ...scenario, timers, nowMs: Math.max(scenario.nowMs, dueMs) },
@@ -239,11 +248,12 @@ function runStep(process: AnyProcess, scenario: Scenario, instance: string, comm
     instances: new Map(scenario.instances).set(instance, deepFreeze(decided.state) as InstanceState),
     timers: [
       ...scenario.timers.filter(timer => timer.instance !== instance || !gone.has(timer.name)),
-      ...timers.map(({ name, delayMs }) => ({
+      ...timers.map(timer => ({
         instance,
-        name,
+        name: timer.name,
         setBy: step,
-        dueMs: scenario.nowMs + delayMs,
+        dueMs: scenario.nowMs + timer.delayMs,
+        scheduledFor: scheduledDate(timer, scenario.nowMs),
       })),
     ],
     sent: [...scenario.sent, ...sends.map(send => ({ instance, step, send, schedule: scheduleOf(reacted) }))],

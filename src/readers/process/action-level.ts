@@ -5,6 +5,10 @@ import type { ProcessAction } from './actions.ts'
 const levelForSchedules = 4
 /** Release 0.4.0 would ignore `skipAfter`, and find no occurrence on the last day of the month. */
 const levelForTimerOptions = 5
+/** Release 0.5.0 would drop missed occurrences despite `catchUp`, and skip the months that lack a day. */
+const levelForBilling = 6
+/** Every month has this day. */
+const commonDayMax = 28
 
 export interface NeededLevel {
   readonly level: number
@@ -15,10 +19,13 @@ export interface NeededLevel {
 /** Returns the highest cluster level that an action needs, or null if every release can store it. */
 export function levelNeededBy(action: ProcessAction): NeededLevel | null {
   if (action.type !== 'after') return null
-  const { every, again, skipAfterMs } = action
+  const { every, again, skipAfterMs, catchUp } = action
+  const days = every !== undefined && 'time' in every ? (every.on ?? []) : []
+  const lateDay = days.find(day => typeof day === 'number' && day > commonDayMax)
+  if (catchUp === true) return { level: levelForBilling, feature: 'catchUp' }
+  if (lateDay !== undefined) return { level: levelForBilling, feature: `on: [${lateDay}]` }
   if (skipAfterMs !== undefined) return { level: levelForTimerOptions, feature: 'skipAfter' }
-  if (every !== undefined && 'time' in every && every.on?.includes('last') === true)
-    return { level: levelForTimerOptions, feature: "on: ['last']" }
+  if (days.includes('last')) return { level: levelForTimerOptions, feature: "on: ['last']" }
   if (every !== undefined) return { level: levelForSchedules, feature: 'every(…)' }
   return again === undefined ? null : { level: levelForSchedules, feature: 'again()' }
 }

@@ -38,6 +38,10 @@ export interface After {
   readonly every?: Schedule
   /** If set, a pending timer with the same name and schedule keeps its next occurrence. */
   readonly keep?: true
+  /** If set, the schedule fires for every missed occurrence. */
+  readonly catchUp?: true
+  /** The time from which the schedule's first occurrence is counted, if not from when the process receives the event. */
+  readonly sinceMs?: number
   /** The timer's name, or null if it cannot be cancelled individually. */
   readonly name: string | null
   readonly sends: readonly Send[]
@@ -102,9 +106,19 @@ export function send(
 
 /**
  * Replaces a timer's commands: `at(visit.remindAt, again(), { name: 'reminder' })`. When the timer is due, `react` is
- * called with the current state, the same event and the timer's name. The code deployed at that time decides.
+ * called with the current state, the same event, the timer's name and its {@link Firing}. The code deployed at that time
+ * decides.
  */
 export const again = (): Again => ({ type: 'again' })
+
+/** Describes the firing of a timer that calls `react` again. */
+export interface Firing {
+  /**
+   * The date for which the timer was scheduled, as ISO 8601 in UTC. It does not depend on when the timer fires. If a
+   * schedule fires once for several missed occurrences, it is the first of them.
+   */
+  readonly scheduledFor: string
+}
 
 /** The options of a timer. */
 export interface TimerOptions {
@@ -141,13 +155,24 @@ export interface ScheduleOptions extends TimerOptions {
   readonly name: string
   /** The time zone of a time of day, such as `Europe/Berlin`. It defaults to UTC. */
   readonly timeZone?: string
-  /** Limits a time of day to days of the week (`['monday']`) or of the month (`[1, 15]`, `['last']`). */
+  /**
+   * Limits a time of day to days of the week (`['monday']`) or of the month (`[1, 15]`, `['last']`). A day that a month
+   * lacks, such as 31, falls on its last day.
+   */
   readonly on?: readonly ScheduleDay[]
   /**
    * If the instance already has the same schedule under this name, it keeps its next occurrence, and only its commands
-   * are replaced. By default the schedule restarts, so an interval never ends while an instance keeps setting it.
+   * are replaced. Otherwise the schedule restarts, so an interval never ends while an instance keeps setting it. It
+   * defaults to `catchUp`, because a restart would drop missed occurrences.
    */
   readonly keep?: boolean
+  /**
+   * Fires once for every missed occurrence, in order, instead of once for all of them. With `skipAfter`, older
+   * occurrences are skipped.
+   */
+  readonly catchUp?: boolean
+  /** Counts the first occurrence from when this event happened, instead of from when the process receives it. */
+  readonly since?: Pick<EventEnvelope, 'time'>
 }
 
 // The functions record any other field on their action, and `action-fields.ts` reports it from there.
@@ -155,7 +180,14 @@ const commandFields: FieldNames<Command> = { type: true, data: true }
 const timerFields: FieldNames<TimerOptions> = { name: true, skipAfter: true }
 const datedFields: FieldNames<DatedTimerOptions> = { ...timerFields, late: true }
 const atFields: FieldNames<AtOptions> = { ...datedFields, timeZone: true }
-const scheduleFields: FieldNames<ScheduleOptions> = { ...timerFields, timeZone: true, on: true, keep: true }
+const scheduleFields: FieldNames<ScheduleOptions> = {
+  ...timerFields,
+  timeZone: true,
+  on: true,
+  keep: true,
+  catchUp: true,
+  since: true,
+}
 
 /**
  * Sends commands after a delay: `after('15m', send(…), { name: 'payment' })`. The timer is stored with the process
@@ -207,17 +239,21 @@ function timerAt(moment: string | Date, sends: Send | readonly Send[] | Again, o
  * Sends commands on a recurring schedule, until `cancel(name)` or `end()`. `every('08:00', send(…), { name: 'report',
  * timeZone: 'Europe/Berlin' })` fires daily, and `on: ['monday']` or `on: [1, 15]` limits it to days of the week or
  * month. `every('15m', …)` fires at intervals. The time zone defaults to UTC. After missed occurrences, the timer fires
- * once. Add `keep: true` if the instance may set the schedule again while it runs.
+ * once, or once for each with `catchUp: true`. Add `keep: true` if the instance may set the schedule again while it runs.
  */
 export function every(when: string, sends: Send | readonly Send[] | Again, options: ScheduleOptions): After {
-  const { name, keep = false } = options
+  const { name, since, catchUp = false, keep = catchUp } = options
   checkTimerName(name)
+  if (typeof catchUp !== 'boolean') throw invalid('every: catchUp', catchUp, 'true or false')
   if (typeof keep !== 'boolean') throw invalid('every: keep', keep, 'true or false')
-  const action = { ...timer('every', { delayMs: 0 }, sends, options), every: parseSchedule(when, options) }
-  return noteDroppedFields(
-    keep ? { ...action, keep } : action,
-    findUnknownFields(options, scheduleFields, 'every()'),
-  )
+  const action: After = {
+    ...timer('every', { delayMs: 0 }, sends, options),
+    every: parseSchedule(when, options),
+    ...(keep ? { keep } : {}),
+    ...(catchUp ? { catchUp } : {}),
+    ...(since === undefined ? {} : { sinceMs: checkMoment('every: since', since?.time, 'an event') }),
+  }
+  return noteDroppedFields(action, findUnknownFields(options, scheduleFields, 'every()'))
 }
 
 type Due = Pick<After, 'delayMs' | 'moment' | 'hasLateLimit'>

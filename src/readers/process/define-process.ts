@@ -24,7 +24,7 @@ import {
   type EventFilter,
   invalidField,
 } from '../reactions/check-options.ts'
-import type { ProcessAction } from './actions.ts'
+import type { Firing, ProcessAction } from './actions.ts'
 
 /** A command of the process that its aggregate refused. */
 export interface ProcessRejection {
@@ -73,9 +73,9 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
   readonly emptyState: State
   /**
    * Decides how to react, and must be pure. Each event is delivered to its instance once, and once more for each timer
-   * set with `again()`, whose name is then passed as `timer`.
+   * set with `again()`, whose name is then passed as `timer`, and whose scheduled date is in `firing`.
    */
-  react(state: State, event: EnvelopeOf<Event>, timer?: string): ProcessReaction<State>
+  react(state: State, event: EnvelopeOf<Event>, timer?: string, firing?: Firing): ProcessReaction<State>
   /**
    * Whether this event restarts an ended instance with `emptyState`, for an entity that is recreated under its old id.
    * It must be pure. If omitted, an ended instance receives nothing more.

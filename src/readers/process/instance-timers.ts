@@ -11,6 +11,8 @@ type StoredSend = Pick<Send, 'aggregate' | 'command'>
 interface Repeated {
   readonly schedule: Schedule
   readonly turnMs: number
+  /** Set if the occurrence after `turnMs` follows even if it has passed. */
+  readonly catchUp?: true | undefined
 }
 
 /** The fields that an instance needs in order to fire a timer. */
@@ -30,6 +32,8 @@ export interface StoredTimer extends TimerBody {
   readonly delayMs: number
   /** Set for a date. Such a timer fires only after the process has received all earlier events. */
   readonly dated?: true
+  /** The date, if it had passed when the timer was set. */
+  readonly pastMs?: number
   /** The time zone in which the date was read. It is stored only for warnings. */
   readonly timeZone?: string
 }
@@ -93,17 +97,27 @@ export function setTimers(
   }
 }
 
-type Due = Pick<StoredTimer, 'delayMs' | 'dated' | 'every'>
+type Due = Pick<StoredTimer, 'delayMs' | 'dated' | 'pastMs' | 'every'>
 
 /** Every timer is stored with a delay, because earlier releases support only delays. */
-function dueOf({ delayMs, moment, every }: After, timeMs: number, kept: Repeated | undefined): Due {
-  if (every === undefined)
-    return moment === undefined ? { delayMs } : { delayMs: Math.max(0, moment.atMs - timeMs), dated: true }
-  const turnMs = nextTurnMs(every, timeMs, timeMs)
-  if (kept === undefined || !isSameSchedule(kept.schedule, every)) return occurrence(every, turnMs, timeMs)
-  // An occurrence that was set by a clock far ahead must not stall the schedule.
-  return occurrence(every, kept.turnMs - turnMs > clocksApartMsMax ? turnMs : kept.turnMs, timeMs)
+function dueOf(action: After, timeMs: number, kept: Repeated | undefined): Due {
+  const { delayMs, moment, every: schedule, catchUp, sinceMs = timeMs } = action
+  if (schedule === undefined) return moment === undefined ? { delayMs } : dueAt(moment.atMs, timeMs)
+  const isKept =
+    kept !== undefined &&
+    isSameSchedule(kept.schedule, schedule) &&
+    // An occurrence that was set by a clock far ahead must not stall the schedule.
+    kept.turnMs - nextOccurrence(schedule, timeMs, timeMs) <= clocksApartMsMax
+  const turnMs = isKept ? kept.turnMs : nextOccurrence(schedule, sinceMs, sinceMs)
+  return occurrence({ schedule, turnMs, ...(catchUp === undefined ? {} : { catchUp }) }, timeMs)
 }
+
+const dueAt = (atMs: number, timeMs: number): Due =>
+  atMs < timeMs ? { delayMs: 0, dated: true, pastMs: atMs } : { delayMs: atMs - timeMs, dated: true }
+
+/** Returns the date for which a timer is scheduled, in ISO 8601. `setMs` is the time of the step that set it. */
+export const scheduledDate = ({ every, pastMs, delayMs }: StoredTimer, setMs: number): string =>
+  new Date(every?.turnMs ?? pastMs ?? setMs + delayMs).toISOString()
 
 function bodyOf(
   action: After,
@@ -120,19 +134,24 @@ function bodyOf(
   }
 }
 
-const occurrence = (schedule: Schedule, turnMs: number, timeMs: number): Due => ({
-  delayMs: turnMs - timeMs,
+/**
+ * A missed occurrence of a schedule that catches up is due now, not at its date. So it queues behind the timers that
+ * are already due, and waits for the events stored by now, which may cancel it.
+ */
+const occurrence = (every: Repeated, timeMs: number): Due => ({
+  delayMs: every.catchUp === true ? Math.max(0, every.turnMs - timeMs) : every.turnMs - timeMs,
   dated: true,
-  every: { schedule, turnMs },
+  every,
 })
 
 /**
- * `lastMs` is the previous occurrence. A slightly slow clock must not repeat it, and a clock that was far ahead must
- * not stall the schedule.
+ * Returns the occurrence that follows `turnMs`. A slightly slow clock must not repeat an occurrence, and a clock that
+ * was far ahead must not stall the schedule.
  */
-function nextTurnMs(schedule: Schedule, timeMs: number, lastMs: number): number {
-  const fromMs = lastMs - timeMs > clocksApartMsMax ? timeMs : lastMs
-  return nextOccurrence(schedule, Math.max(timeMs, fromMs), fromMs)
+function following(every: Repeated, skip: TimerBody['skip'], timeMs: number): Repeated {
+  const fromMs = every.turnMs - timeMs > clocksApartMsMax ? timeMs : every.turnMs
+  const droppedThroughMs = every.catchUp === true ? timeMs - (skip?.afterMs ?? Infinity) - 1 : timeMs
+  return { ...every, turnMs: nextOccurrence(every.schedule, Math.max(droppedThroughMs, fromMs), fromMs) }
 }
 
 const timerNamed = (timers: InstanceTimers, name: string): InstanceTimer | undefined =>
@@ -169,7 +188,7 @@ export function fireTimer(
   const next = every && {
     name,
     ...copyBody(timer),
-    ...occurrence(every.schedule, nextTurnMs(every.schedule, timeMs, every.turnMs), timeMs),
+    ...occurrence(following(every, timer.skip, timeMs), timeMs),
   }
   return { timer, next, skipped: skippedDate(timer, timeMs) }
 }
@@ -179,8 +198,9 @@ function skippedDate({ skip, every }: TimerBody, timeMs: number): string | undef
   if (skip === undefined || dueMs === undefined) return undefined
   const earliestMs = timeMs - skip.afterMs
   if (dueMs >= earliestMs) return undefined
-  // After several missed occurrences, the most recent one counts.
-  if (every !== undefined && nextOccurrence(every.schedule, earliestMs - 1, dueMs) <= timeMs) return undefined
+  // If one firing stands for several missed occurrences, the most recent one counts.
+  const isMerged = every !== undefined && every.catchUp !== true
+  if (isMerged && nextOccurrence(every.schedule, earliestMs - 1, dueMs) <= timeMs) return undefined
   return new Date(dueMs).toISOString()
 }
 
@@ -206,7 +226,7 @@ export function withoutTarget(
   if (timer?.every === undefined) return undefined
   const sends = timer.sends.filter(({ aggregate: { type, id } }) => type !== target.type || id !== target.id)
   if (sends.length === timer.sends.length) return undefined
-  return { name, ...copyBody(timer), sends, ...occurrence(timer.every.schedule, timer.every.turnMs, timeMs) }
+  return { name, ...copyBody(timer), sends, ...occurrence(timer.every, timeMs) }
 }
 
 /** Returns the timers after the step with this sequence. */

@@ -7,7 +7,14 @@ import type { DomainEvent, EventEnvelope } from '../../core/event.ts'
 import { type EventLocator, partIn } from '../../core/record.ts'
 import { forgottenEventType, processPrefix } from '../../core/system-types.ts'
 import { requireLevel } from './action-level.ts'
-import { type Actions, noActions, type ProcessAction, type Send, sortActions } from './actions.ts'
+import {
+  type Actions,
+  type Firing,
+  noActions,
+  type ProcessAction,
+  type Send,
+  sortActions,
+} from './actions.ts'
 import type { AnyProcess, ProcessReaction, ProcessRejection } from './define-process.ts'
 import {
   applyTimers,
@@ -38,7 +45,10 @@ export type InstanceCommand =
       }
     >
   /** `event` is set for a timer that calls `react` again. Its data may have been erased since. */
-  | Command<'Fire', { readonly name: string; readonly setBy: number } & Partial<EventInput<EventEnvelope>>>
+  | Command<
+      'Fire',
+      { readonly name: string; readonly setBy: number } & Partial<EventInput<EventEnvelope> & Firing>
+    >
   /** Parks an event that the instance failed at. All later inputs wait behind it. */
   | Command<
       'PutAside',
@@ -229,7 +239,7 @@ export function processAggregate(
   }
 
   function fire(instance: InstanceState, due: DataOf<'Fire'>, timeMs: number): Step | readonly [] {
-    const { name, event } = due
+    const { name, event, scheduledFor = new Date(timeMs).toISOString() } = due
     const fired = fireTimer(instance.timers, due, timeMs)
     // The timer was cancelled or replaced, which is final.
     if (fired === undefined) return []
@@ -241,7 +251,7 @@ export function processAggregate(
     if (event === undefined || event.type === forgottenEventType) return sending
     // If `react` sets the schedule again with `keep`, it continues with the occurrence after this one.
     const timers = applyTimers(instance.timers, withTimer(sending, next).data, instance.sequence + 1)
-    const reaction = process.react(instance.state, event, name)
+    const reaction = process.react(instance.state, event, name, { scheduledFor })
     const about = referenceTo({ ...due, event })
     const asked = step(
       { ...instance, timers: { ...instance.timers, ...timers } },

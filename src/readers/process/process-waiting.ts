@@ -31,7 +31,7 @@ import {
   sendOne,
   sendTimeoutMs,
 } from './process-sends.ts'
-import { timerEventOf } from './timer-firing.ts'
+import { timerInputOf } from './timer-firing.ts'
 
 /** The maximum length of a reason. */
 const messageCharactersMax = 500
@@ -200,10 +200,12 @@ async function deliver(
   }
   const [step] = await readStep(context, row, next.type === 'timer' ? next.setBy : next.sentBy)
   if (step !== undefined && next.type === 'timer') {
-    const asked = await timerEventOf(environment, step, { name: next.name, signal: performing.signal })
+    const { metadata, asked } = await timerInputOf(environment, step, {
+      name: next.name,
+      signal: performing.signal,
+    })
     const data = { name: next.name, setBy: next.setBy, waited: next.step, ...asked }
     const command = { type: 'Fire', data }
-    const metadata = JSON.parse(step.metadata) as Record<string, string>
     await environment.send({ ...dropInputCommand(parked), command, metadata }, options)
     return
   }

@@ -17,7 +17,10 @@ const weekdays: readonly Weekday[] = [
   'saturday',
 ]
 
-/** A day of the week, a day of the month from 1 to 28, or `'last'` for the last day of the month. */
+/**
+ * A day of the week, a day of the month from 1 to 31, or `'last'` for the last day of the month. A day that a month
+ * lacks falls on its last day.
+ */
 export type ScheduleDay = Weekday | number | 'last'
 
 /** A schedule as stored with its timer. `on` lists days of the week or month, and defaults to every day. */
@@ -28,8 +31,7 @@ export type Schedule =
 const dayMs = 86_400_000
 /** A shorter interval would amount to a busy loop. */
 const everyMsMin = 1000
-/** Every month has this day. */
-const dayOfMonthMax = 28
+const dayOfMonthMax = 31
 /** Every schedule occurs within a month, with a margin for days that a time zone skips. */
 const daysAheadMax = 40
 
@@ -96,9 +98,11 @@ export function nextOccurrence(schedule: Schedule, afterMs: number, lastMs: numb
 
 /** `day` counts local days since 1970. */
 function fallsOn(wanted: ScheduleDay, day: number): boolean {
-  if (wanted === 'last') return fallsOn(1, day + 1)
+  if (wanted === 'last') return fallsOn(dayOfMonthMax, day)
   const date = new Date(day * dayMs)
-  return wanted === (typeof wanted === 'number' ? date.getUTCDate() : weekdays[date.getUTCDay()])
+  if (typeof wanted === 'string') return wanted === weekdays[date.getUTCDay()]
+  const isLastOfMonth = new Date((day + 1) * dayMs).getUTCDate() === 1
+  return isLastOfMonth ? wanted >= date.getUTCDate() : wanted === date.getUTCDate()
 }
 
 /** Whether both schedules have the same interval, or the same time, time zone and days in any order. */

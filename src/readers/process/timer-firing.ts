@@ -3,7 +3,8 @@ import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey, Metadata } from '../../core/command.ts'
 import { isGlynError, messageOf } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
-import { partIn, type StoredEvent } from '../../core/record.ts'
+import { type EventLocator, partIn, type StoredEvent } from '../../core/record.ts'
+import { scheduledForName } from '../../core/system-types.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { pause } from '../../time/waiting.ts'
@@ -11,6 +12,7 @@ import type { WorkMeter } from '../../time/work-meter.ts'
 import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
 import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
 import { dueId } from './derived-id.ts'
+import { scheduledDate } from './instance-timers.ts'
 import { instanceType, processOf, type Reacted } from './process-aggregate.ts'
 
 /** The number of timers that fire concurrently. */
@@ -54,16 +56,11 @@ export function createTimerFiring(init: {
   let refused = 0
   let hasBacklog = false
 
-  /** A timer's effects inherit the causation of the event that set it. */
-  async function readStep(
-    aggregate: AggregateKey,
-    { name, setBy }: PendingTimer,
-  ): Promise<{ readonly metadata: Metadata; readonly asked: TimerEvent }> {
+  async function readStep(aggregate: AggregateKey, { name, setBy }: PendingTimer): Promise<TimerInput> {
     const range = { partition, fromSequence: setBy, throughIndex: init.commitIndex(), limit: 1 }
     const [row] = await environment.store.readAggregate(aggregate, range)
     if (row === undefined) return { metadata: {}, asked: {} }
-    const asked = await timerEventOf(environment, row, { name, signal })
-    return { metadata: JSON.parse(row.metadata) as Metadata, asked }
+    return await timerInputOf(environment, row, { name, signal })
   }
 
   async function fire(timer: PendingTimer): Promise<void> {
@@ -134,14 +131,37 @@ interface TimerEvent {
   readonly part?: number
 }
 
-/** Returns the event with which a timer set by this step calls `react` again. */
-export async function timerEventOf(
-  { readEvent, log }: Pick<ReactionEnvironment, 'readEvent' | 'log'>,
-  step: Pick<StoredEvent, 'data' | 'aggregateType' | 'aggregateId'>,
+/** What the command that fires a timer carries, apart from the timer's identity. */
+interface TimerInput {
+  /** The firing's commands inherit it: the causation of the event that set the timer, and the scheduled date. */
+  readonly metadata: Metadata
+  readonly asked: TimerEvent & { readonly scheduledFor?: string }
+}
+
+type TimerSource = Pick<ReactionEnvironment, 'readEvent' | 'log'>
+type SettingStep = Pick<StoredEvent, 'data' | 'metadata' | 'timeMs' | 'aggregateType' | 'aggregateId'>
+
+/** Returns the input for a timer that this step set. */
+export async function timerInputOf(
+  source: TimerSource,
+  step: SettingStep,
+  { name, signal }: { readonly name: string; readonly signal: AbortSignal },
+): Promise<TimerInput> {
+  const metadata = JSON.parse(step.metadata) as Metadata
+  const timer = (JSON.parse(step.data) as Reacted).timers?.find(one => one.name === name)
+  if (timer === undefined) return { metadata, asked: {} }
+  const scheduledFor = scheduledDate(timer, step.timeMs)
+  const event = timer.again && (await readTimerEvent(source, step, timer.again, { name, signal }))
+  return { metadata: { ...metadata, [scheduledForName]: scheduledFor }, asked: { ...event, scheduledFor } }
+}
+
+/** Returns the event with which a timer calls `react` again. */
+async function readTimerEvent(
+  { readEvent, log }: TimerSource,
+  step: SettingStep,
+  reference: EventLocator,
   { name, signal }: { readonly name: string; readonly signal: AbortSignal },
 ): Promise<TimerEvent> {
-  const reference = (JSON.parse(step.data) as Reacted).timers?.find(timer => timer.name === name)?.again
-  if (reference === undefined) return {}
   const [row] = await readEvent(reference, { timeoutMs: readTimeoutMs, signal })
   if (row !== undefined) return { event: toEventEnvelope(row), ...partIn(row) }
   const [process, instance] = [processOf(step.aggregateType), step.aggregateId]

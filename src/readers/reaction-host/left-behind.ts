@@ -209,7 +209,8 @@ export async function handOverProcess(
       if (set === undefined) return []
       const delayMs = Math.max(0, timer.dueMs - environment.clock.wallTime())
       // Unnamed timers are named after the step that set them. No real step has the number 0.
-      return { ...set, name: timer.name.startsWith('#') ? `#0.${ordinal}` : timer.name, delayMs }
+      const name = timer.name.startsWith('#') ? `#0.${ordinal}` : timer.name
+      return { ...(delayMs === 0 ? { pastMs: timer.dueMs } : {}), ...set, name, delayMs }
     })
     const data: TakenOver = {
       timers: taken,

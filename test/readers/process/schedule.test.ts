@@ -63,7 +63,7 @@ t.test('what is no schedule is refused, by name', async t => {
       /timeZone is "Europe\/Bärlin"; allowed: a name such as "Europe\/Berlin"/,
     ],
     ['08:00', { on: ['mon'] }, /on is .*mon.*; allowed: a list of sunday, /],
-    ['08:00', { on: [31] }, /days of the month from 1 to 28/],
+    ['08:00', { on: [32] }, /days of the month from 1 to 31/],
     ['08:00', { name: undefined }, /name of a timer/],
   ] as const)
     t.throws(() => every(when, sent, { name: 'x', ...options } as never), {
