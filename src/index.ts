@@ -279,6 +279,7 @@ export type {
   AnswerWithSchema,
   AnyAnswers,
   BuildProgress,
+  FailedAnswer,
   IncompleteReadModel,
   MessageCounts,
   QueryAnswers,

@@ -201,6 +201,20 @@ export interface MessageCounts {
   readonly dropped: number
 }
 
+/** A question whose answer has thrown, hung or been too large on the node that was asked, in a call or in a watch. */
+export interface FailedAnswer {
+  readonly question: string
+  /**
+   * - `failing`: at least a tenth of its recent calls failed.
+   * - `occasional`: fewer of them failed.
+   * - `recovered`: it has not failed for 15 minutes, or since the query's code was replaced.
+   */
+  readonly state: 'failing' | 'occasional' | 'recovered'
+  /** The number of failed calls since the node started. */
+  readonly failures: number
+  readonly lastError: NonNullable<QueryStatus['lastError']>
+}
+
 /**
  * The state and progress of a query on the node that was asked. Its cost covers `handle`, the transactions, the answers
  * and the messages of all its versions.
@@ -237,6 +251,8 @@ export interface QueryStatus extends Partial<ReaderCost> {
   } | null
   /** Omitted for a query without `onMessage`. */
   readonly messages?: MessageCounts
+  /** Omitted if no answer has failed since the node started. */
+  readonly failedAnswers?: readonly FailedAnswer[]
 }
 
 /** The source of events for queries. The node implements it on top of its feed. */
