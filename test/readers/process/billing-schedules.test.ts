@@ -106,7 +106,7 @@ const optionsWith = (actions: (event: EventEnvelope) => readonly ProcessAction[]
     }),
   ],
 })
-const eventsAt = async (node: GlynNode, id: string) => (await node.loadEvents('counter', id)).events
+const eventsAt = (node: GlynNode, id: string) => node.loadEvents('counter', id)
 const datesOf = async (node: GlynNode, id: string) =>
   (await eventsAt(node, id)).map(({ metadata }) => Date.parse(metadata['glyn.scheduledFor'] ?? ''))
 
