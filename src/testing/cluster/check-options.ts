@@ -3,7 +3,7 @@ import { checkPositive } from '../../api/check-arguments.ts'
 import type { OptionNames } from '../../api/check-option-names.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
-import type { TestClusterOptions, TestNodeName } from './test-cluster.ts'
+import type { TestClusterOptions, TestNodeName, TestRelease } from './test-cluster.ts'
 
 export interface ClusterSettings {
   readonly names: readonly TestNodeName[]
@@ -14,13 +14,17 @@ export interface ClusterSettings {
   readonly hasExactRetries: boolean
 }
 
-const optionNames: OptionNames<TestClusterOptions> = {
-  nodes: true,
+const releaseNames: OptionNames<TestRelease> = {
   configDirectory: true,
   aggregates: true,
   queries: true,
   handlers: true,
   processes: true,
+}
+
+const optionNames: OptionNames<TestClusterOptions> = {
+  nodes: true,
+  ...releaseNames,
   seed: true,
   startTime: true,
   partitions: true,
@@ -51,6 +55,16 @@ export function checkOptions(options: TestClusterOptions): ClusterSettings {
     ioTimeoutMs: checkPositive('ioTimeoutMs', ioTimeoutMs),
     hasExactRetries: exactRetries,
   }
+}
+
+/** Returns the fields that the release sets. Throws INVALID_ARGUMENT. */
+export function checkRelease(release: TestRelease): TestRelease {
+  const allowed = Object.keys(releaseNames).join(', ')
+  if (typeof release !== 'object' || release === null || Array.isArray(release) || release instanceof URL)
+    throw invalid('the release', release, `an object with any of ${allowed}`)
+  const unknown = Object.keys(release).find(name => !Object.hasOwn(releaseNames, name))
+  if (unknown !== undefined) throw invalid('a field of the release', unknown, allowed)
+  return Object.fromEntries(Object.entries(release).filter(([, value]) => value !== undefined))
 }
 
 export const invalid = (name: string, value: unknown, allowed: string): GlynError =>

@@ -1,5 +1,5 @@
 // Turns a config directory and definitions in code into one list of definitions, which a node runs on the main thread.
-// The files are read before virtual time starts, so the nodes need no threads and no file watchers.
+// The files are read while virtual time is stopped, so the nodes need no threads and no file watchers.
 
 import { statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -17,7 +17,7 @@ import {
   normalizeQuery,
 } from '../../readers/query/define-query.ts'
 import { warningOfActions, warnOfDefinition } from '../test-warnings.ts'
-import type { TestClusterOptions } from './test-cluster.ts'
+import type { TestRelease } from './test-cluster.ts'
 
 export interface Application {
   readonly aggregates: readonly AnyAggregate[]
@@ -27,7 +27,7 @@ export interface Application {
 }
 
 /** Throws INVALID_ARGUMENT for a missing directory or a malformed definition in code, and PLUGIN_FAILED for a file that does not load. */
-export async function loadApplication(options: TestClusterOptions): Promise<Application> {
+export async function loadApplication(options: TestRelease): Promise<Application> {
   const directory =
     options.configDirectory === undefined ? undefined : checkDirectory(options.configDirectory)
 

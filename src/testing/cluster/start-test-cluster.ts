@@ -15,8 +15,9 @@ import { pause, withHardDeadline } from '../../time/waiting.ts'
 import { checkOptions, invalid } from './check-options.ts'
 import { type ConsumerActivity, createConsumerActivity } from './consumer-activity.ts'
 import { createIdleTime, patienceMs, positionOf } from './idle-time.ts'
-import { loadApplication, toHostedQuery } from './load-application.ts'
+import { type Application, loadApplication, toHostedQuery } from './load-application.ts'
 import { createNodeHandle } from './node-handle.ts'
+import { createReleaseLoader, rollOut } from './releases.ts'
 import type { TestCluster, TestClusterOptions, TestNodeName } from './test-cluster.ts'
 import { createUserCalls, withWaitingReads } from './user-calls.ts'
 import { createVirtualWorld, type Machine } from './virtual-world.ts'
@@ -36,11 +37,14 @@ interface Run {
 
 export async function startTestCluster(options: TestClusterOptions): Promise<TestCluster> {
   const { names, seed, startTimeMs, partitions, ioTimeoutMs, hasExactRetries } = checkOptions(options)
-  const application = await loadApplication(options)
+  const firstApplication = await loadApplication(options)
   const world = createVirtualWorld({ seed, startTimeMs, hasExactRetries })
   const { clock, driver } = world
   const userCalls = createUserCalls(driver, ioTimeoutMs)
   const runs = new Map<TestNodeName, Run>()
+  /** The definitions of the nodes that were restarted with a release. */
+  const applications = new Map<TestNodeName, Application>()
+  const loadRelease = createReleaseLoader(options, driver)
   let pendingCalls = 0
   let lastFaultMs = Number.NEGATIVE_INFINITY
   let isAdvancing = false
@@ -56,6 +60,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   })
 
   function nodeOptionsOf(name: TestNodeName, run: Run): Partial<NodeOptions> {
+    const application = applications.get(name) ?? firstApplication
     return {
       partitions,
       aggregates: application.aggregates,
@@ -200,6 +205,13 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     if (runs.get(name) === run) kill(name)
   }
 
+  async function restart(name: TestNodeName, application?: Application): Promise<void> {
+    beginFault(name)
+    await stop(name)
+    if (application !== undefined) applications.set(name, application)
+    await start(name)
+  }
+
   /** A killed node never answers, so its calls are rejected here. */
   function whileUp<Result>(name: TestNodeName, result: Promise<Result>): Promise<Result> {
     const pending = runs.get(name)?.pending
@@ -338,9 +350,22 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       beginFault(name)
       kill(name)
     },
-    async restart(name) {
+    async restart(name, release) {
       beginFault(name)
-      await call(stop(name).then(() => start(name)))
+      await call(restart(name, release === undefined ? undefined : await loadRelease(release)))
+    },
+    async deploy(release) {
+      checkOpen()
+      const application = await loadRelease(release)
+      await call(
+        rollOut({
+          names,
+          clock,
+          isUp: name => runs.has(name),
+          restart: name => restart(name, application),
+          readiness: name => runningNode(name).node.readiness(),
+        }),
+      )
     },
     cut(node, other) {
       for (const link of linksOf(node, other)) world.network.cut(...link)

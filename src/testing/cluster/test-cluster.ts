@@ -28,6 +28,15 @@ export interface TestClusterOptions<Size extends 1 | 3 = 1 | 3>
 }
 
 /**
+ * The definitions that a node runs after a restart. Each field replaces the option of the same name of {@link createTestCluster}, and the
+ * other options still apply. So `{}` is the release that the cluster started with, and mocks in `handlers` outlast a new `configDirectory`.
+ */
+export type TestRelease = Pick<
+  TestClusterOptions,
+  'configDirectory' | 'aggregates' | 'queries' | 'handlers' | 'processes'
+>
+
+/**
  * Real nodes on virtual time, with a network and disks in memory. The clock runs only while the test awaits a call of the cluster or of one
  * of its nodes. A duration is a string such as `500ms`, `90s`, `15m`, `2h` or `28d`.
  */
@@ -61,8 +70,16 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
   stop(node: TestNodeName): Promise<void>
   /** Stops a node as SIGKILL does. Its pending calls fail with OUTCOME_UNKNOWN. */
   kill(node: TestNodeName): void
-  /** Starts a node again with its stored events. If it is running, it is stopped first. */
-  restart(node: TestNodeName): Promise<void>
+  /**
+   * Starts a node again with its stored events. If it is running, it is stopped first. The node runs `release` from then on, or else the
+   * definitions that it ran last. A release that does not load throws as in {@link createTestCluster}, and leaves the node as it is.
+   */
+  restart(node: TestNodeName, release?: TestRelease): Promise<void>
+  /**
+   * Restarts all nodes with a release, as a rolling deployment does: first those that are down, then the others one by one, each when the
+   * previous one is ready. Throws TIMEOUT if a node is not ready after two minutes of virtual time, and leaves the remaining nodes as they are.
+   */
+  deploy(release: TestRelease): Promise<void>
   /** Cuts the link between two nodes. Without `other`, cuts all links of the node. */
   cut(node: TestNodeName, other?: TestNodeName): void
   /** Repairs the link between two nodes. Without `other`, repairs all links of the node, and without arguments all links. */
