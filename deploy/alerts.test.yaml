@@ -155,6 +155,22 @@ tests:
           - { labels: '{alertname="GlynConsumerParked"}', value: 1 }
           - { labels: '{alertname="GlynAggregatesQuarantined"}', value: 1 }
 
+  - name: one answer always fails, one fails for a few callers, and one has failed once
+    interval: 1m
+    input_series:
+      - { series: 'glyn_query_answer_failing{instance="a",query="portal",question="always"}', values: 1x20 }
+      - { series: 'glyn_query_answer_failing{instance="a",query="portal",question="few"}', values: 0x20 }
+      - { series: 'glyn_query_answer_failing{instance="a",query="portal",question="once"}', values: 0x20 }
+      - { series: 'glyn_query_answer_errors_total{instance="a",query="portal",question="always"}', values: 0+60x20 }
+      - { series: 'glyn_query_answer_errors_total{instance="a",query="portal",question="few"}', values: 0+2x20 }
+      - { series: 'glyn_query_answer_errors_total{instance="a",query="portal",question="once"}', values: 1x20 }
+    promql_expr_test:
+      - eval_time: 15m
+        expr: 'count by (alertname, question) (ALERTS{alertstate="firing"})'
+        exp_samples:
+          - { labels: '{alertname="GlynAnswerFails",question="always"}', value: 1 }
+          - { labels: '{alertname="GlynAnswerFails",question="few"}', value: 1 }
+
   - name: a handler is paused for ten minutes
     interval: 1m
     input_series:

@@ -121,6 +121,14 @@ groups:
         annotations:
           summary: "The query {{ $labels.query }} on {{ $labels.instance }} has parked {{ $value }} failed entries"
           description: "List them with `glyn-node queries parked {{ $labels.query }}`. Fix the cause, and then retry or drop them. See docs/failed-events.md#queries"
+      - alert: GlynAnswerFails
+        # The second condition finds a busy question that fails for a few of its callers.
+        expr: glyn_query_answer_failing == 1 or increase(glyn_query_answer_errors_total[10m]) >= 10
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The query {{ $labels.query }} on {{ $labels.instance }} fails to answer {{ $labels.question }}"
+          description: "`glyn-node status` shows the error, and the log has its stack trace. Fix the query file, which the node reloads automatically. See docs/monitoring.md#failing-answers"
       - alert: GlynReactionFails
         expr: glyn_reaction_state{state=~"retrying|stopped|failed"} == 1
         for: 5m
@@ -197,7 +205,7 @@ groups:
       - alert: GlynPromiseLost
         expr: |
           max by (promise, severity) (
-            glyn_promise_lost{promise!~"commands|members|clocks|disk-space|aggregates|process-commands|queries|reactions|backups|archive"}
+            glyn_promise_lost{promise!~"commands|members|clocks|disk-space|aggregates|process-commands|queries|questions|reactions|backups|archive"}
           ) > 0
         for: 3m
         annotations:

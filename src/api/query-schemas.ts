@@ -79,5 +79,20 @@ export const queryStatus = schemaOf<QueryStatus>()(
     file: z.string().nullable(),
     lastError,
     messages: messageCounts.exactOptional().describe('Absent for a query without `onMessage`.'),
+    failedAnswers: z
+      .array(
+        z.object({
+          question: z.string(),
+          state: z
+            .enum(['failing', 'occasional', 'recovered'])
+            .describe(
+              '`failing`: at least a tenth of its recent calls failed. `occasional`: fewer did. `recovered`: it has not failed for 15 minutes, or since the code was replaced.',
+            ),
+          failures: count().describe('The number of failed calls since the node started.'),
+          lastError: lastError.unwrap(),
+        }),
+      )
+      .exactOptional()
+      .describe('The questions whose answers have thrown, hung or been too large on this node.'),
   }),
 )

@@ -1,8 +1,9 @@
 // Formats the table of queries: one row for the serving version, and another for a version that is being built.
 import { basename } from 'node:path'
+import { describeFailedAnswer } from '../api/describe-answers.ts'
 import type { QueryStatus } from '../api/queries-api.ts'
 import { createPaint, type Io } from './io.ts'
-import { showText } from './show-value.ts'
+import { formatLines, showText } from './show-value.ts'
 import { formatTable } from './table.ts'
 
 const barWidth = 20
@@ -16,7 +17,16 @@ export function formatQueries(io: Io, queries: readonly QueryStatus[]): string {
   if (queries.length === 0) return 'no queries; add a file to the queries folder of the config directory\n'
   const rows = queries.flatMap(query => [ownRow(io, query), ...buildRow(io, query)])
   const head = ['query', 'version', 'state', 'behind', 'seconds', 'events/s', 'busy', 'parked', 'last error']
-  return formatTable(io, head, rows)
+  return `${formatTable(io, head, rows)}${formatFailedAnswers(queries)}`
+}
+
+function formatFailedAnswers(queries: readonly QueryStatus[]): string {
+  const lines = queries.flatMap(({ name, failedAnswers = [] }) =>
+    failedAnswers
+      .filter(({ state }) => state !== 'recovered')
+      .map(answer => `${name}: ${describeFailedAnswer(answer)}`),
+  )
+  return lines.length === 0 ? '' : `\n${formatLines(lines)}`
 }
 
 /** Formats progress as `████████░░░░  67%`. */

@@ -16,7 +16,7 @@ import { claimedOnceCheck } from '../features/claims/index.ts'
 import { consumersCheck } from '../features/consumers/index.ts'
 import { processCommandsCheck } from '../features/dead-letters/index.ts'
 import { causesCheck } from '../features/ordering/index.ts'
-import { queriesCheck } from '../features/queries/index.ts'
+import { queriesCheck, questionsCheck } from '../features/queries/index.ts'
 import { endsAllowedCheck, endsCheck } from '../features/retention/index.ts'
 import { sharedStoreCheck } from '../features/shared-store/index.ts'
 import { aggregatesCheck, filesCheck, filtersCheck, historyCheck } from './health/application-code.ts'
@@ -57,6 +57,7 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   placementCheck,
   replicasCheck,
   queriesCheck,
+  questionsCheck,
   reactionsCheck,
   causesCheck,
   timersCheck,

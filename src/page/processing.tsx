@@ -1,6 +1,7 @@
 // The view of queries, handlers, processes and consumers, with their failures and lag.
 import type { ComponentChildren, JSX } from 'preact'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
+import { describeFailedAnswer } from '../api/describe-answers.ts'
 import { describeKind, describeState, describeWork, isRoutineRetry } from '../api/describe-calls.ts'
 import type { FailureList, FailuresOf } from '../api/failures-api.ts'
 import type { NodeStatus } from '../api/node-api.ts'
@@ -219,6 +220,15 @@ function QueryItem({
       )}
       {/* A running query has recovered from its last error. */}
       {(isBad || building?.lastError != null) && <LastError error={building?.lastError ?? query.lastError} />}
+      {query.failedAnswers
+        ?.filter(answer => answer.state !== 'recovered')
+        .map(answer => (
+          <LastError
+            key={answer.question}
+            error={{ ...answer.lastError, message: describeFailedAnswer(answer) }}
+            isRoutine={answer.state === 'occasional'}
+          />
+        ))}
     </li>
   )
 }

@@ -20,6 +20,7 @@ import { addAppendRoute } from './append-route.ts'
 import { createAudit } from './audit.ts'
 import { addBackupRoute } from './backup-route.ts'
 import { addBatchRoute } from './batch-route.ts'
+import { createErrorBodyFor } from './browsers/hidden-errors.ts'
 import { createRestrictedTickets } from './browsers/restricted-tickets.ts'
 import { applyCors, parseTicketOrigins } from './browsers/ticket-requests.ts'
 import { addTicketRoutes, checkTicketScope } from './browsers/ticket-routes.ts'
@@ -149,6 +150,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
     stallWatch,
     tickets,
     audit,
+    errorBodyFor: createErrorBodyFor(log, systemClock),
     log,
   }
   const apps: FastifyInstance[] = []
@@ -281,7 +283,7 @@ function createApp(
     const status = isOtherType(known) ? 415 : statusOfError[known.code]
     if (status === 503 || status === 429) reply.header('retry-after', '1')
     if (status === 401) reply.header('www-authenticate', 'Bearer realm="glyn-node"')
-    return reply.code(status).send({ error: toErrorBody(known) })
+    return reply.code(status).send({ error: context.errorBodyFor(request, known) })
   })
   app.setNotFoundHandler((request, reply) => {
     const text = `there is no ${request.method} ${request.url.split('?')[0]}; GET /openapi.json lists the routes`

@@ -1,10 +1,10 @@
 // Streams committed events as resumable server-sent events.
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { eventStream, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
 import { confirm, fromSent, streamParameters } from '../api/subscribe-options.ts'
 import { InvariantError } from '../core/assert.ts'
-import { GlynError, toErrorBody } from '../core/errors.ts'
+import { GlynError } from '../core/errors.ts'
 import type { EventBatch, EventEnvelope } from '../core/event.ts'
 import { parseCursor } from '../core/event-cursor.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
@@ -55,7 +55,7 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
     }
     const ready = { ...confirm(options), history: options.history === undefined ? undefined : events.history }
     const response = beginStream(reply, streamHeaders(eventStream), 'subscription', node)
-    await stream(response, { batches, ahead, begin, maySee, ready, isForBrowser, signal, context })
+    await stream(response, { batches, ahead, begin, maySee, ready, isForBrowser, signal, context, request })
   })
 }
 
@@ -93,6 +93,7 @@ async function stream(
     readonly isForBrowser: boolean
     readonly signal: AbortSignal
     readonly context: ServerContext
+    readonly request: FastifyRequest
   },
 ): Promise<void> {
   const { batches, begin, maySee, isForBrowser, signal } = from
@@ -125,7 +126,7 @@ async function stream(
   } catch (error) {
     if (!signal.aborted) {
       from.context.log.warn({ err: error }, 'a stream of events failed')
-      const body = toErrorBody(error)
+      const body = from.context.errorBodyFor(from.request, error)
       // An EventSource uses `error` for lost connections, and reconnects after each.
       const name = isForBrowser ? 'failure' : 'error'
       const id = isForBrowser && !body.retryable ? `id: ${endId}\n` : ''

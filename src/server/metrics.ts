@@ -314,6 +314,22 @@ async function metricsOfNode(seen: {
         Object.entries(messages).map(([result, count]) => [{ query: name, result }, count] as const),
       ),
   )
+  const failedAnswers = (status?.queries ?? []).flatMap(({ name, failedAnswers: failed = [] }) =>
+    failed.map(({ question, ...answer }) => ({ ...answer, labels: { query: name, question } })),
+  )
+  const answerErrors = new Counter({
+    name: 'glyn_query_answer_errors_total',
+    help: 'Calls of an answer that threw, hung or returned too much, including those of live queries',
+    labelNames: ['query', 'question'] as const,
+    registers,
+  })
+  for (const { labels, failures } of failedAnswers) answerErrors.inc(labels, failures)
+  gauge(
+    'glyn_query_answer_failing',
+    '1 while at least a tenth of the recent calls of an answer fail, otherwise 0',
+    ['query', 'question'],
+    () => failedAnswers.map(({ labels, state }) => [labels, Number(state === 'failing')]),
+  )
 
   // Handlers and processes.
   gauge(

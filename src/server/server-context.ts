@@ -3,6 +3,7 @@ import type { NodeApi } from '../api/node-api.ts'
 import type { Log } from '../core/log.ts'
 import type { StallDetector } from '../core/stall-detector.ts'
 import type { Audit } from './audit.ts'
+import type { ErrorBodyFor } from './browsers/hidden-errors.ts'
 import type { Callers } from './callers.ts'
 import type { Metrics } from './metrics.ts'
 import type { Tickets } from './tickets.ts'
@@ -20,5 +21,7 @@ export interface ServerContext {
   readonly callers: Pick<Callers, 'learn'>
   readonly tickets: Pick<Tickets, 'create'>
   readonly audit: Audit
+  /** Use it on every route that accepts restricted tickets. */
+  readonly errorBodyFor: ErrorBodyFor
   readonly log: Log
 }

@@ -6,7 +6,7 @@ import { createReadinessCheck } from '../api/readiness-check.ts'
 import { type AnswerSharing, createSharedAnswers } from '../api/shared-answers.ts'
 import type { JsonUpdate } from '../api/watch-api.ts'
 import { watchOperations, watchRoute } from '../api/watch-operations.ts'
-import { isGlynError, toErrorBody } from '../core/errors.ts'
+import { type ErrorBody, isGlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { beginStream } from './begin-stream.ts'
 import { readParameters } from './call-routes.ts'
@@ -80,6 +80,7 @@ export function addWatchRoute(app: FastifyInstance, context: ServerContext): voi
         answers,
         stop,
         log: context.log,
+        toErrorBody: error => context.errorBodyFor(request, error),
         checkAccess: () => callerOf(request).check('query', { about: { name, question } }),
         checkReadiness: createReadinessCheck(node),
       })
@@ -99,6 +100,7 @@ interface Stream {
   /** Ends the watch. The client gets the reason as its error. */
   readonly stop: AbortController
   readonly log: Log
+  toErrorBody(error: unknown): ErrorBody
   /** Runs before each message, because the permissions of an access token can change. */
   checkAccess(): void
   checkReadiness(): void
@@ -131,7 +133,7 @@ async function stream(response: ClientStream, from: Stream): Promise<void> {
   } catch (thrown) {
     const error: unknown = signal.aborted ? signal.reason : thrown
     if (!isGlynError(error)) from.log.warn({ err: error }, 'a live query failed')
-    const body = toErrorBody(error)
+    const body = from.toErrorBody(error)
     const id = body.retryable ? '' : `id: ${endId}\n`
     response.write(`event: failure\n${id}data: ${JSON.stringify({ error: body })}\n\n`)
   } finally {

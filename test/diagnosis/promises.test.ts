@@ -45,6 +45,20 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
     },
   },
   queries: { queries: [query({ state: 'failed' })] },
+  questions: {
+    queries: [
+      query({
+        failedAnswers: [
+          {
+            question: 'get',
+            state: 'failing',
+            failures: 1,
+            lastError: { message: 'no such column', stack: null, time: '' },
+          },
+        ],
+      }),
+    ],
+  },
   reactions: { reactions: [reaction({ state: 'stopped' })] },
   causes: { unordered: { sinceMs: nowMs - 5000, partitions: [2], why: 'partition 1 has no leader' } },
   timers: { stuckTimers: [{ process: 'reminders', timers: 2, error: null }] },

@@ -28,7 +28,11 @@ async function scrape(t: Test): Promise<string> {
     store: { ...real.store, syncs },
     disk: { path: '/data', freeBytes: 1, totalBytes: 2, daysLeft: 90 },
     archive: { isWriter: true, completeUntil: time, left: { entries: 1 } },
-    queries: real.queries.map(query => ({ ...query, messages: { handled: 1 } })),
+    queries: real.queries.map(query => ({
+      ...query,
+      messages: { handled: 1 },
+      failedAnswers: [{ question: 'get', state: 'failing', failures: 1 }],
+    })),
     reactions: ['handler', 'process'].map(kind => ({ ...reader, kind, waits: { call: 1 } })),
     consumers: [reader],
   } as unknown as NodeStatus

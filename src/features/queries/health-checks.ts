@@ -1,4 +1,4 @@
-// Checks that every query on this node runs, keeps up with the log, and has no parked entries.
+// Checks that every query on this node runs, keeps up with the log, has no parked entries, and answers its questions.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import {
   buildAdvice,
@@ -81,4 +81,36 @@ export const queriesCheck: HealthCheck<QueryHealthSources> = {
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
   find: checkQueryHealth,
+}
+
+const findFailedAnswers = ({ queries }: QueryHealthSources): Finding[] =>
+  queries.flatMap(({ name, failedAnswers = [] }) =>
+    failedAnswers.flatMap(({ question, state, lastError }): Finding[] => {
+      if (state === 'recovered') return []
+      const id = `${name} ${question}`
+      const because = lastError.message
+      const todo =
+        'correct the answer, or give it a schema if callers send wrong parameters; the log has the stack trace'
+      return state === 'failing'
+        ? [{ id, what: `query ${name} fails to answer ${question}`, because, todo }]
+        : [
+            {
+              id,
+              what: `query ${name} occasionally fails to answer ${question}`,
+              because,
+              todo,
+              tone: 'note',
+            },
+          ]
+    }),
+  )
+
+export const questionsCheck: HealthCheck<QueryHealthSources> = {
+  name: 'questions',
+  holds: 'Each query answers its questions without errors',
+  promisedIn: ['queries.md'],
+  kind: 'query',
+  severity: 'warning',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: findFailedAnswers,
 }

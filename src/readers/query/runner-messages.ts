@@ -165,6 +165,8 @@ export type FromRunner =
       readonly batch: BatchInProgress | null
       /** The request id, if the call serves a request. */
       readonly ask: number | null
+      /** The question, if the call runs the answer to a single one. */
+      readonly question?: string | undefined
       /** True if the call handles a published message. */
       readonly isMessage?: boolean
     }
@@ -218,10 +220,23 @@ export type FromRunner =
       readonly error: ErrorText | null
     }
   /** The answer as UTF-8 JSON. The main thread forwards it unparsed, so its size costs nothing there. */
-  | { readonly type: 'answer'; readonly id: number; readonly json: Uint8Array<ArrayBuffer> }
+  | {
+      readonly type: 'answer'
+      readonly id: number
+      readonly json: Uint8Array<ArrayBuffer>
+      readonly calls: readonly AnswerCall[]
+    }
   /** The read model was replaced after the request was sent, so the request must wait again. */
   | { readonly type: 'answer-deferred'; readonly id: number }
-  | { readonly type: 'answer-failed'; readonly id: number; readonly error: ErrorBody }
+  | {
+      readonly type: 'answer-failed'
+      readonly id: number
+      readonly error: ErrorBody
+      readonly calls: readonly AnswerCall[]
+    }
+
+/** A call of an answer function. `error` is null if it succeeded. Calls that the caller got wrong are not reported. */
+export type AnswerCall = readonly [question: string, error: ErrorText | null]
 
 /** The runner's end of the message channel. */
 export interface RunnerPort {

@@ -31,10 +31,18 @@ export interface QueryFailuresInit {
   readonly log: Log
   readonly limits: QueryLimits
   onChange(): void
+  /** Reports an answer that has hung or has crashed the thread. */
+  onAnswer(question: string, error: ErrorText): void
 }
 
 type Policy = Pick<Extract<FromRunner, { type: 'loaded' }>, 'onError' | 'attempts'>
 type Partitions = ReturnType<PartitionRetries['partitions']>
+
+/** What a call into the query's code works on. */
+interface Culprit {
+  readonly batch: BatchInProgress | null
+  readonly question: string | undefined
+}
 
 export interface QueryFailures {
   /** Sets the error policy that the loaded query declares. */
@@ -73,7 +81,7 @@ class Failures implements QueryFailures {
   readonly #retries: PartitionRetries
   readonly #watchdog: Watchdog
   /** Calls into the plugin that have started and not returned. */
-  readonly #begun = new Map<number, { readonly cancel: Cancel; readonly batch: BatchInProgress | null }>()
+  readonly #begun = new Map<number, Culprit & { readonly cancel: Cancel }>()
   /** When the runner last reported its busy time, or began to work after being idle. */
   #busySinceMs = 0
 
@@ -112,18 +120,18 @@ class Failures implements QueryFailures {
     this.#policy = { onError, attempts }
   }
 
-  begin({ work, ask, batch, isMessage = false }: Extract<FromRunner, { type: 'begin' }>): void {
+  begin({ work, ask, batch, question, isMessage = false }: Extract<FromRunner, { type: 'begin' }>): void {
     const { asks, clock, limits } = this.#init
     const cancel = clock.after(limits.batchMsMax, () => {
       const handler = isMessage ? 'its onMessage' : 'its handler'
       const what = ask === null ? handler : asks.workOf(ask)
       this.#endThread(
         { message: `${what} did not return within ${limits.batchMsMax} ms`, stack: null },
-        batch,
+        { batch, question },
       )
     })
     if (this.#begun.size === 0) this.#busySinceMs = clock.now()
-    this.#begun.set(work, { cancel, batch })
+    this.#begun.set(work, { cancel, batch, question })
   }
 
   end(work: number): void {
@@ -154,13 +162,17 @@ class Failures implements QueryFailures {
   }
 
   crashed(error: ErrorText): void {
-    this.#endThread(error, [...this.#begun.values()].find(work => work.batch !== null)?.batch ?? null)
+    const begun = [...this.#begun.values()]
+    const questions = new Set(begun.map(({ question }) => question))
+    const [question] = questions.size === 1 ? questions : []
+    this.#endThread(error, { batch: begun.find(work => work.batch !== null)?.batch ?? null, question })
   }
 
   /** `batch` is the batch to blame. It is null if, for example, an async answer timed out while events were handled. */
-  #endThread(error: ErrorText, batch: BatchInProgress | null): void {
+  #endThread(error: ErrorText, { batch, question }: Culprit): void {
     const { lastError, thread, limits } = this.#init
     if (thread.isolate(error)) return
+    if (question !== undefined) this.#init.onAnswer(question, error)
     const { time } = lastError.remember(error)
     if (batch !== null && this.#policy.onError === 'stop') {
       this.#stop(error)

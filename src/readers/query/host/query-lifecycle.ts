@@ -5,6 +5,7 @@ import type { Clock } from '../../../core/clock.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
+import type { ErrorText } from '../../../plugin/error-text.ts'
 import { within } from '../../../time/waiting.ts'
 import { WorkMeter } from '../../../time/work-meter.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
@@ -13,6 +14,7 @@ import type { QueryStatus } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import { whyRebuilt } from '../rebuild-rule.ts'
 import { type AskOptions, isOperation } from './ask-queue.ts'
+import { FailedAnswers } from './failed-answers.ts'
 import { buildStatus, canContinue, type Disk, isOnDisk, isSame, type QueryVersion } from './query-version.ts'
 import type { CodeStore, StoredVersion } from './stored-code.ts'
 import type { QuerySupervisor } from './supervisor-types.ts'
@@ -33,6 +35,7 @@ export interface QueryLifecycleInit {
       claim(names: QueryNames): ClaimedPaths
       parkedAlongside(): number | null
       onChange(): void
+      onAnswer(question: string, error: ErrorText | null): void
     },
   ): QuerySupervisor
   /** Returns the paths of the read model. Throws if another query has one of the names. */
@@ -124,6 +127,7 @@ class Lifecycle implements QueryLifecycle {
   #work: Promise<void> = Promise.resolve()
   readonly #versionSwap
   readonly #meter: WorkMeter
+  readonly #failedAnswers: FailedAnswers
   /** Whether the query has loaded in an earlier run of the node. A query that is passed in code always loads. */
   readonly #hasLoadedBefore: boolean
   /** The code that was stored last. */
@@ -134,6 +138,7 @@ class Lifecycle implements QueryLifecycle {
     this.#init = init
     const { clock, limits, plugin, codeStore } = init
     this.#meter = new WorkMeter(clock)
+    this.#failedAnswers = new FailedAnswers(init)
     this.#versionSwap = createVersionSwap({ clock, limits, isClosed: () => this.#isClosed })
     this.#hasLoadedBefore = plugin === null || codeStore?.hasLoaded(plugin) === true
     const stored = plugin === null ? null : (codeStore?.findOutdated(plugin) ?? null)
@@ -184,7 +189,15 @@ class Lifecycle implements QueryLifecycle {
     const building = this.#building === null ? null : buildStatus(this.#building, this.#init.file)
     const serving = this.#serving.supervisor.status()
     const { parked, held } = this.#blockedBuild()?.supervisor.status() ?? serving
-    return { ...serving, ...this.#meter.read(), parked, held, building }
+    const failedAnswers = this.#failedAnswers.status(this.#serving.supervisor.identity)
+    return {
+      ...serving,
+      ...this.#meter.read(),
+      parked,
+      held,
+      building,
+      ...(failedAnswers.length === 0 ? {} : { failedAnswers }),
+    }
   }
 
   revision(): symbol {
@@ -373,6 +386,7 @@ class Lifecycle implements QueryLifecycle {
       parkedAlongside: () =>
         version === this.#building ? this.#serving.supervisor.completion.parkedAllowed() : null,
       onChange: () => this.#onChange(version),
+      onAnswer: (question, error) => this.#failedAnswers.record(version.supervisor.identity, question, error),
     })
     const startedAtMs = this.#init.clock.now()
     const version: QueryVersion = {

@@ -122,6 +122,7 @@ class Supervisor implements QuerySupervisor {
       ...shared,
       thread,
       meter: init.meter,
+      onAnswer: init.onAnswer,
       isIdle: () => this.#feed.isIdle,
     })
     this.#reports = new RunnerReports(init, {

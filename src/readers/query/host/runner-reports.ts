@@ -132,12 +132,14 @@ export class RunnerReports {
         this.#init.onChange()
         return
       case 'answer':
+        for (const [question, error] of message.calls) this.#init.onAnswer(question, error)
         asks.settle(message.id, message)
         return
       case 'answer-deferred':
         asks.defer(message.id)
         return
       case 'answer-failed':
+        for (const [question, error] of message.calls) this.#init.onAnswer(question, error)
         asks.settle(message.id, { error: fromErrorBody(message.error) })
         return
     }

@@ -2,6 +2,7 @@
 import type { Clock } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
+import type { ErrorText } from '../../../plugin/error-text.ts'
 import type { PluginThreadInit } from '../../../plugin/plugin-thread.ts'
 import type { HeadHistory } from '../../../time/head-history.ts'
 import type { WorkMeter } from '../../../time/work-meter.ts'
@@ -50,6 +51,8 @@ export interface SupervisorInit {
   parkedAlongside(): number | null
   /** Called when any state that {@link QuerySupervisor} exposes has changed. */
   onChange(): void
+  /** Called after each call of an answer function, with null if it succeeded. */
+  onAnswer(question: string, error: ErrorText | null): void
   readonly source: EventSource
   readonly headHistory: HeadHistory
   /** All versions of the query share it. */

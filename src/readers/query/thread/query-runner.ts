@@ -54,6 +54,7 @@ type Open = Extract<ToRunner, { type: 'open' }>
 interface Work {
   readonly batch: BatchInProgress | null
   readonly ask: number | null
+  readonly question?: string | undefined
   readonly isMessage?: boolean
 }
 
@@ -177,7 +178,7 @@ class Runner {
         const readable = Math.min(index, this.#partitions.readableOf(partition))
         return this.#reads.read(partition, { afterIndex: index - 1, readable, limit: 1, last: undefined })
       },
-      begin: ask => this.#begin({ batch: null, ask }),
+      begin: (ask, question) => this.#begin({ batch: null, ask, question }),
       soon: init.soon,
       now: init.now,
       time: () => this.#time(),

@@ -1,9 +1,10 @@
 // Serves the requests that a runner receives: questions for the plugin, and operations on dead letters.
 import type { AggregateKey } from '../../../core/command.ts'
-import { fullMessage, GlynError, isGlynError, toErrorBody } from '../../../core/errors.ts'
+import { fullMessage, GlynError, hasCode, isGlynError, toErrorBody } from '../../../core/errors.ts'
 import { encodeJson } from '../../../core/json.ts'
+import { toErrorText } from '../../../plugin/error-text.ts'
 import type { NormalQuery } from '../define-query.ts'
-import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import type { AnswerCall, FromRunner, ToRunner } from '../runner-messages.ts'
 import { unknownQuestion } from '../unknown-question.ts'
 import { answerQuestion } from './answer-question.ts'
 import { answerWatches, type WatchSlice } from './answer-watches.ts'
@@ -29,9 +30,9 @@ export interface RunnerAsksInit extends Pick<ParkedOperationsInit, 'readAt'> {
   model(): ReadModel | undefined
   /**
    * Reports the start of a call into the plugin for this request, or for no request if null. Returns a function that
-   * reports the end.
+   * reports the end. `question` names the answer that is to blame if the call hangs or crashes.
    */
-  begin(ask: number | null): () => void
+  begin(ask: number | null, question?: string): () => void
   soon(action: () => void): void
   now(): number
   /** ISO 8601. */
@@ -48,6 +49,10 @@ export interface RunnerAsks {
   /** Handles the dead letters that were about to be handled when the query stopped. Never rejects. */
   resume(): Promise<void>
 }
+
+/** Other codes describe the request, such as invalid parameters or something that it names and that does not exist. */
+const isFaultOfAnswer = (error: unknown): boolean =>
+  !isGlynError(error) || hasCode(error, 'QUERY_FAILED', 'INTERNAL')
 
 export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
   const { query } = init
@@ -71,22 +76,27 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
       changed: init.changed,
     })
 
-  const answer = async (message: AskMessage): Promise<Json> => {
+  const answer = async (message: AskMessage, calls: AnswerCall[]): Promise<Json> => {
     const { id, kind, question, parameters: text } = message
     const parameters: unknown = JSON.parse(text)
     switch (kind) {
       case 'question': {
-        const end = init.begin(id)
+        const end = init.begin(id, question)
         try {
-          return await withinSize(message, () =>
+          const json = await withinSize(message, () =>
             answerQuestion({ query, model: init.model }, { question, parameters }),
           )
+          calls.push([question, null])
+          return json
+        } catch (error) {
+          if (isFaultOfAnswer(error)) calls.push([question, toErrorText(error)])
+          throw error
         } finally {
           end()
         }
       }
       case 'watch':
-        return await answerSlice(id, parameters as WatchSlice)
+        return await answerSlice(id, parameters as WatchSlice, calls)
       case 'seen':
         return encodeJson(null)
       case 'parked':
@@ -101,8 +111,13 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
     }
   }
 
-  const answerSlice = async (id: number, slice: WatchSlice): Promise<Json> => {
-    const end = init.begin(id)
+  const answerSlice = async (id: number, slice: WatchSlice, calls: AnswerCall[]): Promise<Json> => {
+    const questions = slice.questions.map(([question]) => question)
+    // After a crash, the host repeats each question of the slice alone.
+    const end = init.begin(
+      id,
+      questions.length === 1 ? query.questions.find(known => known === questions[0]) : undefined,
+    )
     try {
       const reply = await answerWatches(
         {
@@ -115,11 +130,16 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
           },
           onError(question, error) {
             init.repair(error)
+            if (isFaultOfAnswer(error)) calls.push([question, toErrorText(error)])
             return explain({ kind: 'question', question }, error)
           },
         },
         slice,
       )
+      for (const [index, question] of questions.entries()) {
+        const result = reply.results[index]
+        if (result === null || (result !== undefined && 'json' in result)) calls.push([question, null])
+      }
       return encodeJson(reply)
     } finally {
       end()
@@ -136,11 +156,12 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
   return {
     async reply(message) {
       const { id } = message
+      const calls: AnswerCall[] = []
       try {
-        return { type: 'answer', id, json: await answer(message) }
+        return { type: 'answer', id, json: await answer(message, calls), calls }
       } catch (error) {
         init.repair(error)
-        return { type: 'answer-failed', id, error: toErrorBody(explain(message, error)) }
+        return { type: 'answer-failed', id, error: toErrorBody(explain(message, error)), calls }
       }
     },
     async resume() {
