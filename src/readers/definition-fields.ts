@@ -49,6 +49,7 @@ const query: FieldNames<QueryDefinition> = {
   handle: true,
   onMessage: true,
   answer: true,
+  examples: true,
   onError: true,
   attempts: true,
   afterParked: true,

@@ -101,6 +101,11 @@ export interface QueryDefinition<
    */
   readonly answer?: Answers
   /**
+   * Parameters with which `glyn-node check` calls the answers, by question: `{ get: [{ id: 'a-1' }] }`. It calls a
+   * question that has none without parameters. A node does not use this field.
+   */
+  readonly examples?: Readonly<Record<string, readonly QueryParameters[]>>
+  /**
    * What to do when `handle` fails:
    * - `retry` (the default) retries indefinitely, with backoff.
    * - `park` makes `attempts` attempts with backoff. It then stores the entry (the events of one command) in the read
