@@ -24,6 +24,9 @@ Examples:
   $ glyn-node check --config new/config --against old/config --url https://prod.example.org
   $ glyn-node check --against old/config --backup shop.backup
 
+  # In CI, also stop a release that removes a command or a question
+  $ glyn-node check --against old/config --fail-on-risk
+
   # Read a data directory, whether or not its node is running
   $ glyn-node check --against old/config --data-dir /var/lib/glyn
 
@@ -47,6 +50,7 @@ interface CheckFlags extends TargetFlags, ArchivedFlags {
   readonly accept?: readonly string[]
   readonly showValues?: boolean
   readonly strict?: boolean
+  readonly failOnRisk?: boolean
   readonly json?: boolean
 }
 
@@ -64,6 +68,7 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
     .option('--accept <finding>', 'accept an intended change, such as state:order; repeatable', collect)
     .option('--show-values', 'print values from events and states, which may be personal data')
     .option('--strict', 'also fail if a part could not be checked')
+    .option('--fail-on-risk', 'also fail if the release may break running clients or process instances')
     .option('--json', 'print the report as one JSON object')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(async (flags: CheckFlags) => {
@@ -72,6 +77,7 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
       against: flags.against === undefined ? null : directoryOf(io, '--against', flags.against),
       samplePercent: parsePercent(flags.sample),
       accept: flags.accept?.map(checkAccepted),
+      failsOnRisk: flags.failOnRisk,
       showsValues: flags.showValues,
     }
     const report = await untilStopped(io, 'the check is incomplete', async signal => {
@@ -217,12 +223,17 @@ function formatReport(io: Io, report: CheckReport, ok: boolean): string {
       }),
   )
   const [failed, skipped] = [countOf(report, 'failed'), countOf(report, 'skipped')]
-  const unchecked = `${plural(skipped, 'part')} could not be checked.`
+  const unchecked = `${plural(skipped, 'part')} could not be checked`
+  const risks = report.findings.filter(({ state, isRisk }) => isRisk && state === 'warning').length
+  const doubts = [
+    ...(risks === 0 ? [] : [`the release has ${plural(risks, 'risk')} (see --fail-on-risk)`]),
+    ...(skipped === 0 ? [] : [unchecked]),
+  ]
   const verdict =
     failed > 0
-      ? `${plural(failed, 'check')} failed.${skipped === 0 ? '' : ` ${unchecked}`}`
-      : skipped > 0
-        ? `No check failed, but ${unchecked}`
+      ? `${plural(failed, 'check')} failed.${skipped === 0 ? '' : ` ${unchecked}.`}`
+      : doubts.length > 0
+        ? `No check failed, but ${doubts.join(', and ')}.`
         : `All checks passed against ${plural(report.events, 'event')}.`
-  return [...lines, '', paint(ok ? (skipped > 0 ? 'yellow' : 'green') : 'red', verdict)].join('\n')
+  return [...lines, '', paint(ok ? (doubts.length > 0 ? 'yellow' : 'green') : 'red', verdict)].join('\n')
 }

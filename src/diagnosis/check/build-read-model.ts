@@ -8,6 +8,7 @@ import { callHandle } from '../../readers/query/thread/apply-batch.ts'
 import { checkInit } from '../../readers/query/thread/check-init.ts'
 import { isReadModelFailure, openReadModel, type ReadModel } from '../../readers/query/thread/read-model.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { type AnswerCall, callAnswers, type Question } from './call-answers.ts'
 import { type CheckContext, deliveredBy, withProgress } from './context.ts'
 import type { Release } from './release.ts'
 import { openScratchDatabase } from './scratch-database.ts'
@@ -35,6 +36,8 @@ export type Build =
       readonly failures: ReadonlyMap<string, unknown>
       /** Empty unless digests were requested. */
       readonly tables: ReadonlyMap<string, TableDigest>
+      /** One for each requested question, unless the build ended early. */
+      readonly answers: readonly AnswerCall[]
     }
 
 /** Throws `CodeStalled`, and the errors of a full scratch disk. */
@@ -42,7 +45,10 @@ export async function buildReadModel(
   context: CheckContext,
   release: Release,
   query: NormalQuery,
-  { wantsDigests }: { readonly wantsDigests: boolean },
+  {
+    wantsDigests,
+    questions = [],
+  }: { readonly wantsDigests: boolean; readonly questions?: readonly Question[] },
 ): Promise<Build> {
   const identity = { name: query.name, version: query.version, contentHash: '', history: '' }
   const { model } = openReadModel('scratch', identity, { connect: openScratchDatabase })
@@ -57,7 +63,13 @@ export async function buildReadModel(
       return { type: 'init-failed', error }
     }
     const filled = await fill(context, release, query, model)
-    return { type: 'built', ...filled, tables: wantsDigests ? digestTables(model.db) : new Map() }
+    const tables = wantsDigests ? digestTables(model.db) : new Map()
+    const answers = await callAnswers(
+      context,
+      { query, model },
+      filled.failures.size < failuresMax ? questions : [],
+    )
+    return { type: 'built', ...filled, tables, answers }
   } finally {
     // This allows closing although the query's code has left an iterator open.
     model.db.unsafeMode(true)

@@ -10,9 +10,11 @@ import { describeMisfit, misfitOf, upcastEvent } from '../../core/upcast.ts'
 import { createCodeWatch } from '../doctor/doctor-code.ts'
 import { type CheckContext, withProgress } from './context.ts'
 import { finding, formatCount, plural, type ReleaseFinding, type Subject, Tally } from './finding.ts'
+import { applyRecipe } from './recipes.ts'
 import { describeIssue, type Redaction, showBriefly } from './redaction.ts'
 import { type Definition, hasUnloaded } from './release.ts'
-import { stateDifference } from './state-difference.ts'
+import { StateComparison } from './state-comparison.ts'
+import type { StateDifference } from './state-difference.ts'
 
 /** Finds stored events that the new code does not know. It covers the whole history, even with a sample. */
 export function checkEventKinds({ next, old, history }: CheckContext): readonly ReleaseFinding[] {
@@ -79,6 +81,23 @@ class Replay {
   }
 }
 
+const sameState = 'The new code must derive the same state from the stored events.'
+
+/** The replays of one aggregate with both releases. */
+interface Replays {
+  readonly next: Replay
+  readonly old: Replay | undefined
+  readonly comparison: StateComparison
+  last: StoredEvent
+  /** Describes the first difference before the last command, or is null if there was none. */
+  earlier: string | null
+}
+
+function describeDifference({ path, before, after }: StateDifference, redaction: Redaction): string {
+  const field = path.length === 0 ? '' : ` in the field ${redaction.path(path)}`
+  return `${field}${redaction.detail(() => `${showBriefly(before)} becomes ${showBriefly(after)}`)}`
+}
+
 export async function checkAggregate(
   context: CheckContext,
   loaded: Definition<AnyAggregate>,
@@ -95,11 +114,22 @@ export async function checkAggregate(
     new Tally(),
   ]
   const counts = { aggregates: 0, events: 0, unreadable: 0 }
-  let current: { readonly id: string; readonly next: Replay; readonly old: Replay | undefined } | undefined
+  let current: Replays | undefined
+  let differsOnTheWay = false
+
+  /** Compares the states after the last event. `handle` never sees a state between the events of one command. */
+  function compareOnTheWay(replays: Replays): void {
+    const { next, old, last, comparison } = replays
+    if (replays.earlier !== null || old?.failure !== null || next.failure !== null) return
+    const found = comparison.afterCommand(old.state, next.state)
+    // Later events may mutate the values, so they are described now.
+    if (found !== null)
+      replays.earlier = ` after its event ${last.sequence}${describeDifference(found, redaction)}`
+  }
 
   function conclude(): void {
     if (current === undefined) return
-    const { id, next, old } = current
+    const { last, next, old, comparison, earlier } = current
     counts.aggregates += 1
     if (next.failure !== null) {
       const { event, error } = next.failure
@@ -110,28 +140,26 @@ export async function checkAggregate(
           () => `${eventIdOf(event)} (${event.type} v${event.version}): ${redaction.error(error)}`,
         )
     } else if (old?.failure === null) {
-      const found = stateDifference(old.state, next.state, redaction.isInCode)
-      if (found === null) return
-      differs.add(() => {
-        const field = found.path.length === 0 ? '' : ` in the field ${redaction.path(found.path)}`
-        const values = redaction.detail(
-          () => `${showBriefly(found.before)} becomes ${showBriefly(found.after)}`,
-        )
-        return `${aggregateName({ type, id })}${field}${values}`
-      })
+      const found = comparison.whole(old.state, next.state)
+      const where = found === null ? earlier : describeDifference(found, redaction)
+      differsOnTheWay ||= found === null && earlier !== null
+      if (where !== null) differs.add(() => `${aggregateName({ type, id: last.aggregateId })}${where}`)
     }
   }
 
   const pages = withProgress(context, `replaying ${type}`, history.count([type]), history.byAggregate(type))
   await context.code.each(pages, eventIdOf, event => {
-    if (current?.id !== event.aggregateId) {
+    if (current?.last.aggregateId !== event.aggregateId) {
       conclude()
       current = {
-        id: event.aggregateId,
+        last: event,
         next: new Replay(aggregate, watch.apply),
         old: before && new Replay(before, applyStored),
+        comparison: new StateComparison(redaction.isInCode),
+        earlier: null,
       }
-    }
+    } else if (current.last.index !== event.index) compareOnTheWay(current)
+    current.last = event
     counts.events += 1
     current.next.add(event)
     current.old?.add(event)
@@ -172,7 +200,9 @@ export async function checkAggregate(
         'state',
         loaded,
         text,
-        'The new code must derive the same state from the stored events.',
+        differsOnTheWay
+          ? `${sameState}\nCommands are also decided from the states in between, so correct \`apply\`. See ${applyRecipe}.`
+          : sameState,
       ),
     )
   }

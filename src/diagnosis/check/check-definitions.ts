@@ -5,7 +5,8 @@ import { nonJsonSchemasOfAggregate, nonJsonSchemasOfQuery } from '../../core/non
 import { inEnglish } from '../../core/upcast-chains.ts'
 import { findFilterNameIssues } from '../filter-names.ts'
 import type { CheckContext } from './context.ts'
-import { finding, type ReleaseFinding, type Subject } from './finding.ts'
+import { finding, type ReleaseFinding, risk, type Subject } from './finding.ts'
+import { clientRecipes } from './recipes.ts'
 import { definitionsOf, hasUnloaded, type Reader, type Release, readersOf } from './release.ts'
 
 export function checkFiles(next: Release, old: Release | null): readonly ReleaseFinding[] {
@@ -110,10 +111,9 @@ export function checkRemovedReaders({ next, old, history }: CheckContext): reado
           `If it was renamed to ${added.join(' or ')}, add \`formerly: '${name}'\` there.`,
         ),
       ]
-    const remedy =
-      kind === 'query'
-        ? null
-        : 'After the rollout, hand its state over or drop it with `glyn-node left-behind`.'
+    if (kind === 'query')
+      return [risk('removed', subject, text, `Keep the query until no client asks it. See ${clientRecipes}.`)]
+    const remedy = 'After the rollout, hand its state over or drop it with `glyn-node left-behind`.'
     return [finding('warning', 'removed', subject, text, remedy)]
   })
 }

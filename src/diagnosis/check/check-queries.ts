@@ -4,14 +4,20 @@ import { passesSinceRenamed } from '../../core/event-filter.ts'
 import type { NormalQuery } from '../../readers/query/define-query.ts'
 import { fingerprintOf, whyRebuilt } from '../../readers/query/rebuild-rule.ts'
 import { type Build, buildReadModel, failuresMax, type TableDigest } from './build-read-model.ts'
-import type { CheckContext } from './context.ts'
+import { type AnswerCall, type Question, questionsOf } from './call-answers.ts'
+import { checkAnswers } from './check-answers.ts'
+import { type CheckContext, hasChangedUpcasts } from './context.ts'
 import { finding, plural, type ReleaseFinding } from './finding.ts'
 import { type Definition, hasUnloaded } from './release.ts'
 
 type Query = Definition<NormalQuery>
 type Built = Extract<Build, { readonly type: 'built' }>
 
-export async function checkQuery(context: CheckContext, query: Query): Promise<readonly ReleaseFinding[]> {
+export async function checkQuery(
+  context: CheckContext,
+  query: Query,
+  { callsAnswers = false }: { readonly callsAnswers?: boolean } = {},
+): Promise<readonly ReleaseFinding[]> {
   const { next, old } = context
   const before = old?.queries.get(query.storedName)
   const why =
@@ -28,26 +34,43 @@ export async function checkQuery(context: CheckContext, query: Query): Promise<r
       finding('skipped', 'query', query, 'a function query is never called, because it has side effects'),
     ]
 
-  const mayDiffer =
-    before !== undefined && isKept && (before.hash !== query.hash || hasChangedUpcasts(context, query))
-  const buildOld = async (): Promise<Built | null> => {
+  const isChanged =
+    before?.hash !== query.hash || hasChangedUpcasts(context, query.definition.definition?.filter)
+  const mayDiffer = isKept && isChanged
+  const buildOld = async (questions: readonly Question[] = []): Promise<Built | null> => {
     if (old === null || before?.definition.form !== 'definition') return null
-    const build = await buildReadModel(context, old, before.definition, { wantsDigests: mayDiffer })
+    const build = await buildReadModel(context, old, before.definition, {
+      wantsDigests: mayDiffer,
+      questions,
+    })
     return build.type === 'built' ? build : null
   }
-  const build = await buildReadModel(context, next, query.definition, { wantsDigests: mayDiffer })
+  const questions = callsAnswers ? questionsOf(query.definition) : []
+  const build = await buildReadModel(context, next, query.definition, { wantsDigests: mayDiffer, questions })
   if (build.type === 'init-failed')
     return [finding('failed', 'init', query, `init throws: ${messageOf(build.error)}`, 'Correct `init`.')]
+  const callOld = async (failed: readonly Question[]): Promise<readonly AnswerCall[]> =>
+    isChanged ? ((await buildOld(failed))?.answers ?? []) : build.answers
+  const answers = callsAnswers ? await checkAnswers(context, query, { build, callOld }) : []
   if (build.failures.size > 0)
-    return [describeFailures(context, query, { build, old: await buildOld(), isKept }), ...rebuild]
+    return [
+      describeFailures(context, query, { build, old: await buildOld(), isKept }),
+      ...answers,
+      ...rebuild,
+    ]
   if (build.events === 0 && context.isPartial)
     return [
       finding('skipped', 'query', query, 'none of its events is in the checked part of the history'),
+      ...answers,
       ...rebuild,
     ]
   const tables = mayDiffer ? await compareTables(query, build, buildOld) : []
-  if (tables.length > 0) return tables
-  return [finding('ok', 'query', query, `built from ${plural(build.events, 'event')}`), ...rebuild]
+  if (tables.length > 0) return [...tables, ...answers]
+  return [
+    finding('ok', 'query', query, `built from ${plural(build.events, 'event')}`),
+    ...answers,
+    ...rebuild,
+  ]
 }
 
 function rebuildNotice(
@@ -68,17 +91,6 @@ function rebuildNotice(
       ? `will be called with the whole history (${events})`
       : `will be ${why === undefined ? 'built' : 'rebuilt'} (${events})`
   return finding('warning', 'rebuild', query, `${what}, because ${why ?? 'it is new'}`)
-}
-
-/** A query receives upcast events, so an aggregate can change its tables even if the query does not import that aggregate. */
-function hasChangedUpcasts({ next, old }: CheckContext, query: Query): boolean {
-  const types = query.definition.definition?.filter?.aggregateTypes ?? [...next.aggregates.keys()]
-  return types.some(type => {
-    const versions = [next.aggregates.get(type), old?.aggregates.get(type)]
-    return (
-      versions[0]?.hash !== versions[1]?.hash && versions.some(one => one?.definition.upcast !== undefined)
-    )
-  })
 }
 
 function describeFailures(

@@ -1,6 +1,7 @@
 // Implements `check`, which tests new application code against a real history before it is deployed.
 import { GlynError } from '../../core/errors.ts'
 import { checkAggregate, checkEventKinds } from './check-aggregates.ts'
+import { checkClients } from './check-clients.ts'
 import { checkFiles, checkFilters, checkRemovedReaders } from './check-definitions.ts'
 import { checkAggregateFeatures, checkHandlerFeatures, checkQueryFeatures } from './check-level.ts'
 import { checkProcess } from './check-processes.ts'
@@ -21,6 +22,8 @@ export interface CheckOptions extends HistoryOptions {
   readonly against: string | null
   /** The failures that are intended, each as `<check>` or `<check>:<name>`. */
   readonly accept?: readonly string[] | undefined
+  /** Turns each risk that is not accepted into a failure. */
+  readonly failsOnRisk?: boolean | undefined
 }
 
 export interface CheckReport {
@@ -42,12 +45,15 @@ export async function checkRelease(options: CheckOptions): Promise<CheckReport> 
     return await withHistory({ ...options, next, old }, async (context, gaps) => {
       const events = context.history.kinds().reduce((sum, kind) => sum + kind.events, 0)
       const findings = [...(await runChecks(context)), ...gaps, ...(events === 0 ? [noEvents] : [])]
-      return { events, findings: withAccepted(findings, options.accept ?? []) }
+      const judged = options.failsOnRisk === true ? findings.map(failIfRisk) : findings
+      return { events, findings: withAccepted(judged, options.accept ?? []) }
     })
   } finally {
     unmute()
   }
 }
+
+const failIfRisk = (one: ReleaseFinding): ReleaseFinding => (one.isRisk ? { ...one, state: 'failed' } : one)
 
 const noEvents = finding(
   'skipped',
@@ -78,7 +84,7 @@ async function runChecks(context: CheckContext): Promise<readonly ReleaseFinding
     findings.push(...checkNewEvents(context, aggregate), ...checkAggregateFeatures(context, aggregate))
   }
   for (const query of next.queries.values()) {
-    await add('query', query, () => checkQuery(context, query))
+    await add('query', query, () => checkQuery(context, query, { callsAnswers: true }))
     findings.push(...checkQueryFeatures(context, query))
   }
   for (const process of next.processes.values()) {
@@ -105,7 +111,7 @@ async function runChecks(context: CheckContext): Promise<readonly ReleaseFinding
       findings.push(finding('skipped', 'commands', handler, text))
     } else await add('commands', handler, () => checkResults(context, handler))
   }
-  findings.push(...checkFilters(context), ...checkRemovedReaders(context))
+  findings.push(...checkFilters(context), ...checkRemovedReaders(context), ...checkClients(context))
   if (old === null) {
     const text = 'whether states change, which queries are rebuilt, and whether a rollback is safe'
     findings.push(

@@ -3,7 +3,7 @@ import type { AnyAggregate } from '../../core/aggregate.ts'
 import { currentTypes, currentVersion, misfitOf } from '../../core/upcast.ts'
 import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding } from './finding.ts'
-import { type Definition, hasUnloaded, type Release, readersOf, sourceOf } from './release.ts'
+import { codeOf, type Definition, hasUnloaded, type Release, readersOf, sourceOf } from './release.ts'
 
 const twoSteps = (first: string, second: string): string =>
   `Deploy in two steps:\n1. ${first}\n2. When every node runs that release, ${second}`
@@ -35,7 +35,7 @@ export function checkNewEvents(
   }
   if (before.hash === loaded.hash) return []
   const stored = history.kinds().flatMap(kind => (kind.aggregateType === name ? [kind.eventType] : []))
-  const oldSource = before.parts.map(sourceOf).join('\n')
+  const oldSource = codeOf(before)
   const findings = declaredEvents(aggregate).flatMap(type => {
     const version = currentVersion(aggregate, type)
     // Without an `events` list, the old code passes any type to `apply`. It can only know a type that it mentions.

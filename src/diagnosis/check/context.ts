@@ -37,6 +37,16 @@ export function deliveredBy(release: Release, filter: EventFilter, row: StoredEv
   return rows.filter(one => passesSinceRenamed(filter, one, release.renamed))
 }
 
+/** A reader receives upcast events, so an aggregate can change its results even if the reader does not import that aggregate. */
+export function hasChangedUpcasts({ next, old }: CheckContext, filter: EventFilter | undefined): boolean {
+  return (filter?.aggregateTypes ?? [...next.aggregates.keys()]).some(type => {
+    const versions = [next.aggregates.get(type), old?.aggregates.get(type)]
+    return (
+      versions[0]?.hash !== versions[1]?.hash && versions.some(one => one?.definition.upcast !== undefined)
+    )
+  })
+}
+
 /** Reports the progress after each page. */
 export function* withProgress<Item>(
   { onProgress }: Pick<CheckContext, 'onProgress'>,

@@ -11,10 +11,14 @@ export const acceptableChecks = [
   'removed',
   'filter',
   'level',
+  'clients',
+  'answer',
 ] as const
 
+export type AcceptableCheck = (typeof acceptableChecks)[number]
+
 export type CheckName =
-  | (typeof acceptableChecks)[number]
+  | AcceptableCheck
   | 'load'
   | 'fields'
   | 'history'
@@ -32,13 +36,15 @@ export interface Subject {
 
 export interface ReleaseFinding extends Subject {
   readonly check: CheckName
-  /** `skipped` means that this part could not be checked. `accepted` is a failure that `--accept` names. */
+  /** `skipped` means that this part could not be checked. `accepted` is a failure or risk that `--accept` names. */
   readonly state: 'ok' | 'warning' | 'failed' | 'accepted' | 'skipped'
   readonly text: string
   /** The suggested fix, or null if no action is needed. */
   readonly remedy: string | null
-  /** The value of `--accept` that accepts this failure, or null if there is none. */
+  /** The value of `--accept` that accepts this failure or risk, or null if there is none. */
   readonly accept: string | null
+  /** True if the release may do harm, but the check has no evidence. It is a warning, unless `--fail-on-risk` is set. */
+  readonly isRisk: boolean
 }
 
 export function finding(
@@ -49,8 +55,16 @@ export function finding(
   remedy: string | null = null,
 ): ReleaseFinding {
   const isAcceptable = state === 'failed' && acceptableChecks.some(one => one === check)
-  return { check, state, kind, name, text, remedy, accept: isAcceptable ? `${check}:${name}` : null }
+  const accept = isAcceptable ? `${check}:${name}` : null
+  return { check, state, kind, name, text, remedy, accept, isRisk: false }
 }
+
+export const risk = (
+  check: AcceptableCheck,
+  subject: Subject,
+  text: string,
+  remedy: string,
+): ReleaseFinding => ({ ...finding('failed', check, subject, text, remedy), state: 'warning', isRisk: true })
 
 export const wholeHistory: Subject = { kind: 'history', name: '' }
 

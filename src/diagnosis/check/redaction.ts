@@ -12,7 +12,7 @@ const standardWords = `a access actions allowed already an and are argument arra
   null number numbers object of on once only operator or own parameter parameters primary promise properties property provided
   reaction read reading real returned search set setting size sqlite3 stack state store string strings structure such supplied
   synchronous syntax table text the time to token too transaction type undefined unexpected unique upcast use valid value values
-  were what which with`
+  were what which with answer model wrote`
 
 export interface Redaction {
   /** The message of an error from application code, with its source location. */

@@ -137,4 +137,7 @@ export const definitionsOf = (release: Release): readonly Definition<unknown>[] 
 export const hasUnloaded = ({ unloaded }: Release, kind: DefinitionKind): boolean =>
   unloaded.some(file => file.kind === kind)
 
+/** The source code of a definition's file, and of the project files that it imports. */
+export const codeOf = ({ parts }: Definition<unknown>): string => parts.map(sourceOf).join('\n')
+
 export const sourceOf = ({ source }: PluginPart): string => new TextDecoder().decode(source)

@@ -1,6 +1,6 @@
 // Runs application code with a deadline, and discards what it prints, because that may be the data of events.
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { setImmediate as turn } from 'node:timers/promises'
+import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
 import { createContext, Script } from 'node:vm'
 import { type CheckName, finding, type ReleaseFinding, type Subject } from './finding.ts'
 
@@ -53,6 +53,8 @@ export function muteUserCode(): () => void {
 export interface UserCode {
   /** Runs synchronous work. Throws {@link CodeStalled}. */
   run(work: () => void): void
+  /** Awaits asynchronous work, and returns its error or {@link CodeStalled}, or null. Throws the reason of the signal. */
+  attempt(work: () => Promise<unknown>): Promise<{ readonly error: unknown } | null>
   /**
    * Visits all items, or those up to the first for which `visit` returns false. The first page may need a long sort, and
    * does not count towards the deadline. Throws {@link CodeStalled}, which names the item, and the reason of the signal.
@@ -85,6 +87,23 @@ export function createUserCode({
     }
   }
 
+  async function attempt(work: () => Promise<unknown>): Promise<{ readonly error: unknown } | null> {
+    const settled = new AbortController()
+    const expire = async (): Promise<never> => {
+      await sleep(stallMs, undefined, { signal: AbortSignal.any([signal, settled.signal]) })
+      throw new CodeStalled(`does not return within ${stallMs / 1000} s`)
+    }
+    try {
+      await Promise.race([asUserCode(work), expire()])
+      return null
+    } catch (error) {
+      signal.throwIfAborted()
+      return { error }
+    } finally {
+      settled.abort()
+    }
+  }
+
   async function each<Item>(
     pages: Iterable<readonly Item[]>,
     nameOf: (item: Item) => string,
@@ -109,7 +128,7 @@ export function createUserCode({
     }
   }
 
-  return { run, each }
+  return { run, attempt, each }
 }
 
 /** Reads the pages outside of application code, so that the progress that they report is not discarded. */
