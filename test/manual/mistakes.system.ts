@@ -117,4 +117,17 @@ t.test('docs/check.md', async t => {
       output: /no state differs/,
     },
   })
+
+  await follow(t, project, stepsOf(page, 'States in between'), {
+    'rm -r new': {
+      before: () => check(t, project, 'npx glyn-node state order o-1', { output: /confirmed/ }),
+    },
+    'glyn-node check': { exitCode: 1 },
+  })
+  await check(t, project, quotedIn(page, 'npx glyn-node events order o-1'), { output: /OrderPaid/ })
+  for (const section of ['Call answers with examples', 'Keep running clients working'])
+    for (const step of stepsOf(page, section)) {
+      const isStopped = 'output' in step && step.output?.includes('✗') === true
+      await follow(t, project, [step], { '': { exitCode: Number(isStopped) } })
+    }
 })
