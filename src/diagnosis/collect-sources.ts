@@ -117,7 +117,10 @@ export function createSourceCollector(
     return archive === undefined ? undefined : archive?.left !== undefined
   }
 
-  return ({ refused, consumers = [], others } = {}) => ({
+  const collect = (
+    { refused, consumers = [], others }: RemoteData,
+    ownReactions: readonly OwnReactionStatus[],
+  ): StatusSources => ({
     self,
     nowMs: clock.wallTime(),
 
@@ -135,7 +138,7 @@ export function createSourceCollector(
     undialable: { here: needs.membership.undialable.here(), there: needs.membership.undialable.there() },
     lostLinks: needs.memberContacts.lostLinks(),
     silent: others?.silent ?? [],
-    running: [{ peerId: self, name, ...ownWorkload(needs) }, ...(others?.reports ?? [])],
+    running: [{ peerId: self, name, ...ownWorkload(needs, ownReactions) }, ...(others?.reports ?? [])],
 
     // This node and its storage.
     failure: needs.failure(),
@@ -151,7 +154,7 @@ export function createSourceCollector(
     // Application code.
     commands: { ...needs.counts.commands(), pending: needs.host.pendingCount() },
     quarantined: needs.quarantine.status(),
-    reactions: reactions.status().map(reaction => ({
+    reactions: ownReactions.map(reaction => ({
       ...reaction,
       refused: refusedOf(reaction, refused),
     })),
@@ -185,15 +188,15 @@ export function createSourceCollector(
     ),
     blockedRemovals: needs.heldUp(),
   })
+  // The status of the reactions is the most expensive source, so it is read once.
+  return (remote = {}) => collect(remote, reactions.status())
 }
 
 /** Describes the code, the reactions and the archive of this node, which members compare with their own. */
-export function ownWorkload({
-  reactions,
-  archive,
-  ownCode,
-}: SourceNeeds): Omit<MemberWorkload, 'peerId' | 'name'> {
-  const all = reactions.status()
+export function ownWorkload(
+  { reactions, archive, ownCode }: SourceNeeds,
+  all: readonly OwnReactionStatus[] = reactions.status(),
+): Omit<MemberWorkload, 'peerId' | 'name'> {
   // The name in a file that has not loaded is unknown.
   const isIncomplete = all.some(({ state }) => state === 'loading' || state === 'failed')
   // During a rolling rename, members run the same reaction under both names, so the original name identifies it.

@@ -18,6 +18,8 @@ import type { LogEnd, LogReader } from './raft.ts'
  * copies surviving objects.
  */
 const recentBytesMax = 64 * 1024
+/** The cache size of a partition without other members. It holds the last few commits, which the local readers need. */
+const loneRecentBytesMax = 8 * 1024
 /** The array is compacted when at least this many slots at its front, and half of all slots, are unused. */
 const droppedSlotsMin = 256
 /** Fills an unused slot, so that its former entry can be garbage collected immediately. */
@@ -336,7 +338,7 @@ export class RaftLog {
 
   #dropOld(): void {
     const droppable = Math.min(this.#durableIndex, this.#commitIndex)
-    const bytesMax = this.#hasReaders ? recentBytesMax : 0
+    const bytesMax = this.#hasReaders ? recentBytesMax : loneRecentBytesMax
     while (this.#memoryBytes > bytesMax && this.#firstInMemory <= droppable) {
       this.#memoryBytes -= entryBytes(this.#inMemory(this.#firstInMemory))
       this.#memory[this.#dropped] = placeholder

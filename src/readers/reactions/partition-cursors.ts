@@ -145,7 +145,8 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       environment,
       position,
       fill,
-      signal,
+      // Each call adds a listener, in a time that grows with the number of listeners. Cursors therefore share no signal.
+      signal: AbortSignal.any([signal]),
       onProgress(index, { performed, passed }) {
         const counts = reaction.isRepeatable === true ? { repeatable: performed } : { performed }
         if (fill !== undefined && index <= fill.through)
