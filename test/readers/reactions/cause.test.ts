@@ -41,7 +41,9 @@ t.test('the chain is in the metadata, through processes, timers, handlers and cl
   ] as const) {
     await eventually(async () => (await metadataOf(id)) !== undefined, `${id} has an event`)
     const caused = { 'glyn.causationId': causationId, correlationId: outcome.commandId }
-    t.strictSame(await metadataOf(id), { ...caused, ...more }, id)
+    const { 'glyn.scheduledFor': scheduledFor, ...metadata } = (await metadataOf(id)) ?? {}
+    t.strictSame(metadata, { ...caused, ...more }, id)
+    t.equal(scheduledFor !== undefined, id === 'later', 'only the command of a timer has a scheduled date')
   }
   t.strictSame(await metadataOf('first'), own, 'nothing led to it')
 })
