@@ -30,6 +30,7 @@ const inFlight = 32
 /** The rate at which CPU time and read latency are measured. It is far from any limit. */
 const perSecond = 200
 const startMsMax = 600_000
+const readPaceEndsMs = 1100
 
 const columns = {
   rate: `commands per second, ${inFlight} in flight`,
@@ -132,7 +133,7 @@ function toRow(label: string, figures: Figures): Row {
 }
 
 async function measureShape(shape: Shape, settings: BenchSettings, cleanUp: CleanUp): Promise<Figures> {
-  const { restMs, loadMs, pacedMs } = settings.readers
+  const { restMs, warmUpMs, loadMs, pacedMs } = settings.readers
   const { readers, unmatched = noReaders, steps } = shape
   const app: ReaderApp = { folder: settings.folder, readers, unmatched }
   const config = writeReaderApp(app)
@@ -166,8 +167,15 @@ async function measureShape(shape: Shape, settings: BenchSettings, cleanUp: Clea
     figures.memory = await memoryAtRest(node)
   }
 
-  await measure({ inFlight, warmUpMs: loadMs, durationMs: 0, send: load.sendAny })
-  await load.drain()
+  /** The drain asks every query, which then gets its events at the faster pace of a query that is being read. */
+  async function settle(): Promise<void> {
+    await load.drain()
+    await sleep(Math.min(loadMs, readPaceEndsMs))
+  }
+
+  // Each thread compiles its own code, and only after it has run often.
+  await measure({ inFlight, warmUpMs, durationMs: 0, send: load.sendAny })
+  await settle()
   if (steps.includes('rate')) {
     const startedMs = performance.now()
     const { count } = await measure({ inFlight, warmUpMs: 0, durationMs: loadMs, send: load.sendAny })
@@ -175,8 +183,9 @@ async function measureShape(shape: Shape, settings: BenchSettings, cleanUp: Clea
     figures.rate = plain((count * 1000) / (performance.now() - startedMs))
   }
   if (steps.includes('cpu')) {
+    await settle()
     figures.matchingCpu = await cpuPerCommand(node, pacedMs, load.sendAny)
-    await load.drain()
+    await settle()
     figures.unreadCpu = await cpuPerCommand(node, pacedMs, load.sendUnread)
   }
   if (steps.includes('read')) figures.read = await readAfterWrite(load, loadMs / 2)

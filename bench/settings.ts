@@ -24,6 +24,7 @@ export const fullSizes = {
   readers: {
     counts: { queries: 50, handlers: 20, processes: 10 },
     restMs: 8000,
+    warmUpMs: 15_000,
     loadMs: 4000,
     pacedMs: 5000,
   },
@@ -54,7 +55,13 @@ export const quickSizes: Sizes = {
   events: 10_000,
   restoreEvents: 2000,
   queries: [0, 3],
-  readers: { counts: { queries: 2, handlers: 1, processes: 1 }, restMs: 0, loadMs: 500, pacedMs: 500 },
+  readers: {
+    counts: { queries: 2, handlers: 1, processes: 1 },
+    restMs: 0,
+    warmUpMs: 500,
+    loadMs: 500,
+    pacedMs: 500,
+  },
   timers: [100, 10_000],
   partitions: { counts: [1, 64], restMs: 1000 },
   simulatedNodes: [3, 6],
