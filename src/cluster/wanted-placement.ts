@@ -4,6 +4,7 @@ import { controllerPartition } from '../core/partition-of.ts'
 import { type NodeTraits, oddAtMost, type Placement, rankNodes, toPlacement } from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
+import { balanceLeaders, balancesLeaders } from './balance-leaders.ts'
 import {
   type ClusterNode,
   type ClusterState,
@@ -25,18 +26,23 @@ export function placementChanges(state: ClusterState): Readonly<Record<string, P
   if (settings === undefined) return {}
   const { nodes, rank, retained } = placer(state)
   if (nodes.length === 0) return {}
-  const changes: Record<string, Placement> = {}
-  for (let partition = 1; partition <= settings.partitions; partition += 1) {
-    const current = state.wanted.get(partition)
-    const chosen = rank(partition).slice(0, settings.replicas)
+  const ranked = Array.from({ length: settings.partitions }, (_, index): Placement => {
+    const chosen = rank(index + 1).slice(0, settings.replicas)
     const { voters, learners } = toPlacement(chosen)
-    const placement = { voters, learners: [...learners, ...retained(current, chosen)] }
+    return { voters, learners: [...learners, ...retained(state.wanted.get(index + 1), chosen)] }
+  })
+  const present = new Set(nodes.filter(id => state.nodes.get(peerIdOf(id))?.isMissing !== true))
+  const placements = balancesLeaders(state) ? balanceLeaders(ranked, id => present.has(id)) : ranked
+  const changes: Record<string, Placement> = {}
+  for (const [index, placement] of placements.entries()) {
+    const partition = index + 1
+    const current = state.wanted.get(partition)
     if (current === undefined || !isSamePlacement(current, placement)) changes[String(partition)] = placement
   }
   return changes
 }
 
-/** Ranks the nodes for this partition as the controller does, with the preferred leader first. */
+/** Ranks the nodes for this partition as the controller does before it balances the leaders. */
 export const rankPlaceable = (state: ClusterState, partition: number): readonly ReplicaId[] =>
   placer(state).rank(partition)
 

@@ -216,6 +216,8 @@ function explainPlacement({ state, partition }: ExplanationInput, ranking: Expla
   const [first] = chosen
   if (first === undefined) return ['The controller has not placed this partition yet.']
   const replicas = state.settings?.replicas ?? chosen.length
+  const [leader = ''] = state.wanted.get(partition)?.voters ?? []
+  const preferred = chosen.find(({ peerId }) => peerId === peerIdOf(leader)) ?? first
   const why = [
     `Partition ${partition} ranks the nodes by a hash of its number and their ids (rendezvous hashing): ` +
       `${ranking.map(({ rank, name }) => `${rank} ${name}`).join(', ')}.`,
@@ -228,7 +230,9 @@ function explainPlacement({ state, partition }: ExplanationInput, ranking: Expla
     ...(placesFullCopies(state) && members(state).some(({ oldEvents }) => oldEvents === 'offloaded')
       ? ['If no voter would keep all events, the first node without --keep-local replaces one of the voters.']
       : []),
-    `${first.name} ranks first, and is the preferred leader.`,
+    preferred === first
+      ? `${first.name} ranks first, and is the preferred leader.`
+      : `${first.name} ranks first, but ${preferred.name} is the preferred leader, so that all nodes lead about as many partitions.`,
   ]
   if (chosen.length % 2 === 0)
     why.push(

@@ -492,7 +492,7 @@ t.test('explain: one picture of what the nodes say', async t => {
     ],
     'newest first, by name; a candidacy that was won is the election',
   )
-  t.match(seen.why.join(' '), /The first 3 hold a replica: .* ranks first, and is the preferred leader/)
+  t.match(seen.why.join(' '), /The first 3 hold a replica: .* a ranks first, but b is the preferred leader/)
   t.match(
     seen.why.at(-1),
     /b does not lead yet: it is 11 entries behind\. a will transfer the leadership when it has caught up\./,
