@@ -129,5 +129,5 @@ t.test('invalid options are refused with the allowed values', async t => {
   t.throws(() => at(date, ping, { timeZone: 'Berlin' }), { message: /at: timeZone .*Europe\/Berlin/ })
   t.throws(() => after('1h', ping, { skipAfter: '10ms' }), { message: /skipAfter: .*a second or more/ })
   t.throws(() => every('1h', ping, { name: 'n', keep: 'yes' as never }), { message: /keep: .*true or false/ })
-  t.throws(() => every('08:00', ping, { name: 'n', on: [31] }), { message: /"last" for the last day/ })
+  t.throws(() => every('08:00', ping, { name: 'n', on: [32] }), { message: /1 to 31.*"last"/ })
 })
