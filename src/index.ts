@@ -257,6 +257,12 @@ export {
   send,
   type TimerOptions,
 } from './readers/process/actions.ts'
+export type {
+  ProcessMigration,
+  ProcessMigrations,
+  TimerMigration,
+  WaitingTimer,
+} from './readers/process/define-migrations.ts'
 export {
   type AnyProcess,
   defineProcess,

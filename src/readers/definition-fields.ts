@@ -84,6 +84,9 @@ const activity: FieldNames<AnyActivity> = {
 const processManager: FieldNames<AnyProcess> = {
   name: true,
   formerly: true,
+  version: true,
+  migrations: true,
+  stateSchema: true,
   filter: true,
   handlesRemoved: true,
   correlate: true,

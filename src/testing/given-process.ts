@@ -11,8 +11,10 @@ import { parseDelay } from '../core/delay.ts'
 import { fullMessage, GlynError, isGlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { passesFilter } from '../core/event-filter.ts'
+import { checkName } from '../core/names.ts'
 import { accessTo, onCopies, type StateAccess } from '../core/state-access.ts'
-import type { Send } from '../readers/process/actions.ts'
+import type { After, Send } from '../readers/process/actions.ts'
+import { versionOf } from '../readers/process/define-migrations.ts'
 import { type AnyProcess, checkProcess } from '../readers/process/define-process.ts'
 import {
   abbreviatedZonesOf,
@@ -20,9 +22,11 @@ import {
   scheduledDate,
   scheduleOf,
 } from '../readers/process/instance-timers.ts'
-import { type InstanceState, processAggregate, type Reacted } from '../readers/process/process-aggregate.ts'
+import { stateOf } from '../readers/process/migration-step.ts'
+import { emptyInstance, type InstanceState, processAggregate, type Reacted } from '../readers/process/process-aggregate.ts'
 import { instanceOf } from '../readers/process/process-reactions.ts'
 import { abbreviationText } from '../readers/process/time-zone.ts'
+import { currentName } from '../readers/process/timer-names.ts'
 import { compare, throughJson } from './compare.ts'
 import { givenTime } from './given.ts'
 import { type QueryEvent, toEnvelopes } from './given-events.ts'
@@ -31,6 +35,18 @@ import { warningOfActions, warnOfDefinition } from './test-warnings.ts'
 /** The state type of a process manager's instances, as in `StateOfProcess<typeof reminders>`. */
 export type StateOfProcess<Process extends AnyProcess> = Process['emptyState']
 
+/** An instance as an earlier release left it. */
+export interface StoredInstance {
+  /** Defaults to 1. */
+  readonly version?: number
+  /** Omit it for an instance of version 1 whose `react` never returned a state. */
+  readonly state?: unknown
+  /** Its waiting timers, made with `after`, `at` or `every` as if they were set now. */
+  readonly timers?: readonly After[]
+  /** The event that set the timers, made with `eventsOf`. A timer with `again()` needs it. */
+  readonly event?: QueryEvent
+}
+
 /**
  * A process manager under test. Each `when…` and `after` returns a new object and leaves this one unchanged. Each
  * `then…` throws an AssertionError with the difference.
@@ -38,6 +54,16 @@ export type StateOfProcess<Process extends AnyProcess> = Process['emptyState']
 export interface GivenProcess<Process extends AnyProcess> {
   /** Delivers events made with `eventsOf`, in order. Events that the process manager does not select are skipped. */
   when(events: readonly QueryEvent[]): GivenProcess<Process>
+  /**
+   * Adds a stored instance, usually of an older version. As on a node, it is migrated before its next input. Throws
+   * INVALID_ARGUMENT if the instance exists or is newer than the process.
+   */
+  withInstance(instance: string, stored: StoredInstance): GivenProcess<Process>
+  /**
+   * Continues with the next release of the process manager, which takes over all instances and timers. Throws
+   * INVALID_ARGUMENT if it has a lower version, or another name and no `formerly`.
+   */
+  whenReleased<Next extends AnyProcess>(next: Next): GivenProcess<Next>
   /** Advances the clock by a delay such as `'28d'`, and fires the due timers in order. */
   after(delay: string): GivenProcess<Process>
   /**
@@ -54,7 +80,7 @@ export interface GivenProcess<Process extends AnyProcess> {
    * Asserts the commands sent by the last `when…` or `after`, in order. Takes one command or a list (`[]` for none).
    */
   then(expected: Send | readonly Send[]): this
-  /** Asserts the state of one instance, compared as JSON. */
+  /** Asserts the state of one instance, compared as JSON. An instance of an older version is migrated first. */
   thenState(instance: string, expected: StateOfProcess<Process>): this
   /** Asserts that the instance has ended, so it receives no more events and has no timers. */
   thenEnded(instance: string): this
@@ -62,6 +88,7 @@ export interface GivenProcess<Process extends AnyProcess> {
 
 interface Timer {
   readonly instance: string
+  /** The name in step `setBy`. A migration may have changed it since. */
   readonly name: string
   readonly setBy: number
   readonly dueMs: number
@@ -118,10 +145,15 @@ function createGiven<Process extends AnyProcess>(
 ): GivenProcess<Process> {
   const next = (change: (begun: Scenario) => Scenario): GivenProcess<Process> =>
     createGiven(process, change({ ...scenario, sentBefore: scenario.sent.length }))
-  const stateOf = (instance: string): InstanceState =>
-    scenario.instances.get(instance) ?? (processAggregate(process).emptyState as InstanceState)
+  const instanceIn = ({ instances }: Scenario, instance: string): InstanceState =>
+    instances.get(instance) ?? emptyInstance(process)
   const self: GivenProcess<Process> = {
     when: events => next(begun => deliverEvents(process, begun, events)),
+    withInstance: (instance, stored) => next(begun => storeInstance(process, begun, instance, stored)),
+    whenReleased(release) {
+      checkRelease(process, release)
+      return createGiven(release, { ...scenario, sentBefore: scenario.sent.length })
+    },
     after: delay => next(begun => advanceClock(process, begun, begun.nowMs + parseDelay(delay))),
     afterDowntime: delay =>
       next(begun => {
@@ -156,16 +188,59 @@ function createGiven<Process extends AnyProcess>(
       return self
     },
     thenState(instance, expected) {
-      compare(stateOf(instance).state, expected, { what: `the state of ${instance}`, from: self.thenState })
+      const migrated = runStep(process, scenario, instance, { type: 'Migrate', data: {} })
+      compare(stateOf(process, instanceIn(migrated, instance)), expected, { what: `the state of ${instance}`, from: self.thenState })
       return self
     },
     thenEnded(instance) {
-      compare({ ended: stateOf(instance).ended }, { ended: true }, { what: instance, from: self.thenEnded })
+      compare({ ended: instanceIn(scenario, instance).ended }, { ended: true }, { what: instance, from: self.thenEnded })
       return self
     },
   }
   return self
 }
+
+function checkRelease(old: AnyProcess, next: AnyProcess): void {
+  checkProcess(next)
+  warnOfDefinition('process', next)
+  const storedName = old.formerly ?? old.name
+  if ((next.formerly ?? next.name) !== storedName)
+    throw invalid(`whenReleased: ${next.name} would not find the instances of ${old.name}; set formerly: '${storedName}'`)
+  if (versionOf(next) < versionOf(old))
+    throw invalid(`whenReleased: the version is ${versionOf(next)}; allowed: ${versionOf(old)} or more`)
+}
+
+/** Creates the instance with a stand-in for the old code, so that it has exactly the stored form. */
+function storeInstance(process: AnyProcess, scenario: Scenario, instance: string, stored: StoredInstance): Scenario {
+  const { version = 1, state, timers = [], event, ...unknown } = stored
+  const refuse = (why: string): never => {
+    throw invalid(`withInstance: ${why}`)
+  }
+  checkName('withInstance: the id', instance)
+  if (Object.keys(unknown).length > 0)
+    refuse(`found ${Object.keys(unknown).join(', ')}; allowed: version, state, timers, event`)
+  if (scenario.instances.has(instance)) refuse(`${instance} exists already; use another id`)
+  if (!Number.isInteger(version) || version < 1 || version > versionOf(process))
+    refuse(`the version is ${version}; allowed: 1 to ${versionOf(process)}, the version of ${process.name}`)
+  if (version > 1 && state === undefined) refuse(`an instance of version ${version} has a state; add it`)
+  if (!Array.isArray(timers) || timers.some(timer => timer?.type !== 'after'))
+    refuse('timers must be a list of after(…), at(…) and every(…)')
+  if (event === undefined && timers.some(({ again }) => again === true))
+    refuse('a timer with again() needs the event that set it; add `event`')
+  const time = new Date(scenario.nowMs).toISOString()
+  const events = event === undefined ? scenario.events : toEnvelopes([...scenario.events, { time, ...event }])
+  const old: AnyProcess = {
+    name: process.name,
+    version,
+    emptyState: null,
+    correlate: () => instance,
+    react: () => ({ state, do: timers }),
+  }
+  const data = { event: event === undefined ? { id: instance } : events.at(-1) }
+  return runStep(old, { ...scenario, events }, instance, { type: 'React', data })
+}
+
+const invalid = (text: string): GlynError => new GlynError('INVALID_ARGUMENT', text)
 
 function deliverEvents(process: AnyProcess, begun: Scenario, events: readonly QueryEvent[]): Scenario {
   let scenario = begun
@@ -192,7 +267,8 @@ function advanceClock(process: AnyProcess, begun: Scenario, untilMs: number): Sc
     if (first === undefined) return { ...scenario, nowMs: untilMs }
     const { instance, name, setBy, dueMs, scheduledFor } = first
     const timers = scenario.timers.filter(timer => timer !== first)
-    const asked = scenario.instances.get(instance)?.timers[name]?.again
+    const waiting = scenario.instances.get(instance)?.timers ?? {}
+    const asked = waiting[currentName(waiting, first) ?? name]?.again
     const event = scenario.events.find(
       one =>
         one.sequence === asked?.sequence &&
@@ -237,17 +313,20 @@ function runStep(process: AnyProcess, scenario: Scenario, instance: string, comm
     what: `${process.name} is not pure: the second result of ${describeCommand(command)}`,
     from: runStep,
   })
-  const [reacted] = eventsIn(decided)
+  // A migration may precede the step.
+  const reacted = eventsIn(decided).at(-1)
   if (decided.type !== 'accepted' || reacted === undefined) return scenario
-  const { sends = [], timers = [], cancelled = [] } = reacted
-  const step = before.sequence + 1
+  const { sends = [], timers = [] } = reacted
+  const stored = deepFreeze(decided.state) as InstanceState
+  const step = stored.sequence
   warnOfTimeZones(process, timers)
-  const gone = new Set([...cancelled, ...timers.map(({ name }) => name)])
+  const isPending = (timer: Timer): boolean =>
+    stored.timers[currentName(stored.timers, timer) ?? '']?.setBy === timer.setBy
   return {
     ...scenario,
-    instances: new Map(scenario.instances).set(instance, deepFreeze(decided.state) as InstanceState),
+    instances: new Map(scenario.instances).set(instance, stored),
     timers: [
-      ...scenario.timers.filter(timer => timer.instance !== instance || !gone.has(timer.name)),
+      ...scenario.timers.filter(timer => timer.instance !== instance || isPending(timer)),
       ...timers.map(timer => ({
         instance,
         name: timer.name,
@@ -276,6 +355,7 @@ const eventsIn = (decided: Decided): readonly Reacted[] =>
 
 function describeCommand({ type, data }: Command): string {
   if (type === 'React') return `react to ${(data as { readonly event: EventEnvelope }).event.id}`
+  if (type === 'Migrate') return 'loading the instance'
   return type === 'Fire' ? 'a timer' : 'rejected'
 }
 

@@ -107,7 +107,7 @@ export function withResult(command: StoryCommand, result: CommandResult = { type
   return { ...command, state: 'refused', reason: result.reason }
 }
 
-const titleOf = ({ input }: Reacted): string => {
+const titleOf = ({ input, version }: Reacted): string => {
   switch (input.type) {
     case 'event':
       return input.event
@@ -115,6 +115,8 @@ const titleOf = ({ input }: Reacted): string => {
       return input.name.startsWith('#') ? 'timer' : `timer ${input.name}`
     case 'rejection':
       return `refused: ${input.code}`
+    case 'migration':
+      return `migrated from version ${input.from} to ${version}`
     case 'none':
       return 'internal step'
   }

@@ -336,7 +336,7 @@ export function sortActions(actions: unknown): Actions {
   return { sends, timers, cancelled, ends }
 }
 
-function checkTimerName(name: unknown): void {
+export function checkTimerName(name: unknown): asserts name is string {
   if (typeof name === 'string' && timerNamePattern.test(name)) return
   throw invalid(
     'the name of a timer',

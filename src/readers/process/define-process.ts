@@ -1,4 +1,5 @@
 // Defines and validates process managers, which keep state per correlation id, receive events and send commands.
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { checkSynchronous } from '../../core/check-definition.ts'
 import type { AggregateKey, Command } from '../../core/command.ts'
@@ -25,6 +26,8 @@ import {
   invalidField,
 } from '../reactions/check-options.ts'
 import type { Firing, ProcessAction } from './actions.ts'
+import { checkMigrations, type ProcessMigrations } from './define-migrations.ts'
+import { checkStateSchema } from './state-schema.ts'
 
 /** A command of the process that its aggregate refused. */
 export interface ProcessRejection {
@@ -58,6 +61,16 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
    * stored under this name, so never remove it.
    */
   readonly formerly?: string
+  /**
+   * The version of the state and the timers that this code expects. Defaults to 1. Raise it, and add a migration, when
+   * running instances would no longer fit. Once a version is active in the cluster, earlier ones no longer run.
+   */
+  readonly version?: number
+  /**
+   * Brings stored instances to `version`: one entry per version, oldest first. An instance is migrated before this code
+   * sees it. Delete an entry only when no instance needs it (`glyn-node processes`).
+   */
+  readonly migrations?: ProcessMigrations<NoInfer<State>>
   readonly filter?: EventFilter
   /**
    * Declares that the process handles `glyn.Removed`, which it receives when an aggregate is deleted. This adds
@@ -71,6 +84,11 @@ export interface ProcessDefinition<State, Event extends DomainEvent = DomainEven
   correlate(event: EnvelopeOf<Event>): string | null
   /** The initial state of an instance. It must be JSON. */
   readonly emptyState: State
+  /**
+   * A schema of the state in its JSON form. It is checked before the code sees a stored state, and before a new state is
+   * stored. Its output is ignored, so it cannot supply defaults.
+   */
+  readonly stateSchema?: StandardSchemaV1
   /**
    * Decides how to react, and must be pure. Each event is delivered to its instance once, and once more for each timer
    * set with `again()`, whose name is then passed as `timer`, and whose scheduled date is in `firing`.
@@ -197,6 +215,8 @@ export function checkProcess(value: unknown): asserts value is AnyProcess {
   if (typeof correlate !== 'function')
     complain('correlate', correlate, 'a function (event) => string or null')
   if (!('emptyState' in value)) complain('emptyState', undefined, 'the state before any event')
+  checkStateSchema(value as Record<string, unknown>, complain)
+  checkMigrations(value as Record<string, unknown>, complain)
   if (typeof react !== 'function') complain('react', react, 'a function (state, event) => { state?, do? }')
   if (restartOn !== undefined && typeof restartOn !== 'function')
     complain('restartOn', restartOn, 'a function (event) => true or false')

@@ -50,6 +50,10 @@ export const passedOverId = (process: string, instance: string, step: number): s
 export const takenOverId = (process: string, from: string, instance: string): string =>
   derived('taken-over', process, `${from}/${instance}`)
 
+/** The id that migrates an idle instance to this version. */
+export const migratedId = (process: string, instance: string, version: number): string =>
+  derived('migrate', process, `${version}/${instance}`)
+
 /** The id that fires a timer set in step `setBy`. */
 export const dueId = (process: string, instance: string, timer: { setBy: number; name: string }): string =>
   derived('due', process, `${timer.setBy}/${timer.name}/${instance}`)

@@ -4,6 +4,7 @@ import type { EventLocator } from '../../core/record.ts'
 import type { Actions, After, Send } from './actions.ts'
 import { isSameSchedule, nextOccurrence, type Schedule } from './schedule.ts'
 import { isAbbreviation } from './time-zone.ts'
+import { currentName, type FormerName, type TimerIdentity } from './timer-names.ts'
 
 type StoredSend = Pick<Send, 'aggregate' | 'command'>
 
@@ -38,11 +39,23 @@ export interface StoredTimer extends TimerBody {
   readonly timeZone?: string
 }
 
-interface InstanceTimer extends TimerBody {
+export interface InstanceTimer extends TimerBody {
   /** The sequence of the step that last set the timer. */
   readonly setBy: number
   /** If later steps kept this occurrence of a schedule, the first step that set it. */
   readonly firstSetBy?: number
+  /** The names that this occurrence had before migrations, oldest first. */
+  readonly formerNames?: readonly FormerName[]
+}
+
+/** A timer as stored in the migration that renames it or replaces its commands. */
+export interface ChangedTimer {
+  readonly from: string
+  readonly name: string
+  /** Omitted if the timer does the same as before. */
+  readonly sends?: readonly StoredSend[]
+  /** Locates the due time of a renamed timer. Omitted if its firing already waits in the instance's queue. */
+  readonly setAs?: TimerIdentity
 }
 
 /** The pending timers of an instance, by name. */
@@ -58,6 +71,7 @@ interface TimerChanges {
 
 interface TimerStep extends TimerChanges {
   readonly input: { readonly type: string; readonly name?: string }
+  readonly changed?: readonly ChangedTimer[]
 }
 
 /** If two leaders' clocks differ by more, one of them was wrong. */
@@ -165,6 +179,8 @@ const copyBody = ({ sends, every, again, skip }: TimerBody): TimerBody => ({
 })
 
 export interface FiredTimer {
+  /** The timer's current name. */
+  readonly name: string
   readonly timer: InstanceTimer
   /** The next occurrence of a recurring timer. */
   readonly next: StoredTimer | undefined
@@ -172,25 +188,18 @@ export interface FiredTimer {
   readonly skipped: string | undefined
 }
 
-/**
- * Returns undefined if the timer that step `setBy` set has been cancelled or replaced. A kept occurrence has not been
- * replaced; otherwise a busy instance would always overtake its own timer.
- */
-export function fireTimer(
-  timers: InstanceTimers,
-  { name, setBy }: { readonly name: string; readonly setBy: number },
-  timeMs: number,
-): FiredTimer | undefined {
-  const timer = timerNamed(timers, name)
-  if (timer === undefined || setBy > timer.setBy || setBy < (timer.firstSetBy ?? timer.setBy))
-    return undefined
+/** Returns undefined if the timer has fired, or was cancelled or replaced. */
+export function fireTimer(timers: InstanceTimers, due: TimerIdentity, timeMs: number): FiredTimer | undefined {
+  const name = currentName(timers, due)
+  const timer = name === undefined ? undefined : timers[name]
+  if (name === undefined || timer === undefined) return undefined
   const { every } = timer
   const next = every && {
     name,
     ...copyBody(timer),
     ...occurrence(following(every, timer.skip, timeMs), timeMs),
   }
-  return { timer, next, skipped: skippedDate(timer, timeMs) }
+  return { name, timer, next, skipped: skippedDate(timer, timeMs) }
 }
 
 function skippedDate({ skip, every }: TimerBody, timeMs: number): string | undefined {
@@ -233,16 +242,31 @@ export function withoutTarget(
 export function applyTimers(before: InstanceTimers, step: TimerStep, sequence: number): InstanceTimers {
   const timers = { ...before }
   for (const name of step.cancelled ?? []) delete timers[name]
+  // Two timers may swap their names, so all old names go first.
+  for (const { from } of step.changed ?? []) delete timers[from]
+  for (const change of step.changed ?? []) {
+    const timer = timerNamed(before, change.from)
+    if (timer !== undefined) timers[change.name] = changeTimer(timer, change, sequence)
+  }
   if (step.input.type === 'timer' && step.input.name !== undefined) delete timers[step.input.name]
   for (const timer of step.timers ?? []) {
     const earlier = timerNamed(timers, timer.name)
     const kept =
       earlier !== undefined && isSameOccurrence(earlier, timer)
-        ? { firstSetBy: earlier.firstSetBy ?? earlier.setBy }
+        ? { firstSetBy: earlier.firstSetBy ?? earlier.setBy, ...formerNamesOf(earlier) }
         : {}
     timers[timer.name] = { setBy: sequence, ...kept, ...copyBody(timer) }
   }
   return timers
+}
+
+const formerNamesOf = ({ formerNames }: InstanceTimer): Pick<InstanceTimer, 'formerNames'> =>
+  formerNames === undefined ? {} : { formerNames }
+
+function changeTimer(timer: InstanceTimer, { from, name, sends }: ChangedTimer, until: number): InstanceTimer {
+  const { again: _, ...withoutAgain } = timer
+  const changed = sends === undefined ? timer : { ...withoutAgain, sends }
+  return name === from ? changed : { ...changed, formerNames: [...(timer.formerNames ?? []), { name: from, until }] }
 }
 
 /** Both timers must send commands or both call `react`, because only the second kind is fired with an event. */

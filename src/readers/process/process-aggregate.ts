@@ -15,9 +15,11 @@ import {
   type Send,
   sortActions,
 } from './actions.ts'
+import { versionOf } from './define-migrations.ts'
 import type { AnyProcess, ProcessReaction, ProcessRejection } from './define-process.ts'
 import {
   applyTimers,
+  type ChangedTimer,
   fireTimer,
   type InstanceTimers,
   type StoredTimer,
@@ -25,7 +27,11 @@ import {
   storedSend,
   withoutTarget,
 } from './instance-timers.ts'
+import { checkStoredState, isOutdated, migrationStep, refuseNewerInstance, stateOf } from './migration-step.ts'
+import { checkNewState } from './state-schema.ts'
 import { checkStepSize } from './step-size.ts'
+import { currentName } from './timer-names.ts'
+import { wrongVersion } from './version-errors.ts'
 
 /** The inputs of an instance, as commands. */
 export type InstanceCommand =
@@ -59,6 +65,8 @@ export type InstanceCommand =
   | Command<'Unlisted', Unlisted>
   /** Adopts an instance of another process, unless this instance has already received an input. */
   | Command<'TakeOver', TakenOver>
+  /** Migrates an idle instance. Any other instance is migrated with its next input. */
+  | Command<'Migrate', object>
 
 type DataOf<Type> = Extract<InstanceCommand, { readonly type: Type }>['data']
 
@@ -69,7 +77,7 @@ interface EventInput<Event> {
 }
 
 /** The state and timers of a removed process's instance. */
-export type TakenOver = Pick<Reacted, 'state' | 'timers'>
+export type TakenOver = Pick<Reacted, 'state' | 'timers' | 'version'>
 
 /** Marks a delayed input with the step that parked it. Delivering it a second time has no effect. */
 interface Waited {
@@ -113,6 +121,9 @@ export interface Reacted {
     | { readonly type: 'timer'; readonly name: string; readonly setBy: number }
     /** A waiting input had no effect, or was dropped. */
     | { readonly type: 'none' }
+    | { readonly type: 'migration'; readonly from: number }
+  /** The version of `state`, unless it is 1. A step that creates, restarts or migrates an instance has both. */
+  readonly version?: number
   /** Set if the input must wait, because it or an earlier one was parked. */
   readonly waits?: Waiting
   /** Set if the input was parked in this step and waits for an operator. */
@@ -132,6 +143,8 @@ export interface Reacted {
   readonly skipped?: string
   /** The names of cancelled timers. */
   readonly cancelled?: readonly string[]
+  /** The timers that a migration renamed or gave other commands. */
+  readonly changed?: readonly ChangedTimer[]
   readonly ended?: true
 }
 
@@ -146,6 +159,10 @@ export type QueuedInput = Waiting & { readonly step: number }
 export interface InstanceState {
   /** The user-defined state. */
   readonly state: unknown
+  /** Set until a step stores a state. `state` is then the `emptyState` of whichever code loaded the instance. */
+  readonly hasEmptyState?: true
+  /** The version of the state and the timers. Omitted if it is 1. */
+  readonly version?: number
   /** The sequence of the last event. Every step is one event. */
   readonly sequence: number
   readonly timers: InstanceTimers
@@ -167,29 +184,83 @@ const snapshotEvery = 50
 /** Beyond this limit, further inputs fail and are retried at their source. */
 const waitingMax = 1000
 
-/** `level` returns the cluster's level, for which newer kinds of timers wait. By default, all are allowed. */
+/** Returns an instance before its first step. */
+export const emptyInstance = ({ emptyState }: Pick<AnyProcess, 'emptyState'>): InstanceState => ({
+  state: emptyState,
+  hasEmptyState: true,
+  sequence: 0,
+  timers: {},
+  ended: false,
+})
+
+/** What an instance knows about its cluster. The defaults suit tools that run a process without one. */
+export interface InstanceCluster {
+  /** Returns the cluster's level, for which newer kinds of timers wait. By default, all are allowed. */
+  readonly level?: (() => number) | undefined
+  /** Returns the only version that may decide. It defaults to the version of the code. */
+  readonly activeVersion?: (() => number) | undefined
+  /** Called with the version of an instance that newer code has stored, before its input is refused. */
+  readonly onNewerInstance?: ((version: number) => void) | undefined
+}
+
 export function processAggregate(
   process: AnyProcess,
-  { level = () => Number.POSITIVE_INFINITY }: { readonly level?: (() => number) | undefined } = {},
+  {
+    level = () => Number.POSITIVE_INFINITY,
+    activeVersion = () => versionOf(process),
+    onNewerInstance,
+  }: InstanceCluster = {},
 ): AnyAggregate {
   return {
     type: instanceType(process.name),
     // The code of the process may change while the node runs.
     get emptyState(): InstanceState {
-      return { state: process.emptyState, sequence: 0, timers: {}, ended: false }
+      return emptyInstance(process)
     },
     snapshotEvery,
     handle,
     apply: applyStep,
   }
 
-  function handle(instance: InstanceState, command: InstanceCommand, context?: Pick<CommandContext, 'time'>) {
+  /** A migration and the step of its input are events of one command, so both are stored or neither. */
+  function handle(
+    stored: InstanceState,
+    command: InstanceCommand,
+    context?: Pick<CommandContext, 'time'> & Partial<Pick<CommandContext, 'id'>>,
+  ) {
     if (command.type === 'Unlisted') return { type: unlistedType, data: command.data }
-    if (command.type === 'TakeOver')
-      return instance.sequence > 0
-        ? []
-        : { type: reactedType, data: { input: { type: 'none' }, ...command.data } }
+    requireActiveVersion(stored)
+    if (command.type === 'TakeOver') return stored.sequence > 0 ? [] : takeOver(command.data)
     const timeMs = context === undefined ? 0 : Date.parse(context.time)
+    const instance = stored.hasEmptyState === true ? { ...stored, state: stateOf(process, stored) } : stored
+    if (needsCurrentVersion(instance, command)) {
+      if (isOutdated(process, instance)) {
+        const migration = { type: reactedType, data: migrationStep(process, instance, context?.id ?? '') }
+        return [migration, receive(applyStep(instance, migration), command, timeMs)].flat()
+      }
+      checkStoredState(process, instance)
+    }
+    const result = receive(instance, command, timeMs)
+    // A first step records the version, or the instance would count as version 1.
+    if (instance.sequence > 0 || versionOf(process) === 1 || !('data' in result)) return result
+    return { ...result, data: withState(process, result.data) }
+  }
+
+  function requireActiveVersion(instance: InstanceState): void {
+    const [own, active] = [versionOf(process), activeVersion()]
+    if (versionOf(instance) > own) onNewerInstance?.(versionOf(instance))
+    refuseNewerInstance(process, instance)
+    if (own !== active) throw wrongVersion(`version ${active} is active, and this node has version ${own}`)
+  }
+
+  /** An adopted instance keeps its version, so that it is migrated, but cannot be newer than this process. */
+  function takeOver({ version: former = 1, ...data }: TakenOver): Step {
+    const version = Math.min(former, versionOf(process))
+    return { type: reactedType, data: { input: { type: 'none' }, ...data, ...(version === 1 ? {} : { version }) } }
+  }
+
+  function receive(instance: InstanceState, command: InstanceCommand, timeMs: number): Step | readonly [] {
+    if (command.type === 'Migrate') return []
     const { waiting: [first, second = null] = [] } = instance
     const { waited, hasMore } = command.data as Waited
     if (waited === undefined) {
@@ -239,11 +310,11 @@ export function processAggregate(
   }
 
   function fire(instance: InstanceState, due: DataOf<'Fire'>, timeMs: number): Step | readonly [] {
-    const { name, event, scheduledFor = new Date(timeMs).toISOString() } = due
+    const { event, scheduledFor = new Date(timeMs).toISOString() } = due
     const fired = fireTimer(instance.timers, due, timeMs)
     // The timer was cancelled or replaced, which is final.
     if (fired === undefined) return []
-    const { timer, next, skipped } = fired
+    const { name, timer, next, skipped } = fired
     const input = { type: 'timer', name, setBy: timer.setBy } as const
     if (skipped !== undefined) return withTimer({ type: reactedType, data: { input, skipped } }, next)
     const sending: Step = { type: reactedType, data: { input, sends: timer.sends } }
@@ -277,7 +348,7 @@ export function processAggregate(
     const reaction = process.react(process.emptyState, event)
     const { type, data } = step(instance, inputOf(event), reaction, timeMs, referenceTo(result))
     // The state is always recorded, or the state from before the restart would survive.
-    return { type, data: { ...data, state: 'state' in data ? data.state : process.emptyState } }
+    return { type, data: withState(process, data) }
   }
 
   /** Builds a step. `timeMs` is its time, which only dates need. `event` is its input event; a rejection has none. */
@@ -289,12 +360,13 @@ export function processAggregate(
     event?: EventLocator,
   ): Step {
     const { state, actions } = normalizeReaction(reaction)
+    if (state !== undefined) checkNewState(process, state)
     if (event === undefined && actions.timers.some(({ again }) => again === true))
       throw new Error('again() can only be used in react, because a rejection has no event to deliver again')
     for (const timer of actions.timers) requireLevel(timer, level())
     const data: Reacted = {
       input,
-      ...(state === undefined ? {} : { state }),
+      ...(state === undefined ? {} : withVersion(process, state)),
       ...(actions.sends.length === 0 ? {} : { sends: actions.sends.map(storedSend) }),
       ...setTimers(instance, actions, timeMs, event),
       ...(actions.ends ? { ended: true as const } : {}),
@@ -302,6 +374,23 @@ export function processAggregate(
     checkStepSize(data, actions)
     return { type: reactedType, data }
   }
+}
+
+function withVersion(process: AnyProcess, state: unknown): Pick<Reacted, 'state' | 'version'> {
+  const version = versionOf(process)
+  return version === 1 ? { state } : { state, version }
+}
+
+/** Adds `emptyState` to a step that has no state. */
+const withState = (process: AnyProcess, data: Reacted): Reacted =>
+  'state' in data ? data : { ...data, ...withVersion(process, process.emptyState) }
+
+/** Whether the input reaches the code or fires a timer now, so that the instance must be at the current version. */
+function needsCurrentVersion(instance: InstanceState, command: InstanceCommand): boolean {
+  if (command.type === 'Migrate') return true
+  if (instance.waiting?.[0]?.step !== (command.data as Waited).waited) return false
+  if (command.type === 'Fire') return currentName(instance.timers, command.data) !== undefined
+  return command.type === 'React' || command.type === 'Rejected'
 }
 
 /** Whether the step ends the instance, or sets or cancels this timer. */
@@ -329,14 +418,14 @@ const inputOf = ({ id, type }: Pick<EventEnvelope, 'id' | 'type'>): Reacted['inp
   event: type,
 })
 
-function wait({ waiting = [] }: InstanceState, command: InstanceCommand): Step | readonly [] {
+function wait({ waiting = [], timers }: InstanceState, command: InstanceCommand): Step | readonly [] {
   if (waiting.length >= waitingMax)
     throw new Error(`${waitingMax} events and timers are waiting behind a parked event: retry or drop it`)
-  const data = waitingStep(command)
+  const data = waitingStep(timers, command)
   return data === undefined ? [] : { type: reactedType, data }
 }
 
-function waitingStep({ type, data }: InstanceCommand): Reacted | undefined {
+function waitingStep(timers: InstanceTimers, { type, data }: InstanceCommand): Reacted | undefined {
   switch (type) {
     case 'React':
     case 'PutAside': {
@@ -349,11 +438,14 @@ function waitingStep({ type, data }: InstanceCommand): Reacted | undefined {
       return { input, waits: { type: 'rejection', sentBy, ordinal } }
     }
     case 'Fire': {
+      const name = currentName(timers, data)
+      if (name === undefined) return undefined
       const timer = { type: 'timer', name: data.name, setBy: data.setBy } as const
-      return { input: timer, waits: timer }
+      return { input: { ...timer, name }, waits: timer }
     }
     case 'PassOver':
     case 'TakeOver':
+    case 'Migrate':
     case 'Unlisted':
       return undefined
   }
@@ -382,12 +474,18 @@ export function applyStep(
   const sequence = instance.sequence + 1
   if (type === unlistedType) return { ...instance, sequence }
   const before = instance.waiting ?? []
+  const { hasEmptyState, ...rest } = instance
+  const { version = instance.version } = data
+  const stored = {
+    ...('state' in data ? { state: data.state } : { state: instance.state, ...(hasEmptyState && { hasEmptyState }) }),
+    ...(version === undefined ? {} : { version }),
+  }
   if (data.waits !== undefined)
-    return { ...instance, sequence, waiting: [...before, { ...data.waits, step: sequence }] }
+    return { ...rest, ...stored, sequence, waiting: [...before, { ...data.waits, step: sequence }] }
   const waiting = data.next === undefined ? before : before.slice(1)
   const restartedBy = instance.ended && data.ended !== true ? sequence : instance.restartedBy
   return {
-    state: 'state' in data ? data.state : instance.state,
+    ...stored,
     sequence,
     timers: applyTimers(instance.timers, data, sequence),
     ended: data.ended ?? false,

@@ -12,7 +12,6 @@ import type { EventKind } from '../../pubsub/kind-table.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import type { WorkMeter } from '../../time/work-meter.ts'
 import type { LeadershipContext } from '../reaction-host/partition-reactions.ts'
-import { timerKey } from '../reactions/checkpoint-aggregate.ts'
 import { processKeys } from '../reactions/names.ts'
 import {
   canPark,
@@ -42,6 +41,7 @@ import {
   unlist,
 } from './process-waiting.ts'
 import { createTimerNotices, type TimerNotices } from './timer-notices.ts'
+import { trackTimers } from './track-timers.ts'
 
 /** The number of instances per partition that receive inputs or send commands concurrently. */
 const lanesMax = 32
@@ -61,6 +61,7 @@ export function processReactions(
     failures: new Map<string, number>(),
     brokenSince: new Map<string, number>(),
   }
+  const tracking = { process, environment, checkpointer, timers }
   const keys = processKeys(process.name)
   const isOfInstance = (kind: EventKind): boolean => processOf(kind.aggregateType) === process.name
   const isStep = (kind: EventKind): boolean => isOfInstance(kind) && kind.type === reactedType
@@ -120,22 +121,8 @@ export function processReactions(
       laneOf: row => (isStep(row) ? '' : null),
       perform(row) {
         const step = JSON.parse(row.data) as Reacted
-        const { input, timers: setNow = [], cancelled = [] } = step
-        const { aggregateId: instance, sequence: setBy, timeMs } = row
-        const names = input.type === 'timer' ? [input.name, ...cancelled] : cancelled
-        for (const name of names) {
-          const key = timerKey({ process: process.name, instance, name })
-          timers.gone(key)
-          checkpointer.gone(key)
-        }
         notices.note(row, step)
-        for (const { name, delayMs, dated } of setNow) {
-          const timer = { process: process.name, instance, name, setBy, dueMs: timeMs + delayMs, delayMs }
-          const pending = dated === undefined ? timer : { ...timer, dated }
-          timers.set(pending)
-          checkpointer.set(pending)
-        }
-        return undefined
+        return trackTimers(tracking, row, step)
       },
     },
     {

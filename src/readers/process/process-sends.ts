@@ -18,6 +18,7 @@ import type { AnyProcess, ProcessRejection } from './define-process.ts'
 import { outputEntry, outputId, refusedId, rejectionId, unlistedId, waitedId } from './derived-id.ts'
 import { scheduleOf } from './instance-timers.ts'
 import type { Reacted, Unlisted } from './process-aggregate.ts'
+import { isInstanceMisfit, waitsForVersion } from './version-errors.ts'
 
 /** The timeout of one attempt. Attempts are repeated indefinitely. */
 export const sendTimeoutMs = 10_000
@@ -137,6 +138,8 @@ export async function sendOne(
   const steps = await deliverRejection().catch(async (error: unknown) => {
     // If `rejected` keeps failing, the command is listed for an operator and the instance continues.
     if (!isFailure(error) || !(context.isLast || hasExhaustedAttempts(process, attempt))) throw error
+    // An instance that cannot be loaded has not seen the rejection, and must receive it after the fix.
+    if (isInstanceMisfit(error)) throw error
     return null
   })
   if (steps?.some(({ waits }) => waits !== undefined) === true) return
@@ -181,15 +184,15 @@ export async function sendOne(
 const hasTargetEnded = ({ aggregate, code, message }: ProcessRejection): boolean =>
   code === 'AGGREGATE_ENDED' && message.startsWith(`${aggregateName(aggregate)} `)
 
-/** Returns the steps that an input produced. An instance never rejects an input. */
+/** Returns the steps that an input produced, apart from a migration. An instance never rejects an input. */
 export function stepsIn(outcome: Outcome): readonly Reacted[] {
-  if (outcome.type === 'accepted') return outcome.events.map(({ data }) => data as Reacted)
+  if (outcome.type === 'accepted') return outcome.events.map(({ data }) => data as Reacted).filter(({ input }) => input.type !== 'migration')
   throw new GlynError('INTERNAL', `an instance refused an input: ${outcome.message}`)
 }
 
 /** Whether the process's code threw or returned something that cannot be stored, so that a retry would fail too. */
 export const isFailure = (error: unknown): error is GlynError =>
-  hasCode(error, 'AGGREGATE_FAILED', 'MESSAGE_TOO_LARGE', 'INVALID_ARGUMENT') && !waitsForLevel(error)
+  hasCode(error, 'AGGREGATE_FAILED', 'MESSAGE_TOO_LARGE', 'INVALID_ARGUMENT') && !waitsForLevel(error) && !waitsForVersion(error)
 
 export const hasExhaustedAttempts = (
   { onError = 'park', attempts = attemptsDefault }: AnyProcess,

@@ -219,8 +219,8 @@ async function deliver(
 }
 
 /** Reads another step of the same instance, which is in this partition. */
-const readStep = async (
-  { environment }: ProcessContext,
+export const readStep = async (
+  { environment }: Pick<ProcessContext, 'environment'>,
   { aggregateType: type, aggregateId: id, partition, index }: StoredEvent,
   sequence: number,
 ): Promise<readonly StoredEvent[]> =>

@@ -14,6 +14,7 @@ import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts
 import { dueId } from './derived-id.ts'
 import { scheduledDate } from './instance-timers.ts'
 import { instanceType, processOf, type Reacted } from './process-aggregate.ts'
+import type { TimerIdentity } from './timer-names.ts'
 
 /** The number of timers that fire concurrently. */
 const firingMax = 32
@@ -56,7 +57,7 @@ export function createTimerFiring(init: {
   let refused = 0
   let hasBacklog = false
 
-  async function readStep(aggregate: AggregateKey, { name, setBy }: PendingTimer): Promise<TimerInput> {
+  async function readStep(aggregate: AggregateKey, { name, setBy }: TimerIdentity): Promise<TimerInput> {
     const range = { partition, fromSequence: setBy, throughIndex: init.commitIndex(), limit: 1 }
     const [row] = await environment.store.readAggregate(aggregate, range)
     if (row === undefined) return { metadata: {}, asked: {} }
@@ -64,13 +65,14 @@ export function createTimerFiring(init: {
   }
 
   async function fire(timer: PendingTimer): Promise<void> {
-    const { process, instance, name, setBy } = timer
+    // A renamed timer fires under the name that it was set with; see `timer-names.ts`.
+    const { process, instance, setAs: name = timer.name, setBy } = timer
     running += 1
     const key = timerKey(timer)
     const aggregate = { type: instanceType(process), id: instance }
     for (let attempt = 1; !isStopped(); attempt += 1) {
       try {
-        const { metadata, asked } = await readStep(aggregate, timer)
+        const { metadata, asked } = await readStep(aggregate, { name, setBy })
         const envelope = {
           aggregate,
           command: { type: 'Fire', data: { name, setBy, ...asked } },
@@ -81,7 +83,7 @@ export function createTimerFiring(init: {
         break
       } catch (error) {
         if (isStopped()) break
-        const text = `process/${process}: timer ${name} of ${instance} could not be fired: ${String(error)}; retrying`
+        const text = `process/${process}: timer ${timer.name} of ${instance} could not be fired: ${String(error)}; retrying`
         if (attempt > 3) failing.set(key, { process, error: messageOf(error) })
         if (attempt > 3)
           throttledLog(log, clock, `process/${process}: ${String(error)}`).warn(

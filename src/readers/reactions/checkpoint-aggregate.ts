@@ -24,6 +24,8 @@ export interface PendingTimer {
   readonly name: string
   /** The sequence of the step that set the timer. */
   readonly setBy: number
+  /** The name in that step, if a migration has renamed the timer since. */
+  readonly setAs?: string
   /** The wall-clock time of the leader that recorded the step, plus the delay. */
   readonly dueMs: number
   readonly delayMs: number

@@ -1,0 +1,86 @@
+// Defines and validates the version of a process manager, and the migrations that bring stored instances to it.
+import { checkSynchronous } from '../../core/check-definition.ts'
+import type { Send } from './actions.ts'
+
+/** A waiting timer, as a migration sees it. */
+export interface WaitingTimer {
+  /** The timer's name, or null if it has none. */
+  readonly name: string | null
+  /** The commands that the timer sends. The list is empty if it was set with `again()`. */
+  readonly sends: readonly Send[]
+  /** Whether the timer was set with `every`. */
+  readonly isRecurring: boolean
+}
+
+/**
+ * What a migration does with a waiting timer: give it another name or other commands, cancel it, or, with undefined,
+ * leave it as it is. The timer keeps its due time, its schedule and its options.
+ */
+export type TimerMigration =
+  | { readonly name?: string; readonly sends?: Send | readonly Send[] }
+  | 'cancel'
+  | undefined
+
+/** Brings a stored instance from the previous version to version `to`. Its functions must be pure. */
+export interface ProcessMigration<State = unknown> {
+  readonly to: number
+  /** Returns the new state. Declare the type of `old`. If omitted, the state stays as it is. */
+  state?(old: never, instance: { readonly id: string }): State
+  /** Is called for each waiting timer, with the state that this migration has produced. */
+  timer?(timer: WaitingTimer, instance: { readonly id: string; readonly state: State }): TimerMigration
+  /**
+   * The `emptyState` of version 1, for the migration to version 2. An instance whose `react` never returned a state is
+   * migrated from it. If omitted, such an instance gets the current `emptyState`.
+   */
+  readonly oldEmptyState?: unknown
+}
+
+/** Consecutive migrations, oldest first. The last one produces the current state type. */
+export type ProcessMigrations<State> = readonly [] | readonly [...ProcessMigration[], ProcessMigration<State>]
+
+/** Returns the version of a definition or of a stored instance. */
+export const versionOf = ({ version = 1 }: { readonly version?: number | undefined }): number => version
+
+type Complain = (field: string, found: unknown, allowed: string) => never
+
+const migrationFields: readonly string[] = Object.keys({
+  to: true,
+  state: true,
+  timer: true,
+  oldEmptyState: true,
+} satisfies Record<keyof ProcessMigration, true>)
+
+/** Validates the fields `version` and `migrations` of a process. */
+export function checkMigrations(
+  { version = 1, migrations = [] }: Readonly<Record<string, unknown>>,
+  complain: Complain,
+): void {
+  if (typeof version !== 'number' || !Number.isSafeInteger(version) || version < 1)
+    return complain('version', version, 'a whole number from 1')
+  if (!Array.isArray(migrations))
+    return complain('migrations', migrations, 'a list such as [{ to: 2, state: old => … }]')
+  if (migrations.length >= version)
+    complain('version', version, `${migrations.length + 1} or more, because each migration raises it by one`)
+  for (const [index, migration] of migrations.entries())
+    checkMigration(migration, version - migrations.length + 1 + index, (field, found, allowed) =>
+      complain(`migrations[${index}]${field}`, found, allowed),
+    )
+}
+
+function checkMigration(migration: unknown, expectedTo: number, complain: Complain): void {
+  if (typeof migration !== 'object' || migration === null)
+    return complain('', migration, 'an object { to, state?, timer? }')
+  // An ignored field would leave instances unmigrated for good, so it is an error and not a warning.
+  for (const [field, value] of Object.entries(migration))
+    if (!migrationFields.includes(field)) complain(`.${field}`, value, `only ${migrationFields.join(', ')}`)
+  const { to, state, timer, oldEmptyState } = migration as Record<string, unknown>
+  if (to !== expectedTo)
+    complain('.to', to, `${expectedTo}, because migrations are consecutive and the last one reaches \`version\``)
+  checkSynchronous({ '.state': state, '.timer': timer }, complain)
+  if (state !== undefined && typeof state !== 'function')
+    complain('.state', state, 'a function (old) => the new state')
+  if (timer !== undefined && typeof timer !== 'function')
+    complain('.timer', timer, "a function (timer) => { name?, sends? }, 'cancel' or undefined")
+  if (oldEmptyState !== undefined && to !== 2)
+    complain('.oldEmptyState', oldEmptyState, 'none, because instances of later versions store their state')
+}

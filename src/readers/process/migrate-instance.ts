@@ -1,0 +1,16 @@
+// Migrates an instance in memory, for tools that inspect stored instances without a node.
+import type { AnyProcess } from './define-process.ts'
+import { checkStoredState, isOutdated, migrationStep, refuseNewerInstance } from './migration-step.ts'
+import { applyStep, type InstanceState, reactedType } from './process-aggregate.ts'
+
+/**
+ * Returns the instance as a node would store it before the code sees it. Throws if a migration fails or has been deleted,
+ * if the state does not match `stateSchema`, or if the instance is newer than the code.
+ */
+export function migrateInstance(process: AnyProcess, instance: InstanceState, id: string): InstanceState {
+  refuseNewerInstance(process, instance)
+  if (isOutdated(process, instance))
+    return applyStep(instance, { type: reactedType, data: migrationStep(process, instance, id) })
+  checkStoredState(process, instance)
+  return instance
+}

@@ -1,0 +1,86 @@
+// Runs the `timer` functions of migrations on the waiting timers of one instance. Everything here is pure.
+import { showValue } from '../../core/format.ts'
+import { toJson } from '../../core/json.ts'
+import { checkTimerName, type Send, send } from './actions.ts'
+import type { TimerMigration, WaitingTimer } from './define-migrations.ts'
+import { type ChangedTimer, type InstanceTimer, storedSend } from './instance-timers.ts'
+import type { InstanceState, Reacted } from './process-aggregate.ts'
+import { currentName, nameWhenSet } from './timer-names.ts'
+
+/** A timer on its way through the migrations. */
+export interface MigratingTimer {
+  /** Its name before the first migration. */
+  readonly from: string
+  readonly stored: InstanceTimer
+  readonly name: string
+  /** Set once a migration has replaced the commands. */
+  readonly sends?: InstanceTimer['sends']
+}
+
+export const migratingTimers = ({ timers }: InstanceState): readonly MigratingTimer[] =>
+  Object.entries(timers).map(([name, stored]) => ({ from: name, stored, name }))
+
+/** Returns the timers that remain after one migration. Throws if `migrate` throws or returns something invalid. */
+export function migrateTimers(
+  timers: readonly MigratingTimer[],
+  migrate: (timer: WaitingTimer) => TimerMigration,
+): readonly MigratingTimer[] {
+  const remaining = timers.flatMap(timer => withResult(timer, migrate(shown(timer))))
+  for (const [name, same] of Map.groupBy(remaining, timer => timer.name))
+    if (same.length > 1)
+      throw new Error(
+        `the timers ${same.map(({ from }) => from).join(' and ')} would both be called ${name}; cancel one, or use another name`,
+      )
+  return remaining
+}
+
+const shown = ({ name, stored, sends = stored.sends }: MigratingTimer): WaitingTimer => ({
+  name: name.startsWith('#') ? null : name,
+  sends: sends.map(one => toJson({ type: 'send', ...one }, 'sends') as Send),
+  isRecurring: stored.every !== undefined,
+})
+
+function withResult(timer: MigratingTimer, result: unknown): MigratingTimer | readonly [] {
+  if (result === undefined) return timer
+  if (result === 'cancel') return []
+  const refuse = (): never => {
+    throw new Error(
+      `timer returned ${showValue(result, 200)} for ${timer.name}; allowed: { name?, sends? } with one or more send(…), 'cancel' or undefined`,
+    )
+  }
+  if (result === null || Object.getPrototypeOf(result) !== Object.prototype) return refuse()
+  // `{ ...timer, name }` is a natural way to rename, so the fields of the argument are accepted.
+  const { name = null, sends, isRecurring: _, ...unknown } = result as Record<string, unknown>
+  if (Object.keys(unknown).length > 0) refuse()
+  if (name !== null) checkTimerName(name)
+  const renamed = { ...timer, name: name ?? timer.name }
+  if (sends === undefined) return renamed
+  const list = [sends].flat() as readonly (Send | null)[]
+  if (list.length === 0) return (timer.sends ?? timer.stored.sends).length === 0 ? renamed : refuse()
+  const checked = list.map(one =>
+    one?.type === 'send' ? storedSend(send(one.aggregate.type, one.aggregate.id, one.command)) : refuse(),
+  )
+  return { ...renamed, sends: toJson(checked, 'sends') as InstanceTimer['sends'] }
+}
+
+/** Returns the timer fields of the migration's step. */
+export function timerChanges(
+  { timers, waiting = [] }: InstanceState,
+  remaining: readonly MigratingTimer[],
+): Pick<Reacted, 'cancelled' | 'changed'> {
+  const kept = new Set(remaining.map(({ from }) => from))
+  const cancelled = Object.keys(timers).filter(name => !kept.has(name))
+  const queued = new Set(waiting.map(input => (input.type === 'timer' ? currentName(timers, input) : null)))
+  const changed = remaining.flatMap(({ from, stored, name, sends }): ChangedTimer | readonly [] => {
+    const hasNewSends = sends !== undefined && JSON.stringify(sends) !== JSON.stringify(stored.sends)
+    if (name === from && !hasNewSends) return []
+    const setAs = { name: nameWhenSet(stored, from, stored.setBy), setBy: stored.setBy }
+    return {
+      from,
+      name,
+      ...(hasNewSends ? { sends } : {}),
+      ...(name === from || queued.has(from) ? {} : { setAs }),
+    }
+  })
+  return { ...(cancelled.length === 0 ? {} : { cancelled }), ...(changed.length === 0 ? {} : { changed }) }
+}
