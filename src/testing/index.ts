@@ -20,7 +20,7 @@ export {
 export { type GivenActivity, givenActivity } from './given-activity.ts'
 export { eventsOf, forgottenOf, type GivenEvents, givenEvents, type QueryEvent } from './given-events.ts'
 export { type GivenHandler, givenHandler } from './given-handler.ts'
-export { type GivenProcess, givenProcess, type StateOfProcess } from './given-process.ts'
+export { type GivenProcess, givenProcess, type StateOfProcess, type StoredInstance } from './given-process.ts'
 export type { GivenDefinitions } from './given-reads.ts'
 export {
   checkClaim,

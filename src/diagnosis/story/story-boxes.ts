@@ -4,6 +4,7 @@ import type { StoryBox, StoryCommand, StoryLane, StoryTimer } from '../../api/st
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventEnvelope } from '../../core/event.ts'
+import type { StoredTimer } from '../../readers/process/instance-timers.ts'
 import type { Reacted } from '../../readers/process/process-aggregate.ts'
 
 /** A box that names its lane, because the lanes are not numbered yet. */
@@ -126,17 +127,32 @@ function timersOf(
   { sequence, time, data }: EventEnvelope,
   later: readonly { readonly data: Reacted }[],
 ): readonly StoryTimer[] {
-  return ((data as Reacted).timers ?? []).map(({ name, delayMs, sends }) => {
-    const end = later.find(
-      ({ data: { input, cancelled, timers, ended } }) =>
-        (input.type === 'timer' && input.name === name && input.setBy === sequence) ||
-        cancelled?.includes(name) === true ||
-        timers?.some(timer => timer.name === name) === true ||
-        ended === true,
-    )
-    const hasFired = end?.data.input.type === 'timer' && end.data.input.name === name
-    const due = new Date(Date.parse(time) + delayMs).toISOString()
+  return ((data as Reacted).timers ?? []).map(timer => {
+    const { name, sends, state } = followTimer(timer, sequence, later)
+    const due = new Date(Date.parse(time) + timer.delayMs).toISOString()
     const commands = sends.map(({ aggregate, command }) => ({ aggregate, command: command.type }))
-    return { name, due, state: end === undefined ? 'waits' : hasFired ? 'fired' : 'cancelled', commands }
+    return { name, due, state, commands }
   })
+}
+
+/** Returns what became of the timer that step `setBy` set. A migration may have changed its name and commands. */
+function followTimer(
+  { name, sends }: StoredTimer,
+  setBy: number,
+  later: readonly { readonly data: Reacted }[],
+): Pick<StoredTimer, 'name' | 'sends'> & Pick<StoryTimer, 'state'> {
+  for (const { data } of later) {
+    const { input, cancelled = [], timers = [], changed = [], ended } = data
+    const isInput = input.type === 'timer' && input.name === name
+    const isOver =
+      (isInput && input.setBy === setBy) ||
+      cancelled.includes(name) ||
+      timers.some(timer => timer.name === name) ||
+      ended === true
+    if (isOver) return { name, sends, state: isInput ? 'fired' : 'cancelled' }
+    const change = changed.find(({ from }) => from === name)
+    name = change?.name ?? name
+    sends = change?.sends ?? sends
+  }
+  return { name, sends, state: 'waits' }
 }

@@ -269,6 +269,14 @@ function changeTimer(timer: InstanceTimer, { from, name, sends }: ChangedTimer, 
   return name === from ? changed : { ...changed, formerNames: [...(timer.formerNames ?? []), { name: from, until }] }
 }
 
+/** Returns the timer that step `setBy` set, with the commands that migrations have given it since. */
+export function asMigrated(set: StoredTimer, timers: InstanceTimers, setBy: number): StoredTimer {
+  const current = timers[currentName(timers, { name: set.name, setBy }) ?? '']
+  if (current === undefined || current.again !== undefined) return set
+  const { again: _, ...rest } = set
+  return { ...rest, sends: current.sends }
+}
+
 /** Both timers must send commands or both call `react`, because only the second kind is fired with an event. */
 const isSameOccurrence = (a: TimerBody, b: TimerBody): boolean =>
   a.every !== undefined &&

@@ -7,7 +7,9 @@ import type { AggregateKey } from '../../core/command.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { removedEventType } from '../../core/system-types.ts'
 import { createParkedEvents, type ParkedEvent, type ParkedEvents } from '../dead-letters/parked-events.ts'
+import { versionOf } from '../process/define-migrations.ts'
 import { takenOverId } from '../process/derived-id.ts'
+import { asMigrated } from '../process/instance-timers.ts'
 import {
   applyStep,
   type InstanceState,
@@ -215,6 +217,7 @@ export async function handOverProcess(
     const data: TakenOver = {
       timers: taken,
       ...(read.state.state === undefined ? {} : { state: read.state.state }),
+      version: versionOf(read.state),
     }
     const outcome = await environment.send(
       {
@@ -259,7 +262,10 @@ async function readInstance(
   return {
     state,
     metadata: JSON.parse(last?.metadata ?? '{}') as Record<string, string>,
-    setBy: ({ setBy, name }: PendingTimer) => steps.get(setBy)?.timers?.find(timer => timer.name === name),
+    setBy({ setBy, name, setAs = name }: PendingTimer) {
+      const set = steps.get(setBy)?.timers?.find(timer => timer.name === setAs)
+      return set && asMigrated(set, state.timers, setBy)
+    },
   }
 }
 
