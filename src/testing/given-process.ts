@@ -23,7 +23,12 @@ import {
   scheduleOf,
 } from '../readers/process/instance-timers.ts'
 import { stateOf } from '../readers/process/migration-step.ts'
-import { emptyInstance, type InstanceState, processAggregate, type Reacted } from '../readers/process/process-aggregate.ts'
+import {
+  emptyInstance,
+  type InstanceState,
+  processAggregate,
+  type Reacted,
+} from '../readers/process/process-aggregate.ts'
 import { instanceOf } from '../readers/process/process-reactions.ts'
 import { abbreviationText } from '../readers/process/time-zone.ts'
 import { currentName } from '../readers/process/timer-names.ts'
@@ -189,11 +194,18 @@ function createGiven<Process extends AnyProcess>(
     },
     thenState(instance, expected) {
       const migrated = runStep(process, scenario, instance, { type: 'Migrate', data: {} })
-      compare(stateOf(process, instanceIn(migrated, instance)), expected, { what: `the state of ${instance}`, from: self.thenState })
+      compare(stateOf(process, instanceIn(migrated, instance)), expected, {
+        what: `the state of ${instance}`,
+        from: self.thenState,
+      })
       return self
     },
     thenEnded(instance) {
-      compare({ ended: instanceIn(scenario, instance).ended }, { ended: true }, { what: instance, from: self.thenEnded })
+      compare(
+        { ended: instanceIn(scenario, instance).ended },
+        { ended: true },
+        { what: instance, from: self.thenEnded },
+      )
       return self
     },
   }
@@ -205,13 +217,20 @@ function checkRelease(old: AnyProcess, next: AnyProcess): void {
   warnOfDefinition('process', next)
   const storedName = old.formerly ?? old.name
   if ((next.formerly ?? next.name) !== storedName)
-    throw invalid(`whenReleased: ${next.name} would not find the instances of ${old.name}; set formerly: '${storedName}'`)
+    throw invalid(
+      `whenReleased: ${next.name} would not find the instances of ${old.name}; set formerly: '${storedName}'`,
+    )
   if (versionOf(next) < versionOf(old))
     throw invalid(`whenReleased: the version is ${versionOf(next)}; allowed: ${versionOf(old)} or more`)
 }
 
 /** Creates the instance with a stand-in for the old code, so that it has exactly the stored form. */
-function storeInstance(process: AnyProcess, scenario: Scenario, instance: string, stored: StoredInstance): Scenario {
+function storeInstance(
+  process: AnyProcess,
+  scenario: Scenario,
+  instance: string,
+  stored: StoredInstance,
+): Scenario {
   const { version = 1, state, timers = [], event, ...unknown } = stored
   const refuse = (why: string): never => {
     throw invalid(`withInstance: ${why}`)

@@ -31,7 +31,10 @@ t.test(page, async t => {
   await follow(t, project, stepsOf(page))
   const guard = quotedIn(page, "if (type === 'AccountOpened' && isAfterCutOver(time)) return []")
   const fees = blocksOf(page, 'Rename a timer')[0]?.text ?? ''
-  const edited = fees.replace('react(state, { type, aggregate: { id } }) {', `react(state, { type, time, aggregate: { id } }) {\n${guard}`)
+  const edited = fees.replace(
+    'react(state, { type, aggregate: { id } }) {',
+    `react(state, { type, time, aggregate: { id } }) {\n${guard}`,
+  )
   project.save('config/processes/fees.ts', `import { isAfterCutOver } from './_cut-over.ts'\n${edited}`)
   project.save('test/cut-over.test.ts', cutOverTest)
   await check(t, project, 'node --test test/cut-over.test.ts', { output: /pass 2$/m })

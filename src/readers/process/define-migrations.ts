@@ -56,9 +56,9 @@ export function checkMigrations(
   complain: Complain,
 ): void {
   if (typeof version !== 'number' || !Number.isSafeInteger(version) || version < 1)
-    return complain('version', version, 'a whole number from 1')
+    complain('version', version, 'a whole number from 1')
   if (!Array.isArray(migrations))
-    return complain('migrations', migrations, 'a list such as [{ to: 2, state: old => … }]')
+    complain('migrations', migrations, 'a list such as [{ to: 2, state: old => … }]')
   if (migrations.length >= version)
     complain('version', version, `${migrations.length + 1} or more, because each migration raises it by one`)
   for (const [index, migration] of migrations.entries())
@@ -69,13 +69,17 @@ export function checkMigrations(
 
 function checkMigration(migration: unknown, expectedTo: number, complain: Complain): void {
   if (typeof migration !== 'object' || migration === null)
-    return complain('', migration, 'an object { to, state?, timer? }')
+    complain('', migration, 'an object { to, state?, timer? }')
   // An ignored field would leave instances unmigrated for good, so it is an error and not a warning.
   for (const [field, value] of Object.entries(migration))
     if (!migrationFields.includes(field)) complain(`.${field}`, value, `only ${migrationFields.join(', ')}`)
   const { to, state, timer, oldEmptyState } = migration as Record<string, unknown>
   if (to !== expectedTo)
-    complain('.to', to, `${expectedTo}, because migrations are consecutive and the last one reaches \`version\``)
+    complain(
+      '.to',
+      to,
+      `${expectedTo}, because migrations are consecutive and the last one reaches \`version\``,
+    )
   checkSynchronous({ '.state': state, '.timer': timer }, complain)
   if (state !== undefined && typeof state !== 'function')
     complain('.state', state, 'a function (old) => the new state')

@@ -189,7 +189,11 @@ export interface FiredTimer {
 }
 
 /** Returns undefined if the timer has fired, or was cancelled or replaced. */
-export function fireTimer(timers: InstanceTimers, due: TimerIdentity, timeMs: number): FiredTimer | undefined {
+export function fireTimer(
+  timers: InstanceTimers,
+  due: TimerIdentity,
+  timeMs: number,
+): FiredTimer | undefined {
   const name = currentName(timers, due)
   const timer = name === undefined ? undefined : timers[name]
   if (name === undefined || timer === undefined) return undefined
@@ -263,10 +267,16 @@ export function applyTimers(before: InstanceTimers, step: TimerStep, sequence: n
 const formerNamesOf = ({ formerNames }: InstanceTimer): Pick<InstanceTimer, 'formerNames'> =>
   formerNames === undefined ? {} : { formerNames }
 
-function changeTimer(timer: InstanceTimer, { from, name, sends }: ChangedTimer, until: number): InstanceTimer {
+function changeTimer(
+  timer: InstanceTimer,
+  { from, name, sends }: ChangedTimer,
+  until: number,
+): InstanceTimer {
   const { again: _, ...withoutAgain } = timer
   const changed = sends === undefined ? timer : { ...withoutAgain, sends }
-  return name === from ? changed : { ...changed, formerNames: [...(timer.formerNames ?? []), { name: from, until }] }
+  return name === from
+    ? changed
+    : { ...changed, formerNames: [...(timer.formerNames ?? []), { name: from, until }] }
 }
 
 /** Returns the timer that step `setBy` set, with the commands that migrations have given it since. */

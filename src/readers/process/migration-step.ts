@@ -14,7 +14,9 @@ import { instanceMisfit, wrongVersion } from './version-errors.ts'
 /** Throws if newer code has stored the instance. */
 export function refuseNewerInstance(process: AnyProcess, instance: InstanceState): void {
   if (versionOf(instance) > versionOf(process))
-    throw wrongVersion(`it is at version ${versionOf(instance)}, and this code has version ${versionOf(process)}`)
+    throw wrongVersion(
+      `it is at version ${versionOf(instance)}, and this code has version ${versionOf(process)}`,
+    )
 }
 
 /** Returns the state that the code sees. A snapshot may hold the `emptyState` of other code. */
@@ -42,7 +44,8 @@ export function migrationStep(process: AnyProcess, instance: InstanceState, id: 
     )
   // The current `emptyState` already has the newest shape, so no migration may see it as its old state.
   const isStateFinal = instance.hasEmptyState === true && first.oldEmptyState === undefined
-  let state = instance.hasEmptyState === true && !isStateFinal ? first.oldEmptyState : stateOf(process, instance)
+  let state =
+    instance.hasEmptyState === true && !isStateFinal ? first.oldEmptyState : stateOf(process, instance)
   let timers: readonly MigratingTimer[] = migratingTimers(instance)
   for (const migration of migrations) {
     try {
@@ -55,7 +58,12 @@ export function migrationStep(process: AnyProcess, instance: InstanceState, id: 
     }
   }
   checkState(process, state, `the state after the migration to version ${version}`, 'Correct the migration')
-  const step: Reacted = { input: { type: 'migration', from }, version, state, ...timerChanges(instance, timers) }
+  const step: Reacted = {
+    input: { type: 'migration', from },
+    version,
+    state,
+    ...timerChanges(instance, timers),
+  }
   const bytes = Buffer.byteLength(JSON.stringify(step))
   if (bytes > limits.dataBytesMax)
     throw instanceMisfit(`the migration yields ${bytes} bytes; allowed: ${limits.dataBytesMax}`)

@@ -27,7 +27,13 @@ import {
   storedSend,
   withoutTarget,
 } from './instance-timers.ts'
-import { checkStoredState, isOutdated, migrationStep, refuseNewerInstance, stateOf } from './migration-step.ts'
+import {
+  checkStoredState,
+  isOutdated,
+  migrationStep,
+  refuseNewerInstance,
+  stateOf,
+} from './migration-step.ts'
 import { checkNewState } from './state-schema.ts'
 import { checkStepSize } from './step-size.ts'
 import { currentName } from './timer-names.ts'
@@ -256,7 +262,10 @@ export function processAggregate(
   /** An adopted instance keeps its version, so that it is migrated, but cannot be newer than this process. */
   function takeOver({ version: former = 1, ...data }: TakenOver): Step {
     const version = Math.min(former, versionOf(process))
-    return { type: reactedType, data: { input: { type: 'none' }, ...data, ...(version === 1 ? {} : { version }) } }
+    return {
+      type: reactedType,
+      data: { input: { type: 'none' }, ...data, ...(version === 1 ? {} : { version }) },
+    }
   }
 
   function receive(instance: InstanceState, command: InstanceCommand, timeMs: number): Step | readonly [] {
@@ -477,7 +486,9 @@ export function applyStep(
   const { hasEmptyState, ...rest } = instance
   const { version = instance.version } = data
   const stored = {
-    ...('state' in data ? { state: data.state } : { state: instance.state, ...(hasEmptyState && { hasEmptyState }) }),
+    ...('state' in data
+      ? { state: data.state }
+      : { state: instance.state, ...(hasEmptyState && { hasEmptyState }) }),
     ...(version === undefined ? {} : { version }),
   }
   if (data.waits !== undefined)

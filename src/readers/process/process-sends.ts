@@ -186,13 +186,16 @@ const hasTargetEnded = ({ aggregate, code, message }: ProcessRejection): boolean
 
 /** Returns the steps that an input produced, apart from a migration. An instance never rejects an input. */
 export function stepsIn(outcome: Outcome): readonly Reacted[] {
-  if (outcome.type === 'accepted') return outcome.events.map(({ data }) => data as Reacted).filter(({ input }) => input.type !== 'migration')
+  if (outcome.type === 'accepted')
+    return outcome.events.map(({ data }) => data as Reacted).filter(({ input }) => input.type !== 'migration')
   throw new GlynError('INTERNAL', `an instance refused an input: ${outcome.message}`)
 }
 
 /** Whether the process's code threw or returned something that cannot be stored, so that a retry would fail too. */
 export const isFailure = (error: unknown): error is GlynError =>
-  hasCode(error, 'AGGREGATE_FAILED', 'MESSAGE_TOO_LARGE', 'INVALID_ARGUMENT') && !waitsForLevel(error) && !waitsForVersion(error)
+  hasCode(error, 'AGGREGATE_FAILED', 'MESSAGE_TOO_LARGE', 'INVALID_ARGUMENT') &&
+  !waitsForLevel(error) &&
+  !waitsForVersion(error)
 
 export const hasExhaustedAttempts = (
   { onError = 'park', attempts = attemptsDefault }: AnyProcess,

@@ -12,10 +12,18 @@ type TrackingContext = Pick<ProcessContext, 'process' | 'environment'> &
   Pick<LeadershipContext, 'checkpointer' | 'timers'>
 
 /** Returns a promise only for a step that renames timers, because their due times are in earlier steps. */
-export function trackTimers(context: TrackingContext, row: StoredEvent, step: Reacted): Promise<void> | undefined {
+export function trackTimers(
+  context: TrackingContext,
+  row: StoredEvent,
+  step: Reacted,
+): Promise<void> | undefined {
   const { input, timers = [], cancelled = [], changed = [] } = step
   const renamed = changed.filter(({ from, name }) => from !== name)
-  const gone = [...(input.type === 'timer' ? [input.name] : []), ...cancelled, ...renamed.map(({ from }) => from)]
+  const gone = [
+    ...(input.type === 'timer' ? [input.name] : []),
+    ...cancelled,
+    ...renamed.map(({ from }) => from),
+  ]
   if (renamed.length > 0)
     return readRenamed(context, row, renamed).then(set => replace(context, row.aggregateId, gone, set))
   const set = timers.map(timer => pendingTimer(context, row, timer))
@@ -52,7 +60,8 @@ async function readRenamed(
     // Only the steps of an ended instance are removed, and it has no timers.
     if (setting === undefined) continue
     const timer = (JSON.parse(setting.data) as Reacted).timers?.find(one => one.name === setAs.name)
-    if (timer !== undefined) pending.push({ ...pendingTimer(context, setting, timer), name, setAs: timer.name })
+    if (timer !== undefined)
+      pending.push({ ...pendingTimer(context, setting, timer), name, setAs: timer.name })
   }
   return pending
 }

@@ -11,8 +11,7 @@ export const wrongVersion = (why: string): Error => new Error(`the instance ${wa
 export const waitsForVersion = ({ message }: Error): boolean => message.includes(waitsText)
 
 /** Returns the error of an instance that cannot be migrated, or whose state does not match the schema. */
-export const instanceMisfit = (why: string): Error =>
-  new Error(`${misfitText}: ${why}`)
+export const instanceMisfit = (why: string): Error => new Error(`${misfitText}: ${why}`)
 
 /** Whether {@link instanceMisfit} caused the error. The input is not at fault then, so it must not be given up. */
 export const isInstanceMisfit = ({ message }: Error): boolean => message.includes(misfitText)

@@ -28,7 +28,8 @@ const billing = (timer: string, rest: Partial<ProcessDefinition<{ inputs: number
     react({ inputs }, { aggregate: { id }, data }) {
       const { by } = data as { by: number }
       if (by === poison && rest.version === undefined) throw new Error('a bug')
-      const actions = by === start ? [every('1m', bill(id, 1), { name: timer })] : by === stop ? [cancel(timer)] : []
+      const actions =
+        by === start ? [every('1m', bill(id, 1), { name: timer })] : by === stop ? [cancel(timer)] : []
       return { state: { inputs: inputs + 1 }, do: actions }
     },
     ...rest,
@@ -86,7 +87,10 @@ t.test('a renamed schedule keeps its due time across restarts, and the new name 
     await add(node, 'busy', touch)
     await add(node, 'leaving', touch)
     await world.advance(1000)
-    t.same([(await instanceOf(node, 'busy')).version, (await instanceOf(node, 'idle')).version], [2, undefined])
+    t.same(
+      [(await instanceOf(node, 'busy')).version, (await instanceOf(node, 'idle')).version],
+      [2, undefined],
+    )
     node = await deploy(world, v2)
     await add(node, 'leaving', stop)
     await world.advance(1000)
@@ -94,7 +98,9 @@ t.test('a renamed schedule keeps its due time across restarts, and the new name 
     await untilSecond(world, 200)
     for (const id of ['busy', 'idle']) {
       t.same(await billsOf(node, id), [1, 2, 2], id)
-      const times = (await node.loadEvents('counter', `bills-${id}`)).events.map(({ time }) => Date.parse(time))
+      const times = (await node.loadEvents('counter', `bills-${id}`)).events.map(({ time }) =>
+        Date.parse(time),
+      )
       t.same(
         times.map(ms => Math.round((ms - (times[0] ?? 0)) / 2000) * 2),
         [0, 60, 120],
@@ -138,7 +144,10 @@ for (const [what, broken, reason] of [
       await add(node, 'new', start)
       await untilSecond(world, 90)
       t.same(await Promise.all(['event', 'timer', 'new'].map(id => billsOf(node, id))), [[], [], [1]])
-      t.match(await node.processes.refused('billing'), { length: 1, 0: { instance: 'event', message: reason } })
+      t.match(await node.processes.refused('billing'), {
+        length: 1,
+        0: { instance: 'event', message: reason },
+      })
       t.match((await node.status()).problems.join('\n'), reason, 'status reports the timer')
       node = await deploy(world, v2)
       await node.processes.retryRefused('billing', { all: true })

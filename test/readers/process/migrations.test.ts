@@ -76,7 +76,9 @@ t.test('an instance that never stored a state is not migrated from the new empty
   const rest = { emptyState: { cents: 0 } }
   t.doesNotThrow(() => old.whenReleased(release([{ state }], rest)).thenState('ann', { cents: 0 }))
   t.doesNotThrow(() =>
-    old.whenReleased(release([{ state, oldEmptyState: { euros: 3 } }], rest)).thenState('ann', { cents: 300 }),
+    old
+      .whenReleased(release([{ state, oldEmptyState: { euros: 3 } }], rest))
+      .thenState('ann', { cents: 300 }),
   )
   const v2 = release([{}], { emptyState: { euros: 4 } })
   t.doesNotThrow(
@@ -108,7 +110,11 @@ t.test('a migration renames, changes and cancels timers, which keep their due ti
         },
       },
     ],
-    { react: (_: unknown, { data }: { data: { by: number } }) => [cancel(['', 'monthly', 'named'][data.by] ?? '')] },
+    {
+      react: (_: unknown, { data }: { data: { by: number } }) => [
+        cancel(['', 'monthly', 'named'][data.by] ?? ''),
+      ],
+    },
   )
   const given = givenProcess(v2).withInstance('ann', { state: {}, timers })
   t.doesNotThrow(() =>
@@ -155,7 +161,9 @@ t.test('a timer with again() gets the new name and the migrated state, or comman
       .withInstance('ann', stored)
       .after('1d')
   t.doesNotThrow(() =>
-    firing({ state: () => ({ n: 2 }), timer: timer => ({ ...timer, name: 'check' }) }).then(bill('check {"n":2}')),
+    firing({ state: () => ({ n: 2 }), timer: timer => ({ ...timer, name: 'check' }) }).then(
+      bill('check {"n":2}'),
+    ),
   )
   t.doesNotThrow(() => firing({ timer: () => ({ sends: [bill('fixed')] }) }).then(bill('fixed')))
 })
@@ -205,9 +213,17 @@ t.test('stateSchema is checked when a state is loaded, and before one is stored'
 })
 
 t.test('an ended instance needs no migration, and restarts at the current version', async t => {
-  const ended = givenProcess(defineProcess({ ...base, react: () => ({ state: { old: 1 }, do: [end()] }) }), added())
+  const ended = givenProcess(
+    defineProcess({ ...base, react: () => ({ state: { old: 1 }, do: [end()] }) }),
+    added(),
+  )
   const v2 = release([], { version: 2, emptyState: { n: 2 }, restartOn: () => true })
-  t.doesNotThrow(() => ended.whenReleased(release([], { version: 2 })).when(added()).thenEnded('ann'))
+  t.doesNotThrow(() =>
+    ended
+      .whenReleased(release([], { version: 2 }))
+      .when(added())
+      .thenEnded('ann'),
+  )
   t.doesNotThrow(() => ended.whenReleased(v2).when(added()).when(added()).thenState('ann', { n: 2 }))
 })
 
@@ -237,7 +253,10 @@ t.test('givenProcess refuses an instance or a release that a node could not have
   t.throws(() => given.withInstance('ann', { version: 2 }), /has a state/)
   t.throws(() => given.withInstance('ann', { timer: [] } as never), /found timer; allowed/)
   t.throws(() => given.withInstance('ann', { timers: [bill() as never] }), /a list of after/)
-  t.throws(() => given.withInstance('ann', { timers: [after('1d', again(), { name: 'a' })] }), /needs the event/)
+  t.throws(
+    () => given.withInstance('ann', { timers: [after('1d', again(), { name: 'a' })] }),
+    /needs the event/,
+  )
   t.throws(() => given.when(added()).withInstance('ann', {}), /ann exists already/)
   t.throws(() => given.whenReleased(release([])), /the version is 1; allowed: 2 or more/)
   t.throws(() => given.whenReleased(release([{}], { name: 'invoices' })), /set formerly: 'billing'/)
@@ -290,7 +309,13 @@ t.test('a firing that is in flight finds its renamed timer once, also after keep
     const fired = instance.take(v2, 'Fire', { name: 'bill', setBy: 1 }).at(-1)
     t.match(fired, { input: { name: 'monthly' }, sends: { length: 1 }, timers: [{ name: 'monthly' }] })
     t.strictSame(instance.take(v2, 'Fire', { name: 'bill', setBy: 1 }), [])
-    t.strictSame(instance.take(v2, 'Fire', { name: 'monthly', setBy: fired?.input.type === 'timer' ? fired.input.setBy : 0 }), [])
+    t.strictSame(
+      instance.take(v2, 'Fire', {
+        name: 'monthly',
+        setBy: fired?.input.type === 'timer' ? fired.input.setBy : 0,
+      }),
+      [],
+    )
   }
 })
 
@@ -305,7 +330,11 @@ t.test('parking, queueing and dropping need no migration, so a broken one loses 
   const queued = { name: 'bill', setBy: 1, waited: 3 }
   t.throws(() => instance.take(broken, 'Fire', queued), /no migration to version 2/)
   const [migration, firing] = instance.take(v2, 'Fire', queued)
-  t.strictSame(migration?.changed, [{ from: 'bill', name: 'monthly' }], 'the queued timer is not scheduled again')
+  t.strictSame(
+    migration?.changed,
+    [{ from: 'bill', name: 'monthly' }],
+    'the queued timer is not scheduled again',
+  )
   t.match(firing, { sends: { length: 1 }, next: null })
 })
 
@@ -327,7 +356,10 @@ t.test('only the active version decides, and never on a newer instance', async t
   const newer: number[] = []
   const cluster = { ...inactive, onNewerInstance: (version: number) => void newer.push(version) }
   for (const type of ['React', 'Fire', 'PutAside'])
-    t.throws(() => instance.take(v1, type, { event }, cluster), /it is at version 2, and this code has version 1/)
+    t.throws(
+      () => instance.take(v1, type, { event }, cluster),
+      /it is at version 2, and this code has version 1/,
+    )
   t.strictSame(newer, [2, 2, 2])
 })
 
