@@ -993,8 +993,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 100,
     changes: [
       {
-        file: 'src/readers/process/process-reactions.ts',
-        find: 'checkpointer.set(pending)',
+        file: 'src/readers/process/track-timers.ts',
+        find: 'checkpointer.set(timer)',
         replace: '',
       },
     ],

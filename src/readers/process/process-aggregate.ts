@@ -461,7 +461,7 @@ function waitingStep(timers: InstanceTimers, { type, data }: InstanceCommand): R
 }
 
 /** Throws if the value is not a valid reaction. */
-function normalizeReaction(reaction: unknown): {
+export function normalizeReaction(reaction: unknown): {
   readonly state: unknown
   readonly actions: Actions
 } {

@@ -322,6 +322,10 @@ export class ReactionWatch {
       this.#parkedEntries.add(`${process} ${outputEntry(instance, { sequence, ordinal: 0 })}`)
       return
     }
+    if (input.type === 'migration') {
+      this.#migrated(process, instance, reacted)
+      return
+    }
     if (first !== undefined && next === undefined)
       report(`${instance} received a ${input.type}, though a parked input comes first`)
     if (next === null || next === undefined) this.#waiting.delete(key)
@@ -340,7 +344,7 @@ export class ReactionWatch {
         report(`it received a rejection of ${input.commandId}, whose outcome is ${decided?.outcome}`)
       else if (decided.isRejectionDelivered) report(`it received the rejection of ${input.commandId} twice`)
       else decided.isRejectionDelivered = true
-    } else {
+    } else if (input.type === 'timer') {
       const open = this.#timers.get(timerOf(process, instance, input.name))
       if (open?.setBy !== input.setBy) report(`timer ${input.name} of ${instance} fired, which was not set`)
       this.fired += 1
@@ -360,6 +364,14 @@ export class ReactionWatch {
       const nothingYet = { outcome: 'none', isRejectionDelivered: false, isListed: false } as const
       this.#decided.set(id, { aggregate, process, instance, sequence, because, ...nothingYet })
     }
+  }
+
+  /** A renamed timer stays open under its new name, with its due time. */
+  #migrated(process: string, instance: string, { cancelled = [], changed = [] }: Reacted): void {
+    const keyOf = (name: string): string => timerOf(process, instance, name)
+    const moved = changed.map(({ from, name }) => ({ name, open: this.#timers.get(keyOf(from)) }))
+    for (const name of [...cancelled, ...changed.map(({ from }) => from)]) this.#timers.delete(keyOf(name))
+    for (const { name, open } of moved) if (open !== undefined) this.#timers.set(keyOf(name), open)
   }
 
   #kept(row: StoredEvent): void {

@@ -61,7 +61,7 @@ const throwing = billing('monthly', {
 const deleted = billing('monthly', { version: 2 })
 
 async function deploy(world: World, process: AnyProcess): Promise<GlynNode> {
-  if (world.nodes.has('a')) {
+  if (world.nodes().length > 0) {
     await world.advance(1000)
     await world.stop('a')
   }
