@@ -71,11 +71,11 @@ async function deploy(world: World, process: AnyProcess): Promise<GlynNode> {
 }
 
 const billsOf = async (node: GlynNode, id: string) =>
-  (await node.loadEvents('counter', `bills-${id}`)).events.map(({ data }) => (data as { by: number }).by)
+  (await node.loadEvents('counter', `bills-${id}`)).map(({ data }) => (data as { by: number }).by)
 const instanceOf = async (node: GlynNode, id: string) =>
-  (await node.load('glyn.process.billing', id)).state as InstanceState
+  (await node.loadAggregate('glyn.process.billing', id)).state as InstanceState
 const stepsOf = async (node: GlynNode, id: string) =>
-  (await node.loadEvents('glyn.process.billing', id)).events.map(({ data }) => data as Reacted)
+  (await node.loadEvents('glyn.process.billing', id)).map(({ data }) => data as Reacted)
 const untilSecond = (world: World, second: number) => world.advance(second * 1000 - world.clock.now())
 
 t.test('a renamed schedule keeps its due time across restarts, and the new name cancels it', t =>
@@ -98,9 +98,7 @@ t.test('a renamed schedule keeps its due time across restarts, and the new name 
     await untilSecond(world, 200)
     for (const id of ['busy', 'idle']) {
       t.same(await billsOf(node, id), [1, 2, 2], id)
-      const times = (await node.loadEvents('counter', `bills-${id}`)).events.map(({ time }) =>
-        Date.parse(time),
-      )
+      const times = (await node.loadEvents('counter', `bills-${id}`)).map(({ time }) => Date.parse(time))
       t.same(
         times.map(ms => Math.round((ms - (times[0] ?? 0)) / 2000) * 2),
         [0, 60, 120],
@@ -175,11 +173,11 @@ t.test('decided commands are sent unchanged, and their rejection waits for a wor
       return node
     }
     let node = await deployWithLedger({ version: 2 })
-    t.same((await node.load('ledger', 'ann')).state, { total: 7 })
+    t.same((await node.loadAggregate('ledger', 'ann')).state, { total: 7 })
     t.same(await node.processes.refused('billing'), [])
     node = await deployWithLedger(second)
     t.same((await instanceOf(node, 'ann')).state, { inputs: -101 })
-    t.same((await node.load('ledger', 'ann')).state, { total: 7 })
+    t.same((await node.loadAggregate('ledger', 'ann')).state, { total: 7 })
   }),
 )
 
