@@ -4,7 +4,7 @@ import type { EventLocator } from '../../core/record.ts'
 import type { Actions, After, Send } from './actions.ts'
 import { isSameSchedule, nextOccurrence, type Schedule } from './schedule.ts'
 import { isAbbreviation } from './time-zone.ts'
-import { currentName, type FormerName, type TimerIdentity } from './timer-names.ts'
+import { currentName, type TimerIdentity, type TimerOrigin } from './timer-names.ts'
 
 type StoredSend = Pick<Send, 'aggregate' | 'command'>
 
@@ -39,14 +39,7 @@ export interface StoredTimer extends TimerBody {
   readonly timeZone?: string
 }
 
-export interface InstanceTimer extends TimerBody {
-  /** The sequence of the step that last set the timer. */
-  readonly setBy: number
-  /** If later steps kept this occurrence of a schedule, the first step that set it. */
-  readonly firstSetBy?: number
-  /** The names that this occurrence had before migrations, oldest first. */
-  readonly formerNames?: readonly FormerName[]
-}
+export interface InstanceTimer extends TimerBody, TimerOrigin {}
 
 /** A timer as stored in the migration that renames it or replaces its commands. */
 export interface ChangedTimer {

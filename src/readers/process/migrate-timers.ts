@@ -3,8 +3,8 @@ import { showValue } from '../../core/format.ts'
 import { toJson } from '../../core/json.ts'
 import { checkTimerName, type Send, send } from './actions.ts'
 import type { TimerMigration, WaitingTimer } from './define-migrations.ts'
+import type { InstanceState, Reacted } from './instance-state.ts'
 import { type ChangedTimer, type InstanceTimer, storedSend } from './instance-timers.ts'
-import type { InstanceState, Reacted } from './process-aggregate.ts'
 import { currentName, nameWhenSet } from './timer-names.ts'
 
 /** A timer on its way through the migrations. */

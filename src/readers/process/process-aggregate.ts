@@ -7,19 +7,12 @@ import type { DomainEvent, EventEnvelope } from '../../core/event.ts'
 import { type EventLocator, partIn } from '../../core/record.ts'
 import { forgottenEventType, processPrefix } from '../../core/system-types.ts'
 import { requireLevel } from './action-level.ts'
-import {
-  type Actions,
-  type Firing,
-  noActions,
-  type ProcessAction,
-  type Send,
-  sortActions,
-} from './actions.ts'
+import { type Actions, type Firing, noActions, type ProcessAction, sortActions } from './actions.ts'
 import { versionOf } from './define-migrations.ts'
 import type { AnyProcess, ProcessReaction, ProcessRejection } from './define-process.ts'
+import type { InstanceState, ParkReason, Reacted } from './instance-state.ts'
 import {
   applyTimers,
-  type ChangedTimer,
   fireTimer,
   type InstanceTimers,
   type StoredTimer,
@@ -38,6 +31,8 @@ import { checkNewState } from './state-schema.ts'
 import { checkStepSize } from './step-size.ts'
 import { currentName } from './timer-names.ts'
 import { wrongVersion } from './version-errors.ts'
+
+export type { InstanceState, ParkReason, QueuedInput, Reacted, Waiting } from './instance-state.ts'
 
 /** The inputs of an instance, as commands. */
 export type InstanceCommand =
@@ -92,18 +87,6 @@ interface Waited {
   readonly hasMore?: true
 }
 
-/** The reason why an event was parked. */
-export interface ParkReason {
-  readonly code: string
-  readonly message: string
-}
-
-/** A reference to an input that is delivered later. It is not a copy, so erasure also applies here. */
-export type Waiting =
-  | ({ readonly type: 'event' } & EventLocator)
-  | { readonly type: 'rejection'; readonly sentBy: number; readonly ordinal: number }
-  | { readonly type: 'timer'; readonly name: string; readonly setBy: number }
-
 /** The event type of an instance's steps. */
 export const reactedType = 'Reacted'
 
@@ -119,64 +102,9 @@ export interface Unlisted {
   readonly ordinal: number
 }
 
-/** The stored data of a step. Empty fields are omitted. */
-export interface Reacted {
-  readonly input:
-    | { readonly type: 'event'; readonly id: string; readonly event: string }
-    | { readonly type: 'rejection'; readonly commandId: string; readonly code: string }
-    | { readonly type: 'timer'; readonly name: string; readonly setBy: number }
-    /** A waiting input had no effect, or was dropped. */
-    | { readonly type: 'none' }
-    | { readonly type: 'migration'; readonly from: number }
-  /** The version of `state`, unless it is 1. A step that creates, restarts or migrates an instance has both. */
-  readonly version?: number
-  /** Set if the input must wait, because it or an earlier one was parked. */
-  readonly waits?: Waiting
-  /** Set if the input was parked in this step and waits for an operator. */
-  readonly why?: ParkReason
-  /** Set if the first waiting input is done. It names the next one, or is null if there is none. */
-  readonly next?: QueuedInput | null
-  /** Omitted if the state is unchanged. */
-  readonly state?: unknown
-  readonly sends?: readonly Pick<Send, 'aggregate' | 'command'>[]
-  /** The timers set in this step. */
-  readonly timers?: readonly StoredTimer[]
-  /** Past dates for which no timer was set, in ISO 8601. */
-  readonly over?: readonly string[]
-  /** The dates in `over` that exceeded a limit which the process chose. Earlier releases omit it. */
-  readonly overLimit?: readonly string[]
-  /** The due date, in ISO 8601, if the timer of this step was skipped because of `skipAfter`. */
-  readonly skipped?: string
-  /** The names of cancelled timers. */
-  readonly cancelled?: readonly string[]
-  /** The timers that a migration renamed or gave other commands. */
-  readonly changed?: readonly ChangedTimer[]
-  readonly ended?: true
-}
-
 interface Step {
   readonly type: string
   readonly data: Reacted
-}
-
-/** A waiting input and the step that queued it. */
-export type QueuedInput = Waiting & { readonly step: number }
-
-export interface InstanceState {
-  /** The user-defined state. */
-  readonly state: unknown
-  /** Set until a step stores a state. `state` is then the `emptyState` of whichever code loaded the instance. */
-  readonly hasEmptyState?: true
-  /** The version of the state and the timers. Omitted if it is 1. */
-  readonly version?: number
-  /** The sequence of the last event. Every step is one event. */
-  readonly sequence: number
-  readonly timers: InstanceTimers
-  readonly ended: boolean
-  /** The sequence of the step that restarted the instance after its end, if any. */
-  readonly restartedBy?: number
-  /** The inputs that wait, in order, starting with the parked one. Omitted if there are none. */
-  readonly waiting?: readonly QueuedInput[]
 }
 
 export const instanceType = (process: string): string => `${processPrefix}${process}`
