@@ -50,7 +50,7 @@ function step(state: unknown, command: { readonly type: string; readonly data: u
 t.test('whatever it is told is one event, also when there is nothing to do', async t => {
   const { data, state } = step(instance.emptyState, told('Nothing'))
   t.strictSame(data, { input: { type: 'event', id: `order/o/${events}`, event: 'Nothing' } })
-  t.strictSame(state, { state: { seen: 0 }, sequence: 1, timers: {}, ended: false })
+  t.strictSame(state, { state: { seen: 0 }, hasEmptyState: true, sequence: 1, timers: {}, ended: false })
   t.strictSame(step(state, told('State')).state.state, { seen: 1 })
   t.match(step(state, told('Send')).data, {
     sends: [{ aggregate: { type: 'order', id: 'o' }, command: { type: 'Go', data: { n: 1 } } }],
