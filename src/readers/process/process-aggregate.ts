@@ -238,12 +238,16 @@ export function processAggregate(
     if (decidedBy !== undefined && decidedBy < (instance.restartedBy ?? 0)) return []
     const input = { type: 'rejection', commandId, code: rejection.code } as const
     const decided = step(instance, input, process.rejected?.(instance.state, rejection), timeMs)
-    if (orphanedSchedule === undefined || decidesOn(decided, orphanedSchedule)) return decided
-    const rest = withoutTarget(instance.timers, orphanedSchedule, rejection.aggregate, timeMs)
+    if (orphanedSchedule === undefined) return decided
+    // The step that sent the command also set the next occurrence, which a migration may have renamed since.
+    const name =
+      currentName(instance.timers, { name: orphanedSchedule, setBy: decidedBy ?? 0 }) ?? orphanedSchedule
+    if (decidesOn(decided, name)) return decided
+    const rest = withoutTarget(instance.timers, name, rejection.aggregate, timeMs)
     if (rest === undefined) return decided
     if (rest.sends.length > 0) return withTimer(decided, rest)
     const { cancelled = [] } = decided.data
-    return { ...decided, data: { ...decided.data, cancelled: [...cancelled, orphanedSchedule] } }
+    return { ...decided, data: { ...decided.data, cancelled: [...cancelled, name] } }
   }
 
   function fire(instance: InstanceState, due: DataOf<'Fire'>, timeMs: number): Step | readonly [] {

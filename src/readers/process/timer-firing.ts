@@ -19,8 +19,8 @@ import type { TimerIdentity } from './timer-names.ts'
 /** The number of timers that fire concurrently. */
 const firingMax = 32
 /**
- * Up to this many timers that their instance refuses, because its code fails or its queue is full, are retried without
- * counting towards `firingMax`.
+ * Timers that their instance refuses, because its code or its migration fails or its queue is full, are retried without
+ * counting towards `firingMax`. A process with this many of them fires no further ones, and other processes continue.
  */
 const refusedMax = 10_000
 
@@ -35,6 +35,8 @@ export interface TimerFiring {
   /** Returns whether a slot is free. If none is, there is a backlog, and `onRoom` is called later. */
   requestSlot(): boolean
   hasBacklog(): boolean
+  /** Whether so many timers of the process are refused that its other timers must wait. */
+  isSaturated(process: string): boolean
   /** Takes a slot until the timer is delivered or the timers are stopped. Never rejects. */
   fire(timer: PendingTimer): Promise<void>
   isBusy(): boolean
@@ -54,8 +56,15 @@ export function createTimerFiring(init: {
   const { environment, partition, signal, failing, isStopped } = init
   const { clock, log } = environment
   let running = 0
-  let refused = 0
+  /** The number of refused timers that wait for their next attempt, by process. */
+  const refused = new Map<string, number>()
   let hasBacklog = false
+
+  function countRefused(process: string, change: 1 | -1): void {
+    const count = (refused.get(process) ?? 0) + change
+    if (count === 0) refused.delete(process)
+    else refused.set(process, count)
+  }
 
   async function readStep(aggregate: AggregateKey, { name, setBy }: TimerIdentity): Promise<TimerInput> {
     const range = { partition, fromSequence: setBy, throughIndex: init.commitIndex(), limit: 1 }
@@ -90,14 +99,14 @@ export function createTimerFiring(init: {
             { process, partition, attempt },
             text,
           )
-        const isRefused = isGlynError(error) && !error.retryable && refused < refusedMax
+        const isRefused = isGlynError(error) && !error.retryable
         if (isRefused) {
-          refused += 1
+          countRefused(process, 1)
           releaseSlot()
         }
         await pause(clock, retryDelayMs(attempt), signal)
         if (isRefused) {
-          refused -= 1
+          countRefused(process, -1)
           running += 1
         }
       }
@@ -122,7 +131,8 @@ export function createTimerFiring(init: {
       return running < firingMax
     },
     hasBacklog: () => hasBacklog,
-    isBusy: () => running + refused > 0,
+    isSaturated: process => (refused.get(process) ?? 0) >= refusedMax,
+    isBusy: () => running + refused.size > 0,
   }
 }
 

@@ -89,7 +89,7 @@ export function createTimers(init: {
     let waitMs = pollIntervalMs
     const now = { wallMs: clock.wallTime(), ms: clock.now() }
     for (const queue of queues.values()) {
-      if (!init.isKnown(queue.process)) continue
+      if (!init.isKnown(queue.process) || firing.isSaturated(queue.process)) continue
       const mustCatchUp = queue.isDated && environment.whenCaughtUp !== undefined
       if (!mustCatchUp) waitMs = Math.min(waitMs, queue.fireDue(now, firing))
       else {

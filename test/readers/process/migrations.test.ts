@@ -319,6 +319,15 @@ t.test('a firing that is in flight finds its renamed timer once, also after keep
   }
 })
 
+t.test('a schedule whose target has ended is cancelled under its new name', async t => {
+  const instance = createInstance()
+  instance.take(v1, 'React', { event })
+  instance.take(v1, 'Fire', { name: 'bill', setBy: 1 })
+  const rejection = { ...bill(), code: 'AGGREGATE_ENDED', message: 'account/ann has ended' }
+  instance.take(v2, 'Rejected', { rejection, commandId: 'c', step: 2, orphanedSchedule: 'bill' })
+  t.strictSame(instance.stored.timers, {})
+})
+
 t.test('parking, queueing and dropping need no migration, so a broken one loses no input', async t => {
   const broken = release([], { version: 2 })
   const instance = createInstance()

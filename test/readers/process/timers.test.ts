@@ -41,7 +41,7 @@ function start(
     partition: 1,
     signal: over.signal,
     commitIndex: () => 1,
-    isKnown: process => process === 'p',
+    isKnown: process => process === 'p' || process === 'broken',
     meterOf: () => new WorkMeter(manual),
   })
   t.teardown(() => over.abort())
@@ -199,3 +199,16 @@ t.test('one for a date waits until its process was told of all events, and holds
   t.same(timers.stuck(), [])
   t.equal(timers.count('p'), 3, 'until their steps are read back')
 })
+
+t.test(
+  'a process whose instances refuse more than 10,000 timers does not block the timers of others',
+  async t => {
+    const { manual, timers, timer, fired } = start(t)
+    for (let count = 0; count < 10_100; count += 1)
+      timers.set({ ...timer(`full-${count}`, 1), process: 'broken' })
+    timers.set({ ...timer('behind', 10), process: 'broken' })
+    timers.set(timer('other', 20))
+    await manual.advance(50)
+    t.same(fired, ['glyn:due/p/1/other/i'])
+  },
+)
