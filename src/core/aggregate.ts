@@ -5,6 +5,7 @@ import { checkEventSchemas, checkSynchronous, describeValue } from './check-defi
 import type { Command, CommandContext } from './command.ts'
 import { GlynError } from './errors.ts'
 import type { DomainEvent, ReceivedEvent } from './event.ts'
+import type { IfAboveHandle } from './field-order.ts'
 import type { JsonForm, UnlessJson } from './json-form.ts'
 import { checkRetentions, type Retention } from './retention.ts'
 import { isSystemType, systemPrefix } from './system-types.ts'
@@ -298,7 +299,8 @@ type WithSubject = { readonly subject: object }
 /**
  * Validates an aggregate definition and returns it with inferred types:
  * - Commands come from the schemas in `commands`, or else from the second parameter of `handle`.
- * - Events come from the result of `handle`, or from the second parameter of `apply`.
+ * - Events come from the result of `handle`, or from the second parameter of `apply`. Write `apply`, `subject` and
+ *   `forgotten` below `handle`.
  * - The state comes from `emptyState`, `handle` and `apply`.
  * - Rejection codes come from the calls to `reject(…)` in `handle`.
  *
@@ -312,7 +314,7 @@ export function defineAggregate<
   Kind extends string,
   One extends DomainEvent<Type> | readonly unknown[] = never,
   Many extends DomainEvent<Kind> = never,
-  Known extends DomainEvent = ReceivedEvent<Alone<One> | Many>,
+  Known extends DomainEvent = ReceivedEvent<Alone<One> | Many> | IfAboveHandle<One | Many>,
   Code extends string = never,
   const Upcasters extends Upcasts = Upcasts,
   Claim extends string = never,
@@ -355,7 +357,7 @@ export function defineAggregate<
   Kind extends string,
   One extends DomainEvent<Type> | readonly unknown[] = never,
   Many extends DomainEvent<Kind> = never,
-  Known extends DomainEvent = ReceivedEvent<Alone<One> | Many>,
+  Known extends DomainEvent = ReceivedEvent<Alone<One> | Many> | IfAboveHandle<One | Many>,
   Code extends string = never,
   const Upcasters extends Upcasts = Upcasts,
   Claim extends string = never,

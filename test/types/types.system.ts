@@ -1,17 +1,58 @@
 // The public types accept correct programs and refuse wrong ones. The other files in this folder are those programs.
 import { spawnSync } from 'node:child_process'
-import { join } from 'node:path'
+import { writeFileSync } from 'node:fs'
+import { join, relative } from 'node:path'
 import t from 'tap'
+import { directoryOf } from '../support/directory-of.ts'
 import { checkout } from '../support/test-files.ts'
+
+function compile(project: string) {
+  const compiler = join(checkout, 'node_modules/typescript/bin/tsc')
+  const { status, stdout, stderr } = spawnSync(process.execPath, [compiler, '-p', project], {
+    encoding: 'utf8',
+  })
+  return { status, stdout, stderr }
+}
 
 t.test(
   'the programs compile, and each line with @ts-expect-error is refused',
   { timeout: 120_000 },
   async t => {
-    const compiler = join(checkout, 'node_modules/typescript/bin/tsc')
-    const { status, stdout, stderr } = spawnSync(process.execPath, [compiler, '-p', import.meta.dirname], {
-      encoding: 'utf8',
-    })
-    t.strictSame({ status, stdout, stderr }, { status: 0, stdout: '', stderr: '' })
+    t.strictSame(compile(import.meta.dirname), { status: 0, stdout: '', stderr: '' })
   },
 )
+
+t.test('the error for a function above `handle` says what to move', { timeout: 120_000 }, async t => {
+  const fields = {
+    handle: "handle: (_state, { data }) => ({ type: 'Registered', data })",
+    apply: 'apply: (_state, event) => event.data.name',
+    subject: "subject: (event, id) => (event.type === 'Registered' ? id : undefined)",
+    forgotten: "forgotten: (state, type) => (type === 'Registered' ? '' : state)",
+  }
+  const programs = {
+    'apply.ts': [fields.apply, fields.handle],
+    'subject.ts': [fields.subject, fields.handle, fields.apply],
+    'forgotten.ts': [fields.forgotten, fields.handle, fields.apply],
+  }
+  const directory = directoryOf(t)
+  for (const [file, order] of Object.entries(programs))
+    writeFileSync(
+      join(directory, file),
+      `import { z } from 'zod'
+      import { defineAggregate } from ${JSON.stringify(relative(directory, join(checkout, 'src/core/aggregate.ts')))}
+      const commands = { Register: z.object({ name: z.string() }) }
+      defineAggregate({ type: 'customer', emptyState: '', commands, ${order.join(', ')} })`,
+    )
+  const project = { extends: join(checkout, 'tsconfig.json'), include: [], files: Object.keys(programs) }
+  writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify(project))
+
+  const errors = compile(directory)
+    .stdout.trim()
+    .split(/\n(?=\S)/)
+  for (const file of Object.keys(programs))
+    t.match(
+      errors.find(error => error.includes(file)) ?? errors.join(),
+      /move `apply`, `subject` and `forgotten` below `handle`/,
+      file,
+    )
+})

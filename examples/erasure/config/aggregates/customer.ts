@@ -12,7 +12,6 @@ interface Customer {
 export default defineAggregate<Customer, { type: string; data: unknown }, CustomerEvent>({
   type: 'customer',
   emptyState: { name: null, orders: 0 },
-  subject: (event, id) => (event.type === 'Registered' ? `customer-${id}` : undefined),
   handle(_state, { type, data }) {
     if (type === 'Register') return { type: 'Registered', data: data as { name: string; email: string } }
     return { type: 'Ordered', data: data as { article: string } }
@@ -21,6 +20,7 @@ export default defineAggregate<Customer, { type: string; data: unknown }, Custom
     if (event.type === 'Registered') return { ...state, name: event.data.name }
     return { ...state, orders: state.orders + 1 }
   },
+  subject: (event, id) => (event.type === 'Registered' ? `customer-${id}` : undefined),
   // Optional: what is left of an event whose data are forgotten. Without it, the event is passed over.
   forgotten: (state, eventType) => (eventType === 'Registered' ? { ...state, name: null } : state),
 })
