@@ -49,6 +49,7 @@ export async function startHere({ path, partitions, writer }: HostInit): Promise
     members: () => [],
     memberReplicas: () => [],
     isLedWithout: () => false,
+    copyPace: { pauseRatio: () => 0 },
     onFatal: fail,
     onStoreFailed: fail,
     listenerOf: partition => ({

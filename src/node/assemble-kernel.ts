@@ -13,6 +13,7 @@ import type { LogCopy } from '../readers/log-copy.ts'
 import { createLeaderTable } from '../registry/leader-table.ts'
 import { createLeaderWait } from '../registry/leader-wait.ts'
 import { createRouter } from '../registry/router.ts'
+import { createCopyPace } from '../replication/copy-pace.ts'
 import { createLocalPartitions } from '../replication/local-partitions.ts'
 import { createRaftEngine, type RaftEngine } from '../replication/raft-engine.ts'
 import type { GroupListener } from '../replication/raft-groups.ts'
@@ -68,6 +69,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     log,
     timing: init.timing,
     caughtUpEntriesMax: init.caughtUpEntriesMax,
+    copyPace: createCopyPace({ clock, commands: () => later().host.timings.read().values() }),
     clusterId,
     maySpeak: peerId => later().cluster.membership.maySpeak(peerId),
     members: () => later().cluster.membership.others(),

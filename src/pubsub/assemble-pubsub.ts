@@ -76,6 +76,7 @@ export function assemblePubsub(init: {
       log,
       partitions,
       isLocal: init.isLocal,
+      isWanted: partition => lookup.replicasOf(partition).includes(mesh.peerId),
       replicasOf: partition => lookup.replicasOf(partition).filter(peerId => peerId !== mesh.peerId),
       checkMember: lookup.checkMember,
       isConnected: peerId => mesh.isConnected(peerId),

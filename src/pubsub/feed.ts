@@ -17,6 +17,7 @@ import { decodeRecord } from '../store/record-codec.ts'
 import type { Truncation } from '../store/shared-log.ts'
 import type { LocalStore } from '../store/store.ts'
 import { oncePerTurn } from '../time/waiting.ts'
+import { readEntriesFor } from './fetched-entries.ts'
 import { RecentEntries } from './recent-entries.ts'
 import { decodeEntries, encodeEntries, type TopicMessage } from './topic-message.ts'
 
@@ -27,6 +28,11 @@ const watchdogMs = 1000
 const fetchTimeoutMs = 5000
 /** How long a read waits for a lagging local replica before it asks another. */
 const catchUpMs = 500
+/** How long a read with `waitsForCopy` waits for a new local replica, and how long a copy counts as running. */
+const copyWaitMs = 250
+const copyingMs = 2000
+/** A reader that lags by at most this many entries never waits for a copy. */
+const liveLagMax = 1000
 /** The maximum size of the entries in one answer to a fetch. */
 const fetchBytesMax = 1024 * 1024
 /** The maximum number of events in an answer to a filtered fetch. */
@@ -43,6 +49,8 @@ export interface FeedInit {
   readonly partitions: () => readonly number[]
   /** True when this node holds a replica that follows the log. */
   readonly isLocal: (partition: number) => boolean
+  /** True when this node should hold a replica, even if it is still copying the log. */
+  readonly isWanted: (partition: number) => boolean
   /** The peers that should hold a replica, with the likely leader first. */
   readonly replicasOf: (partition: number) => readonly string[]
   /** Throws unless the peer is a member. */
@@ -80,6 +88,11 @@ export interface Feed {
        * Includes glyn-node's internal events, which are normally hidden from readers. Not supported on a shared store.
        */
       readonly withOwn?: boolean | undefined
+      /**
+       * While this node copies its replicas, a read of old history waits briefly for the copy. Most events then cross the
+       * network once, and not once more for each reader.
+       */
+      readonly waitsForCopy?: boolean | undefined
     },
     options: { readonly signal: AbortSignal },
   ): Promise<{
@@ -163,6 +176,8 @@ export function createFeed(init: FeedInit): Feed {
   }
   let cancelWatchdog: Cancel = () => {}
   let watched = 0
+  /** When a replica that does not follow the log yet last grew. */
+  let copiedAt = Number.NEGATIVE_INFINITY
 
   function updateRemoteHead(partition: number, index: number): void {
     if (index <= (remoteHeads.get(partition) ?? 0)) return
@@ -179,9 +194,14 @@ export function createFeed(init: FeedInit): Feed {
   }
 
   /**
-   * Resolves when the local replica has committed beyond `afterIndex`, after `catchUpMs`, or when the signal aborts.
+   * Resolves when the local replica has committed beyond `afterIndex`, after `waitMs`, or when the signal aborts.
    */
-  function whenLocal(partition: number, afterIndex: number, signal: AbortSignal): Promise<void> {
+  function whenLocal(
+    partition: number,
+    afterIndex: number,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     return new Promise<void>(resolve => {
       const end = (): void => {
         listeners.delete(check)
@@ -192,11 +212,16 @@ export function createFeed(init: FeedInit): Feed {
       const check = (): void => {
         if ((local.get(partition) ?? 0) > afterIndex) end()
       }
-      const cancel = clock.after(catchUpMs, end)
+      const cancel = clock.after(waitMs, end)
       listeners.add(check)
       signal.addEventListener('abort', end)
     })
   }
+
+  const isBeingCopied = (partition: number, afterIndex: number): boolean =>
+    clock.now() - copiedAt < copyingMs &&
+    headOf(partition) - afterIndex > liveLagMax &&
+    init.isWanted(partition)
 
   function readLocal(
     partition: number,
@@ -234,8 +259,8 @@ export function createFeed(init: FeedInit): Feed {
   ): Promise<Page> {
     const cached = recent.after(partition, range.afterIndex)
     if (cached.length > 0) return toPage(partition, cached, range)
-    const { afterIndex, filter, withOwn } = range
-    const request: FetchRequest = { partition, afterIndex, filter, withOwn }
+    const { afterIndex, limit, filter, withOwn } = range
+    const request: FetchRequest = { partition, afterIndex, limit, filter, withOwn }
     const body = encodeJson(request)
     let last: unknown
     for (const peerId of init.replicasOf(partition)) {
@@ -264,9 +289,12 @@ export function createFeed(init: FeedInit): Feed {
    */
   function chosenEntries(
     partition: number,
-    range: Pick<FetchRequest, 'afterIndex' | 'withOwn'> & { readonly filter: SubscriptionFilter },
+    range: Pick<FetchRequest, 'afterIndex' | 'limit' | 'withOwn'> & { readonly filter: SubscriptionFilter },
   ): readonly Entry[] {
-    const page = readLocal(partition, { ...range, limit: fetchEventsMax })
+    const page = readLocal(partition, {
+      ...range,
+      limit: Math.min(range.limit ?? fetchEventsMax, fetchEventsMax),
+    })
     const log = store.log(partition)
     const entries: Entry[] = []
     let bytes = 0
@@ -282,13 +310,13 @@ export function createFeed(init: FeedInit): Feed {
 
   rpc.serve(fetchMethod, async (from, body) => {
     init.checkMember(from)
-    const { partition, afterIndex, filter, withOwn } = decodeJson<FetchRequest>(body)
+    const { partition, afterIndex, limit, filter, withOwn } = decodeJson<FetchRequest>(body)
     const throughIndex = init.isLocal(partition) ? (local.get(partition) ?? 0) : 0
     if (afterIndex >= throughIndex) return encodeEntries({ partition, entries: [] })
     const entries = await readWithFetch(store, () =>
       filter === undefined
-        ? store.log(partition).entries(afterIndex + 1, throughIndex, fetchBytesMax)
-        : chosenEntries(partition, { afterIndex, filter, withOwn }),
+        ? readEntriesFor(store.log(partition), { afterIndex, throughIndex, limit, bytesMax: fetchBytesMax })
+        : chosenEntries(partition, { afterIndex, limit, filter, withOwn }),
     )
     return encodeEntries({ partition, entries })
   })
@@ -345,8 +373,12 @@ export function createFeed(init: FeedInit): Feed {
     async read(partition, range, { signal }) {
       if (range.afterIndex >= headOf(partition)) return { events: [], throughIndex: range.afterIndex }
       const isAvailableLocally = (): boolean => (local.get(partition) ?? 0) > range.afterIndex
-      if (!isAvailableLocally() && init.isLocal(partition))
-        await whenLocal(partition, range.afterIndex, signal)
+      if (!isAvailableLocally()) {
+        const { afterIndex, waitsForCopy = false } = range
+        if (init.isLocal(partition)) await whenLocal(partition, afterIndex, catchUpMs, signal)
+        else if (waitsForCopy && isBeingCopied(partition, afterIndex))
+          await whenLocal(partition, afterIndex, copyWaitMs, signal)
+      }
       return isAvailableLocally()
         ? await readWithFetch(store, () => readLocal(partition, range))
         : await readRemote(partition, range, signal)
@@ -357,6 +389,7 @@ export function createFeed(init: FeedInit): Feed {
     },
     committed(partition, index) {
       local.set(partition, index)
+      if (!init.isLocal(partition)) copiedAt = clock.now()
       store.committed?.(partition, index)
       notifyAdvance()
     },
@@ -384,6 +417,8 @@ interface Page {
 interface FetchRequest {
   readonly partition: number
   readonly afterIndex: number
+  /** The number of events that the reader uses. Members up to 0.5.0 neither send nor respect it. */
+  readonly limit?: number | undefined
   /** Members of 0.1.0 ignore the filter and send everything. */
   readonly filter?: SubscriptionFilter | undefined
   /** Set only if the global order is enabled, which cannot be the case while a member runs 0.3.0. */

@@ -1,11 +1,12 @@
-// Sends history to lagging replicas in small chunks with pauses, so that commands take priority. Each node gets one
-// chunk at a time, one partition after another, so its voting replicas wait for at most one chunk.
+// Sends history to lagging replicas that do not fetch it in bulk. The chunks are small and paced, so that commands take
+// priority. Each node gets one chunk at a time, one partition after another, so its voting replicas wait for at most one.
 
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
 import { HistoryOffloaded } from '../core/history-offloaded.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import { type CopyPace, pauseMsAfter } from './copy-pace.ts'
 import type { RaftGroup } from './raft-groups.ts'
 import { transferToBestVoter } from './raft-ticker.ts'
 
@@ -13,8 +14,6 @@ import { transferToBestVoter } from './raft-ticker.ts'
 const chunkBytes = 128 * 1024
 /** Used when a replica keeps falling behind, because commands arrive faster than chunks. */
 const largeChunkBytes = 256 * 1024
-/** Each chunk is followed by an equally long pause, up to this limit, so busy nodes and slow disks get fewer chunks. */
-const pauseMsMax = 100
 /** After this long, an unanswered chunk no longer blocks other partitions. */
 const answerMsMax = 2000
 
@@ -43,12 +42,13 @@ const controllerFirst = (
 
 export function createPacedCopies(init: {
   readonly clock: Clock
+  readonly pace: CopyPace
   /** Runs consensus code and handles its errors. */
   readonly guard: (action: () => void) => void
   /** Schedules a group that has messages to send. */
   readonly schedule: (group: RaftGroup) => void
 }): PacedCopies {
-  const { clock, guard, schedule } = init
+  const { clock, pace, guard, schedule } = init
   /** Keyed by peer id. */
   const receivers = new Map<string, Receiver>()
 
@@ -83,7 +83,7 @@ export function createPacedCopies(init: {
     receiver.isFallingBehind = entriesLeft >= sent.entriesLeft
     receiver.cancel?.()
     receiver.cancel = undefined
-    wait(receiver, receiver.isFallingBehind ? 0 : Math.min(clock.now() - sent.at, pauseMsMax))
+    wait(receiver, receiver.isFallingBehind ? 0 : pauseMsAfter(clock.now() - sent.at, pace.pauseRatio()))
   }
 
   /** Schedules the next chunk, unless it is already scheduled. */

@@ -14,8 +14,9 @@ import type { Raft, RaftOptions, RaftStatus, Ready } from '../raft/raft.ts'
 import { caughtUpEntriesMaxDefault } from '../raft/replication.ts'
 import { hashEntry } from '../store/hash-entry.ts'
 import type { LocalStore, PartitionWrite, RecoveredPartition, Snapshot } from '../store/store.ts'
-import { createBlockTransfer } from './block-transfer.ts'
+import { createBulkCopies } from './bulk-copies.ts'
 import { createCommitIndexNotifier } from './commit-notifier.ts'
+import type { CopyPace } from './copy-pace.ts'
 import { createDroppedLogs } from './dropped-logs.ts'
 import { createNodeHeartbeats } from './node-heartbeats.ts'
 import { createPacedCopies } from './paced-copies.ts'
@@ -59,6 +60,7 @@ export interface RaftEngineInit {
   readonly timing: RaftTiming
   /** As in {@link RaftOptions}. */
   readonly caughtUpEntriesMax?: number | undefined
+  readonly copyPace: CopyPace
   readonly clusterId: () => string
   /** Checked before a group is created for a partition that a leader writes to. */
   readonly isPartition: (partition: number) => boolean
@@ -213,7 +215,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     onFailed: failStore,
   })
   const commitNotifier = createCommitIndexNotifier({ clock, outbox, guard, schedule })
-  const blocks = createBlockTransfer({
+  const bulkCopies = createBulkCopies({
     peerId,
     rpc: init.rpc,
     store,
@@ -224,9 +226,10 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     schedule,
     nearMax: init.caughtUpEntriesMax ?? caughtUpEntriesMaxDefault,
     isConnected: peer => mesh.isConnected(peer),
-    isAwake: group => awake.get(group.partition) === group,
+    groupOf: partition => awake.get(partition),
+    pace: init.copyPace,
   })
-  const copies = createPacedCopies({ clock, guard, schedule })
+  const copies = createPacedCopies({ clock, pace: init.copyPace, guard, schedule })
   const ticker = createRaftTicker({
     clock,
     log,
@@ -372,7 +375,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   function step(messages: readonly PartitionMessage[]): void {
     for (const { partition, message } of messages) {
       const group = groups.receiverOf(partition, message)
-      if (group === undefined || blocks.replaces(group, message)) continue
+      if (group === undefined || bulkCopies.replaces(group, message)) continue
       group.raft.step(message)
       schedule(group)
     }
@@ -389,7 +392,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   function stop(): Promise<void> {
     isStopped = true
     droppedLogs.stop()
-    blocks.stop()
+    bulkCopies.stop()
     copies.stop()
     staleDirectory.stop()
     ticker.stop()
@@ -460,7 +463,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       heartbeats.forget(group)
     },
     dropLog(partition) {
-      if (blocks.isInProgress(partition)) return false
+      if (bulkCopies.isInProgress(partition)) return false
       if (!groups.drop(partition)) return false
       const recovered = store.recover().find(one => one.partition === partition)
       if (recovered !== undefined) deleteLog(recovered)

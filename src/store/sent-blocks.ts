@@ -11,23 +11,30 @@ import { hashEntry } from './hash-entry.ts'
 import { readProtobuf } from './read-protobuf.ts'
 import type { LocalStore, PartitionWrite, SentBlock, SentBlocks } from './store.ts'
 
-export function encodeBlocks({ lastIndex, blocks }: SentBlocks): Uint8Array {
+export interface BlocksAnswer extends SentBlocks {
+  /** The pause that the sender asks for, in percent of the time that the blocks take. It is 100 up to release 0.5.0. */
+  readonly pausePercent: number
+}
+
+export function encodeBlocks({ lastIndex, blocks, pausePercent }: BlocksAnswer): Uint8Array {
   const writer = new PbfWriter()
   writer.writeVarintField(1, lastIndex)
   for (const block of blocks) writer.writeMessage(2, writeBlock, block)
+  writer.writeVarintField(3, pausePercent)
   return writer.finish()
 }
 
 /** Skips unknown fields. Throws INVALID_ARGUMENT for a malformed message. */
-export function decodeBlocks(bytes: Uint8Array): SentBlocks {
+export function decodeBlocks(bytes: Uint8Array): BlocksAnswer {
   return readProtobuf('a message with blocks', bytes, readBlocks)
 }
 
-function readBlocks(reader: PbfReader): SentBlocks {
-  const found = { lastIndex: 0, blocks: [] as SentBlock[] }
+function readBlocks(reader: PbfReader): BlocksAnswer {
+  const found = { lastIndex: 0, blocks: [] as SentBlock[], pausePercent: 100 }
   return reader.readFields((tag, result: typeof found) => {
     if (tag === 1) result.lastIndex = reader.readVarint()
     else if (tag === 2) result.blocks.push(reader.readMessage(readBlock, emptyBlock()))
+    else if (tag === 3) result.pausePercent = reader.readVarint()
   }, found)
 }
 

@@ -158,6 +158,13 @@ export interface LocalStore {
    */
   takeBlocks?(partition: number, blocks: readonly SentBlock[]): Promise<CommittedEnd | null>
   /**
+   * Atomically and durably appends another replica's committed entries, encoded by `encodeSentEntries`. Nothing else may
+   * be written to the partition meanwhile. Resolves with null if they do not continue the local log, and rejects with
+   * STORE_CORRUPT if their hash chain is broken. Nothing is written in either case. The method is absent if `write` is
+   * as fast.
+   */
+  takeEntries?(partition: number, sent: Uint8Array): Promise<CommittedEnd | null>
+  /**
    * Atomically hides the events 1 to `throughSequence` of each aggregate from reads. The next event is the tombstone
    * `glyn.Removed`. The call is idempotent, and durable when it resolves. The disk space is reclaimed later, as old
    * history is compressed.

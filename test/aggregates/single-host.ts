@@ -139,6 +139,7 @@ export async function startSingleHost(
     members: () => [],
     memberReplicas: () => [],
     isLedWithout: () => false,
+    copyPace: { pauseRatio: () => 0 },
     clock: systemClock,
     random: Math.random,
     log: silentLog,

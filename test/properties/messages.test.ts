@@ -215,6 +215,7 @@ testCodec('a topic message', {
 
 testCodec('a message with blocks', {
   values: fc.record({
+    pausePercent: count,
     lastIndex: count,
     blocks: few(
       fc.record({

@@ -41,6 +41,7 @@ t.test('events of commands that yield several are all read, whatever the limit o
     log: silentLog,
     partitions: () => [partition],
     isLocal: () => true,
+    isWanted: () => true,
     replicasOf: () => [],
     checkMember: () => {},
     isConnected: () => false,

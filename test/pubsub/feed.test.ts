@@ -6,7 +6,7 @@ import { subscribeToFeed } from '../../src/features/subscriptions/subscription.t
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { createMemoryNetwork, type MemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import { createFeed, type Feed } from '../../src/pubsub/feed.ts'
-import type { TopicMessage } from '../../src/pubsub/topic-message.ts'
+import { decodeEntries, type TopicMessage } from '../../src/pubsub/topic-message.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { seededRandom } from '../../src/testing/simulator/seeded-random.ts'
@@ -22,6 +22,8 @@ interface Setting {
   /** The holder has entries through this index. */
   commit(through: number): Promise<void>
   fetches(): number
+  /** The number of entries in all answers. */
+  served(): number
 }
 
 async function setting(t: Test): Promise<Setting> {
@@ -32,13 +34,16 @@ async function setting(t: Test): Promise<Setting> {
   if (holderMesh === undefined || readerMesh === undefined) throw new Error('two meshes')
   for (const mesh of meshes) await mesh.start()
   let fetches = 0
+  let served = 0
   const feedOn = (mesh: typeof holderMesh, isLocal: boolean): Feed => {
     const rpc = createRpc({ mesh, clock: realClock })
     const counting: typeof rpc = {
       ...rpc,
-      request(peerId, method, body, options) {
+      async request(peerId, method, body, options) {
         if (method === 'feed.fetch') fetches += 1
-        return rpc.request(peerId, method, body, options)
+        const answer = await rpc.request(peerId, method, body, options)
+        if (method === 'feed.fetch') served += decodeEntries(answer).entries.length
+        return answer
       },
     }
     const feed = createFeed({
@@ -50,6 +55,7 @@ async function setting(t: Test): Promise<Setting> {
       log: silentLog,
       partitions: () => [partition],
       isLocal: () => isLocal,
+      isWanted: () => true,
       replicasOf: () => ['holder'],
       checkMember: () => {},
       isConnected: peerId => mesh.isConnected(peerId),
@@ -71,6 +77,7 @@ async function setting(t: Test): Promise<Setting> {
     store,
     reader,
     fetches: () => fetches,
+    served: () => served,
     async commit(through) {
       const entries = Array.from({ length: through - last }, (_, n) => entryAt(last + 1 + n))
       last = through
@@ -144,6 +151,36 @@ t.test('a duplicate is dropped, an old message too', async t => {
   }
   await until('eight events', () => seen.length >= 8)
   t.same(seen, upTo(8))
+})
+
+t.test('a fetch brings only the entries that the reader uses', async t => {
+  const { reader, commit, served } = await setting(t)
+  await commit(2000)
+  reader.receive(headOnly(2000))
+  const { signal } = new AbortController()
+  let afterIndex = 0
+  while (afterIndex < 2000)
+    afterIndex = (await reader.read(partition, { afterIndex, limit: 150 }, { signal })).throughIndex
+  t.equal(served(), 2000)
+})
+
+t.test('while a replica is being copied, only a reader that asks for it waits for the copy', async t => {
+  const { reader, commit, fetches } = await setting(t)
+  await commit(2000)
+  reader.receive(headOnly(2000))
+  const { signal } = new AbortController()
+  const read = (afterIndex: number, waitsForCopy: boolean) =>
+    reader.read(partition, { afterIndex, limit: 10, waitsForCopy }, { signal })
+  const fetchesAtOnce = (reading: Promise<unknown>) => {
+    const count = fetches()
+    return reading.then(() => count)
+  }
+  t.equal(await fetchesAtOnce(read(5, true)), 1, 'nothing is being copied')
+  reader.committed(partition, 5)
+  t.equal(await fetchesAtOnce(read(5, false)), 2, 'another reader')
+  t.equal(await fetchesAtOnce(read(1990, true)), 3, 'a reader near the head')
+  t.equal(await fetchesAtOnce(read(5, true)), 3, 'it waits')
+  t.equal(fetches(), 4, 'and fetches when the copy does not arrive')
 })
 
 t.test('a gap is fetched', async t => {

@@ -6,11 +6,16 @@ import { createPacedCopies } from '../../src/replication/paced-copies.ts'
 import type { RaftGroup } from '../../src/replication/raft-groups.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
-function setting() {
+function setting(pauseRatio = 1) {
   const clock = createManualClock()
   /** `<partition> to <node> at <time>`. */
   const sent: string[] = []
-  const paces = createPacedCopies({ clock, guard: action => action(), schedule: () => {} })
+  const paces = createPacedCopies({
+    clock,
+    pace: { pauseRatio: () => pauseRatio },
+    guard: action => action(),
+    schedule: () => {},
+  })
 
   const givenAway: string[] = []
 
@@ -76,6 +81,16 @@ t.test('a node gets one piece at a time, one partition after the other, and paus
     sent.every(text => text.startsWith('1 to c')),
     'nothing goes to who has everything',
   )
+})
+
+t.test('a node without commands sends the next chunk at once', async t => {
+  const { clock, sent, group } = setting(0)
+  const one = group(1, { 'b/s': 300 })
+  one.follow()
+  await clock.advance(30)
+  one.answer('b/s', 200)
+  await clock.advance(0)
+  t.same(sent, ['1 to b at 0', '1 to b at 30'])
 })
 
 t.test('the log of the controller comes first: a node cannot start without it', async t => {

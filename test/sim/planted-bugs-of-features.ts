@@ -1,5 +1,6 @@
 // Planted bugs in encryption, named consumers, dead letters, read models and `status`.
 import type { PlantedBug } from './planted-bugs.ts'
+import { copyBugs } from './planted-copy-bugs.ts'
 import { routingBugs } from './planted-routing-bugs.ts'
 
 const smallWorld: PlantedBug['world'] = {
@@ -21,6 +22,7 @@ const failingWorld: PlantedBug['world'] = { ...smallWorld, reacts: true, faults:
 
 export const featureBugs: readonly PlantedBug[] = [
   ...routingBugs,
+  ...copyBugs,
   {
     name: 'projection-ignores-conflict',
     what: 'a projection handles events although another instance has moved the checkpoint',

@@ -589,9 +589,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     what: 'a replica takes entries of the leader while it takes blocks',
     changes: [
       {
-        file: 'src/replication/block-transfer.ts',
-        find: "if (state !== undefined) return state === 'taking'",
-        replace: 'if (state !== undefined) return false',
+        file: 'src/replication/bulk-copies.ts',
+        find: 'copy.dropped = { ...message, entries: [] }\n        return true',
+        replace: 'return false',
       },
     ],
     seedsMax: 100,

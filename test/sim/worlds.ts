@@ -18,6 +18,7 @@ function smallCluster(seed: number): SimulateOptions {
 
 import { activityWorld } from './activity-world.ts'
 import { archiveWorld } from './archive-world.ts'
+import { copiesWorld } from './copies-world.ts'
 import { reactionWorld } from './reaction-world.ts'
 import { routingWorld } from './routing-world.ts'
 
@@ -28,6 +29,7 @@ export const worlds = {
   reactions: reactionWorld,
   archive: archiveWorld,
   routing: routingWorld,
+  copies: copiesWorld,
   /** Global order, with every fault that could disturb it. The cluster is small, so a seed takes about a second. */
   order(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')

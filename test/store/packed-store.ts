@@ -134,6 +134,7 @@ export function openPackedStore(
       if (options.isBusy !== true) packAll(writer)
     },
     takeBlocks: async (partition, blocks) => writer.takeBlocks(partition, blocks),
+    takeEntries: async (partition, sent) => writer.takeEntries(partition, sent),
     settings: () => new Map([...reader.settings()].filter(([name]) => name !== levelSetting)),
     statistics: () => ({ ...reader.statistics(), commits }),
     problems: () => [],

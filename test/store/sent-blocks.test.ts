@@ -59,7 +59,9 @@ for (const [name, open] of [
     const source = await openSqlite(t)
     await write(source, chain.entries, 90)
     const all = source.readBlocks?.(partition, { afterIndex: 0, bytesMax: 1e9 })
-    const { lastIndex, blocks } = decodeBlocks(encodeBlocks(all ?? { lastIndex: 0, blocks: [] }))
+    const { lastIndex, blocks } = decodeBlocks(
+      encodeBlocks({ lastIndex: 0, blocks: [], ...all, pausePercent: 0 }),
+    )
     t.ok(lastIndex > 80 && blocks.length > 5, `${blocks.length} blocks through ${lastIndex}`)
     t.equal(source.readBlocks?.(partition, { afterIndex: 0, bytesMax: 1 }).blocks.length, 1)
     t.strictSame(source.readBlocks?.(partition, { afterIndex: 3, bytesMax: 1e9 }).blocks, [])

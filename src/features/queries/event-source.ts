@@ -33,7 +33,8 @@ export function eventSource(needs: EventSourceNeeds, databasePath: string | null
     renamed: upcaster.renamed,
     ...(feed.onTruncated === undefined ? {} : { onTruncated: feed.onTruncated }),
     ...(order === undefined ? {} : { readCuts: order.readCuts }),
-    async read(partition, { filter, ...range }, options) {
+    async read(partition, { filter, ...asked }, options) {
+      const range = { ...asked, waitsForCopy: true }
       if (filter === undefined) return await feed.read(partition, range, options)
       const { renamed } = upcaster
       const stored = { ...range, filter: toStoredFilter(filter, renamed) }

@@ -70,6 +70,8 @@ export type ToRunner =
       readonly throughIndex: number
       readonly renamed?: RenamedTypes
       readonly last?: EntryRef
+      /** The current `readable` of every partition, since a busy runner receives no heads. Only while it catches up. */
+      readonly readable?: readonly (readonly [partition: number, throughIndex: number])[]
     }
   | { readonly type: 'read-failed'; readonly id: number; readonly error: ErrorText }
   /** Retries a partition that was reported as failed. */

@@ -7,14 +7,13 @@ import type { AggregateKey } from '../../core/command.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { type Block, openBlock } from '../block.ts'
-import { decodeRecord, isEncodingOf } from '../record-codec.ts'
-import { shortDigestIn } from '../removed-entry.ts'
+import { decodeRecord } from '../record-codec.ts'
 import type { BlockReader } from './block-reader.ts'
 import { commandBitsDefault, commandHash, hashOfDigest } from './block-tables.ts'
 import type { KindsOfLog } from './event-kinds.ts'
+import { prepareLogRows } from './log-rows.ts'
 import type { Removals } from './removals.ts'
-import { rowId, rowsBetween } from './row-id.ts'
-import { rowColumnNames } from './sqlite-schema.ts'
+import { rowsBetween } from './row-id.ts'
 
 /** A block that was verified against the rows that it will replace. */
 export interface CheckedBlock {
@@ -136,11 +135,7 @@ export function createBlockWriter(
   const removeRows = database.prepare<[number, number, number, number]>(
     `delete from log where ${rowsBetween}`,
   )
-  const insertRow = database.prepare(
-    `insert into log (id, ${rowColumnNames})
-     select ${rowId('partition', 'idx', 'offset')}, *
-     from (select ${rowColumnNames.replaceAll(/\w+/g, '? as $&')})`,
-  )
+  const insertRows = prepareLogRows(database)
   /** Aggregate numbers are assigned sequentially. */
   let lastAggregate = one<[]>('select max(aggregate) from block_places').get() ?? 0
 
@@ -187,24 +182,6 @@ export function createBlockWriter(
       .map(({ payload }) => hashOfDigest(payload, commandBits)),
   ]
 
-  function insertEntry(partition: number, entry: Entry): void {
-    const { index, term, kind, hash, payload } = entry
-    if (kind !== 'command') {
-      const none = Array.from({ length: 7 }, () => null)
-      const digest = kind === 'removed' ? shortDigestIn(payload) : null
-      insertRow.run(partition, index, 0, term, kind, ...none, digest, null, hash, payload)
-      return
-    }
-    const record = decodeRecord(payload)
-    const { aggregate, commandId, firstSequence, metadata, timeMs, events } = record
-    const own = isEncodingOf(record, payload) ? null : payload
-    for (const [offset, { type, version, data }] of events.entries()) {
-      const about = [aggregate.type, aggregate.id, firstSequence + offset, type, version, data, metadata]
-      const ofFirst = offset === 0 ? [hash, own] : [null, null]
-      insertRow.run(partition, index, offset, term, kind, ...about, commandId, timeMs, ...ofFirst)
-    }
-  }
-
   /** Returns how many of the block's events were removed, or null if it is damaged and nothing was done. */
   function restore(partition: number, row: BlockRow): number | null {
     const { number, firstIndex, lastIndex } = row
@@ -220,7 +197,8 @@ export function createBlockWriter(
     removeFromIndex(number, { events, entries })
     const left = new Set(removals.left(events))
     kinds.removed(partition, events, event => !left.has(event))
-    for (const entry of entries) insertEntry(partition, entry)
+    for (const entry of entries)
+      insertRows(partition, entry, entry.kind === 'command' ? decodeRecord(entry.payload) : null)
     return had - events.length
   }
 

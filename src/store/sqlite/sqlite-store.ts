@@ -140,6 +140,7 @@ function createStore(components: {
     log: logOf,
     readBlocks: (partition, range) => read(() => reader.readBlocks(partition, range)),
     ...(compresses ? { takeBlocks: writer.takeBlocks } : {}),
+    takeEntries: writer.takeEntries,
     removeEvents: writer.removeEvents,
     archivable,
     async fetch(blocks) {

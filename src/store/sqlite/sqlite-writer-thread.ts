@@ -172,8 +172,13 @@ function run(): void {
         continue
       }
       if (next.type === 'take') {
-        takeBlocks(next)
+        takeHistory(next)
         next = receive()
+        // During a long copy, a node that compresses must keep doing so.
+        writer.keepUp(() => {
+          next ??= receive()
+          return next !== undefined
+        })
         continue
       }
       if (next.type === 'remove') {
@@ -204,9 +209,12 @@ function run(): void {
     idle = setTimeout(foldWhileIdle, Math.max(1, idleMs - waitedMs))
   }
 
-  function takeBlocks({ number, partition, blocks }: TakeMessage): void {
+  function takeHistory({ number, partition, history }: TakeMessage): void {
     try {
-      const end = writer.takeBlocks(partition, blocks)
+      const end =
+        history instanceof Uint8Array
+          ? writer.takeEntries(partition, history)
+          : writer.takeBlocks(partition, history)
       const lost = files.check()
       if (lost !== null) throw lost
       send({ type: 'did', number, end })

@@ -29,6 +29,7 @@ import { syncCommits } from './sqlite-connection.ts'
 import { keepOlderReleasesOut, migrate, migrations, readLevel } from './sqlite-schema.ts'
 import { createTailFold } from './tail-fold.ts'
 import { createTakeBlocks } from './taken-blocks.ts'
+import { createTakeEntries } from './taken-entries.ts'
 import { createWal } from './wal.ts'
 import { prepareTransaction, unsynced, waitNoLonger } from './write-transaction.ts'
 import type { SqliteWriter, SqliteWriterOptions, WriteGroup } from './writer-interface.ts'
@@ -240,11 +241,15 @@ function createWriter(
       statements.truncateLog.run(...range)
       written.foldedIndex = from - 1
     }
-    // This also deletes copies of log rows. Readers cache the ids of tail rows, so a new epoch must invalidate them.
-    if (statements.truncateTail.run(partition, from).changes > 0) statements.nextEpoch.run()
+    truncateTail(partition, from)
     written.tail = written.tail.filter(({ index }) => index < from)
     written.lastIndex = from - 1
     lastSequences.reload()
+  }
+
+  /** This also deletes copies of log rows. Readers cache the ids of tail rows, so a new epoch must invalidate them. */
+  function truncateTail(partition: number, from: number): void {
+    if (statements.truncateTail.run(partition, from).changes > 0) statements.nextEpoch.run()
   }
 
   /** Before a truncation, clears the other records that mark these entries as committed. */
@@ -388,6 +393,21 @@ function createWriter(
     waiting,
   )
 
+  function foldAll(written: WrittenPartition): void {
+    while (written.tail.length > 0) fold.foldStep(1)
+  }
+
+  const takeEntries = createTakeEntries({
+    database,
+    partitions,
+    blocks,
+    kinds,
+    waiting,
+    writePartition,
+    foldAll,
+    clearTail: partition => truncateTail(partition, 0),
+  })
+
   const takeBlocks = createTakeBlocks({
     database,
     partitions,
@@ -400,9 +420,7 @@ function createWriter(
       packer?.truncated(partition)
       truncate(partition, written, from)
     },
-    foldAll(written) {
-      while (written.tail.length > 0) fold.foldStep(1)
-    },
+    foldAll,
   })
 
   const removeEvents = createEventRemover({
@@ -469,6 +487,11 @@ function createWriter(
       if (packer === null || readLevel(database, path) < blocksLevel) return null
       const end = takeBlocks(partition, sent)
       packer.truncated(partition)
+      return end
+    },
+    takeEntries(partition, sent) {
+      const end = takeEntries(partition, sent)
+      if (end !== null) packer?.appended(end.lastIndex + 1 - end.newFrom)
       return end
     },
     removeEvents(partition, wanted) {

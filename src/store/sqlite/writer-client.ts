@@ -49,6 +49,8 @@ export interface WriterClient {
   committed(partition: number, index: number): void
   /** See `LocalStore.takeBlocks`. */
   takeBlocks(partition: number, blocks: readonly SentBlock[]): Promise<CommittedEnd | null>
+  /** See `LocalStore.takeEntries`. */
+  takeEntries(partition: number, sent: Uint8Array): Promise<CommittedEnd | null>
   /** See `LocalStore.removeEvents`. */
   removeEvents(partition: number, removals: readonly Removal[]): Promise<void>
   /** Offloads the `leaving` blocks and caches the `fetched` ones. */
@@ -266,7 +268,8 @@ export async function startWriterClient(options: {
         committed.set(partition, index)
         committedTimer ??= setTimeout(sendCommitted, committedMs).unref()
       },
-      takeBlocks: (partition, blocks) => request(number => ({ type: 'take', number, partition, blocks })),
+      takeBlocks: (partition, history) => request(number => ({ type: 'take', number, partition, history })),
+      takeEntries: (partition, history) => request(number => ({ type: 'take', number, partition, history })),
       async removeEvents(partition, removals) {
         for (let from = 0; from < removals.length; from += removalsAtOnce) {
           const some = removals.slice(from, from + removalsAtOnce)

@@ -40,13 +40,14 @@ export interface ScatteredMessage {
   readonly aggregate: AggregateKey
 }
 
-/** See `LocalStore.takeBlocks`. */
+/** See `LocalStore.takeBlocks` and `LocalStore.takeEntries`. */
 export interface TakeMessage {
   readonly type: 'take'
   /** The request number, which the response repeats. */
   readonly number: number
   readonly partition: number
-  readonly blocks: readonly SentBlock[]
+  /** Blocks, or encoded entries. */
+  readonly history: readonly SentBlock[] | Uint8Array
 }
 
 /** See `LocalStore.removeEvents`. */
@@ -89,7 +90,7 @@ export type FromWriter =
       readonly commits: number
       readonly syncMs: number
     }
-  /** A request succeeded. `end` is null unless blocks were adopted. */
+  /** A request succeeded. `end` is null unless history was adopted. */
   | { readonly type: 'did'; readonly number: number; readonly end: CommittedEnd | null }
   /** A request failed without writing anything. The writer continues. */
   | { readonly type: 'not-taken'; readonly number: number; readonly error: ErrorMessage }

@@ -85,6 +85,8 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
   const durable = init.content ?? createMemoryStore({ storageId: init.storageId, blockCharacters })
   const keys = createMemoryKeyStore()
   const keyDice = dice.apart('keys')
+  /** A node that does not compress its history copies it as entries. */
+  const takesBlocks = dice.apart(`blocks of ${init.storageId}`).chance(0.5)
   let health = healthyDisk
   /** The batches of the current process whose fsync is in progress. */
   let syncing: readonly Waiting[] = []
@@ -157,15 +159,18 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
       })
     }
 
+    const takeBlocks: NonNullable<LocalStore['takeBlocks']> = async (partition, blocks) => {
+      const taken = writeInstead(durable, partition, blocks)
+      await write({ partitions: [taken.write], snapshots: [], settings: {} })
+      return taken.end
+    }
+
+    const { takeBlocks: _, ...reads } = durable
     return {
-      ...durable,
+      ...reads,
       location: `disk of ${init.storageId}`,
       write,
-      async takeBlocks(partition, blocks) {
-        const taken = writeInstead(durable, partition, blocks)
-        await write({ partitions: [taken.write], snapshots: [], settings: {} })
-        return taken.end
-      },
+      ...(takesBlocks ? { takeBlocks } : {}),
       syncs: () => syncs.times(isBusy ? time.now() - beganMs : 0),
       async close() {
         isClosed = true

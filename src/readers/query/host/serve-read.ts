@@ -27,7 +27,12 @@ export async function serveRead(init: ServeReadInit, request: ReadRequest): Prom
       late: () => new GlynError('TIMEOUT', `no answer within ${readMsMax} ms`),
       outer: ended,
     })
-    return { type: 'events', id, ...page }
+    const { localLog } = source
+    if (localLog === null || request.type !== 'read') return { type: 'events', id, ...page }
+    const heads = source.heads()
+    if (page.throughIndex >= (heads.get(request.partition) ?? 0)) return { type: 'events', id, ...page }
+    const readable = [...heads.keys()].map(one => [one, localLog.readableThrough(one)] as const)
+    return { type: 'events', id, ...page, readable }
   } catch (error) {
     if (ended.aborted) return null
     if (hasCode(error, 'HISTORY_TRUNCATED')) init.onTruncated?.()

@@ -213,6 +213,9 @@ class Runner {
         this.#routed.clear()
         break
       case 'events':
+        this.#partitions.learnReadable(message.readable ?? [])
+        this.#reads.receive(message)
+        break
       case 'read-failed':
         this.#reads.receive(message)
         break

@@ -17,7 +17,9 @@ export interface RunnerPartitionsInit {
 export interface RunnerPartitions {
   /** Records the heads that changed. */
   learn(heads: readonly Head[]): void
-  /** Returns a partition that is due. It picks round-robin, so that no partition starves. */
+  /** Records how far the log file has grown, as it does while a new node copies its replicas. */
+  learnReadable(ends: readonly (readonly [partition: number, throughIndex: number])[]): void
+  /** Returns a partition that is due. It picks round-robin, so that no partition starves, but prefers old history that is on this node to old history that is not. */
   next(): number | undefined
   /** Whether any partition is due. */
   hasWork(): boolean
@@ -45,6 +47,11 @@ export interface RunnerPartitions {
   forgetToPark(partition: number): void
 }
 
+/** More unread entries than this count as old history. */
+const backlogMin = 1000
+/** Old history on other nodes still gets one turn in so many. */
+const remoteTurnEvery = 32
+
 export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartitions {
   const { batchEventsMax, positionOf } = init
   const heads = new Map<number, Head>()
@@ -55,6 +62,7 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
   const toPark = new Map<number, ParkedFailure>()
   /** The round-robin cursor. */
   let lastPartition = -1
+  let turns = 0
 
   const backOff = (partition: number): void => {
     backingOff.add(partition)
@@ -67,14 +75,33 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
   const isDue = ({ partition, index }: Head): boolean =>
     index > positionOf(partition) && !backingOff.has(partition)
 
+  const hasLocalBacklog = (head: Head): boolean =>
+    isDue(head) && head.readable - positionOf(head.partition) > backlogMin
+  const hasRemoteBacklog = ({ partition, index, readable }: Head): boolean =>
+    readable <= positionOf(partition) && index - positionOf(partition) > backlogMin
+
   return {
     learn(changed) {
       for (const head of changed) heads.set(head.partition, head)
     },
+    learnReadable(ends) {
+      for (const [partition, throughIndex] of ends) {
+        const head = heads.get(partition)
+        if (head !== undefined)
+          heads.set(partition, { ...head, readable: Math.min(throughIndex, head.index) })
+      }
+    },
     next() {
+      turns += 1
+      // A new node is still copying the other partitions, and reads them faster once they have arrived.
+      let prefersLocal = turns % remoteTurnEvery === 0 ? false : undefined
       let first: number | undefined
       for (const head of heads.values()) {
         if (!isDue(head)) continue
+        if (hasRemoteBacklog(head)) {
+          prefersLocal ??= heads.values().some(hasLocalBacklog)
+          if (prefersLocal) continue
+        }
         const { partition } = head
         if (partition > lastPartition) {
           lastPartition = partition

@@ -1,11 +1,11 @@
-// A replica that lacks much takes blocks from any member that has them; from whom it gets none, the leader's entries are as good.
+// A replica that is far behind fetches blocks and entries from any member. If it gets none, the leader's appends apply.
 import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import type { Rpc, RpcHandler } from '../../src/mesh/rpc.ts'
 import { createRaft } from '../../src/raft/create-raft.ts'
 import type { Append } from '../../src/raft/message.ts'
-import { createBlockTransfer } from '../../src/replication/block-transfer.ts'
+import { createBulkCopies } from '../../src/replication/bulk-copies.ts'
 import type { RaftGroup } from '../../src/replication/raft-groups.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
@@ -26,7 +26,8 @@ async function filled(entries = chain.entries): Promise<LocalStore> {
 }
 
 /** Sends one block at a time. */
-const oneByOne = (source: LocalStore): Pick<LocalStore, 'readBlocks'> => ({
+const oneByOne = (source: LocalStore): LocalStore => ({
+  ...source,
   readBlocks: (one, range) =>
     source.readBlocks?.(one, { ...range, bytesMax: Math.min(1, range.bytesMax) }) ?? {
       lastIndex: 0,
@@ -36,27 +37,32 @@ const oneByOne = (source: LocalStore): Pick<LocalStore, 'readBlocks'> => ({
 
 /** A replica without entries, and members that answer or not. */
 async function setting(
-  members: Readonly<Record<string, Pick<LocalStore, 'readBlocks'> | 'older' | 'silent'>>,
-  change: (own: LocalStore) => Pick<LocalStore, 'readBlocks' | 'takeBlocks'> = own => own,
+  members: Readonly<Record<string, LocalStore | 'older' | 'silent'>>,
+  change: (own: LocalStore) => LocalStore = own => own,
   removed?: string,
+  /** `methods` are those that the members serve. Without `raft.entries`, they run release 0.5.0. */
+  { methods = ['raft.blocks'], pauseRatio = 0, commitIndex = 201, durableIndex = 201 } = {},
 ) {
   const clock = createManualClock()
   const asked: string[] = []
   const served = new Map<string, RpcHandler>()
   const rpc = (peerId: string): Rpc => ({
-    serve: (_, handler) => void served.set(peerId, handler),
-    async request(peer, _, body) {
-      asked.push(peer)
+    serve: (method, handler) => void served.set(`${peerId} ${method}`, handler),
+    async request(peer, method, body) {
+      if (methods.includes(method)) asked.push(peer)
       await new Promise<void>(resolve => void clock.after(10, resolve))
       if (members[peer] === 'silent') throw new GlynError('TIMEOUT', 'no answer')
-      const handler = served.get(peer)
-      if (handler === undefined) throw new GlynError('INVALID_ARGUMENT', 'no such method')
+      const handler = served.get(`${peer} ${method}`)
+      if (handler === undefined || !methods.includes(method))
+        throw new GlynError('INVALID_ARGUMENT', 'no such method')
       return await handler(peerId, body)
     },
     close() {},
   })
-  const create = (peerId: string, store: Pick<LocalStore, 'readBlocks' | 'takeBlocks'>) =>
-    createBlockTransfer({
+  const status = () => ({ term: 1, commitIndex, durableIndex })
+  const sender = { partition, raft: { status } } as unknown as RaftGroup
+  const create = (peerId: string, store: LocalStore) =>
+    createBulkCopies({
       peerId,
       rpc: rpc(peerId),
       store,
@@ -65,7 +71,8 @@ async function setting(
       nearMax: 20,
       maySpeak: peer => peer !== 'stranger' && peer !== removed,
       isConnected: () => true,
-      isAwake: () => true,
+      groupOf: () => (peerId === 'new' ? group : sender),
+      pace: { pauseRatio: () => (peerId === 'new' ? 0 : pauseRatio) },
       guard: action => action(),
       schedule: () => {},
     })
@@ -219,7 +226,8 @@ t.test('when this node has made a block by itself since it asked, it asks again'
 
 t.test('damaged blocks are not taken, and strangers get none', async t => {
   const source = await filled()
-  const damaged: Pick<LocalStore, 'readBlocks'> = {
+  const damaged: LocalStore = {
+    ...source,
     readBlocks(...question) {
       const { lastIndex, blocks } = source.readBlocks?.(...question) ?? { lastIndex: 0, blocks: [] }
       return { lastIndex, blocks: blocks.map(block => ({ ...block, text: block.text.slice(0, -9) })) }
@@ -232,5 +240,82 @@ t.test('damaged blocks are not taken, and strangers get none', async t => {
   t.strictSame(store.log(partition).entries(1, 999, 1e9), [])
   t.ok(raft.takeCommitted(), 'it may write again')
   const question = new TextEncoder().encode(JSON.stringify({ partition, afterIndex: 0 }))
-  t.throws(() => served.get('leader')?.('stranger', question), { code: 'FORBIDDEN' })
+  for (const method of ['raft.blocks', 'raft.entries'])
+    t.throws(() => served.get(`leader ${method}`)?.('stranger', question), { code: 'FORBIDDEN' })
+})
+
+const methods = ['raft.blocks', 'raft.entries']
+const uncompressed = ({ takeBlocks: _, ...store }: LocalStore): LocalStore => store
+
+/** Runs a copy to its end, and returns how long it took. */
+async function copy({ clock, transfer, isDropped }: Awaited<ReturnType<typeof setting>>): Promise<number> {
+  const startedAt = clock.now()
+  isDropped(201)
+  for (let turn = 0; turn < 5000 && transfer.isInProgress(partition); turn += 1) {
+    await clock.advance(5)
+    isDropped(201)
+  }
+  return clock.now() - startedAt
+}
+
+t.test('a node that does not compress takes entries, and then answers the leader', async t => {
+  const source = await filled()
+  const world = await setting({ leader: source, other: source }, uncompressed, undefined, { methods })
+  await copy(world)
+  const { raft, store, asked } = world
+  t.strictSame(store.log(partition).entries(1, 999, 1e9), chain.entries)
+  t.match(raft.status(), { lastIndex: 201, commitIndex: 201, configuration: { voters: { length: 3 } } })
+  t.ok(asked.filter(peer => peer === 'other').length > 2, 'the leader is spared')
+  const { persist, messages } = raft.ready()
+  t.match([...(persist?.messages ?? []), ...messages], [{ to: 'leader/s', accepted: true, index: 201 }])
+})
+
+t.test('only entries that are committed and durable on the sender are copied', async t => {
+  for (const ends of [{ commitIndex: 150 }, { durableIndex: 150 }]) {
+    const world = await setting({ leader: await filled() }, uncompressed, undefined, { methods, ...ends })
+    await copy(world)
+    t.ok(world.raft.lastIndex >= 130 && world.raft.lastIndex <= 150, `through ${world.raft.lastIndex}`)
+  }
+})
+
+t.test('a member whose history differs is skipped, and the others continue', async t => {
+  const other = createChain({ from: chain.entries.slice(0, 2) })
+  while (other.entries.length < 201) other.command('b')
+  const members = { leader: await filled(), other: await filled(other.entries) }
+  const world = await setting(members, uncompressed, undefined, { methods })
+  await copy(world)
+  t.equal(world.asked.filter(peer => peer === 'other').length, 1)
+  t.ok(world.raft.lastIndex > 180)
+  t.strictSame(world.store.log(partition).entries(1, 999, 1e9), chain.entries.slice(0, world.raft.lastIndex))
+})
+
+t.test('a sender with commands gets small chunks and pauses', async t => {
+  const run = async (pauseRatio: number) => {
+    const world = await setting({ leader: await filled() }, uncompressed, undefined, { methods, pauseRatio })
+    const ms = await copy(world)
+    return { chunks: world.asked.length, chunkMs: ms / world.asked.length }
+  }
+  const [idle, busy] = [await run(0), await run(2)]
+  t.ok(busy.chunks > 3 * idle.chunks, `${busy.chunks} chunks against ${idle.chunks}`)
+  t.ok(idle.chunkMs < 15 && busy.chunkMs > 25, `${busy.chunkMs} ms against ${idle.chunkMs} ms`)
+})
+
+t.test('during a long copy, the leader learns the progress', async t => {
+  // Each chunk takes six seconds to write.
+  const slow = await setting(
+    { leader: await filled() },
+    own => ({
+      ...uncompressed(own),
+      write: batch =>
+        new Promise<void>(resolve => void slow.clock.after(6000, resolve)).then(() => own.write(batch)),
+    }),
+    undefined,
+    { methods },
+  )
+  for (let second = 0; second < 14; second += 1) {
+    slow.isDropped(201)
+    await slow.clock.advance(1000)
+  }
+  t.ok(slow.transfer.isInProgress(partition))
+  t.equal(slow.raft.status().leader, 'leader/s', 'it has stepped a dropped append')
 })

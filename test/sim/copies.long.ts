@@ -1,0 +1,13 @@
+// Bulk copies of history through crashes, partitions and lost disks.
+import t from 'tap'
+import { simulate } from '../../src/testing/index.ts'
+import { worlds } from './worlds.ts'
+
+t.setTimeout(300_000)
+
+t.test('replicas that copy history in bulk end with the committed log', async t => {
+  for (const seed of [1, 2, 3, 4, 5]) {
+    const { violation, story } = await simulate(worlds.copies(seed))
+    t.equal(violation, null, `seed ${seed}`, { story })
+  }
+})
