@@ -155,9 +155,11 @@ export interface NodeStatus {
     readonly level: number
     /**
      * Milliseconds until the level rises after an upgrade. Until then members can downgrade, and new features are
-     * refused. Null if a member runs an older release or no rise is pending.
+     * refused. Null if a member runs an older release or holds the level, or if no rise is pending.
      */
     readonly levelRisesInMs: number | null
+    /** The names of the members that run with `--hold-level`. Omitted if there are none. */
+    readonly levelHeldBy?: readonly string[]
     /** ISO 8601: the time of the newest backup reported to the cluster, or null. */
     readonly lastBackup: string | null
   }

@@ -19,8 +19,9 @@ const blockedStates = {
 } as const
 
 /** A pause and a wait are not values of `state`, whose released values cannot grow. */
-export function describeState({ state, pausedBy, waitsFor }: Reaction): string {
+export function describeState({ state, pausedBy, waitsFor, version, activeVersion }: Reaction): string {
   if (state === 'failed' || state === 'stopped') return state
+  if (version !== activeVersion) return `held: version ${version} is not active`
   if (pausedBy !== undefined) return pausedBy === 'restore' ? 'paused since the restore' : 'paused'
   return waitsFor === undefined ? state : blockedStates[waitsFor]
 }
@@ -35,6 +36,11 @@ export function describeWait(
       return { what: 'the end of the pause', todo: `resume it with glyn-node handlers resume ${name}` }
     case 'level':
       return { what: "the cluster's level", todo: 'upgrade all members; the level rises an hour later' }
+    case 'version':
+      return {
+        what: 'a leader with its active version',
+        todo: 'deploy the same version to every member; glyn-node status names those that differ',
+      }
     case 'refused-list':
       return { what: 'space on the list of refused commands', todo: 'retry or drop the refused commands' }
     case 'retry-list':

@@ -128,6 +128,12 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         .describe(
           'Milliseconds until the level rises after an upgrade. Until then, members can be downgraded and new features are refused.',
         ),
+      levelHeldBy: z
+        .array(z.string())
+        .exactOptional()
+        .describe(
+          'The names of the members that run with `--hold-level`, which keeps the level from rising.',
+        ),
       lastBackup: time()
         .nullable()
         .describe('The time of the newest backup that was reported to the cluster, or null.'),
@@ -286,6 +292,14 @@ export const nodeStatus = schemaOf<NodeStatus>()(
             .number()
             .exactOptional()
             .describe('Events that it handled per second, in the last ten seconds.'),
+          version: count()
+            .exactOptional()
+            .describe('The version of a process manager that this node has loaded.'),
+          activeVersion: count()
+            .exactOptional()
+            .describe(
+              'The version that the cluster runs. While it differs from `version`, this node holds the work.',
+            ),
           timers: count(),
           refused: count()
             .nullable()

@@ -11,6 +11,7 @@ import type { Rpc } from '../mesh/rpc.ts'
 import type { RaftEngine, RaftTiming } from '../replication/raft-engine.ts'
 import { levelSetting } from '../store/check-write.ts'
 import type { LocalStore } from '../store/store.ts'
+import { createProcessActivator, type ProcessActivator } from './activate-processes.ts'
 import { type CatchUp, createCatchUp } from './catch-up.ts'
 import type { ClusterLookup } from './cluster-lookup.ts'
 import { type ClusterNode, type ClusterSettings, type ClusterState, members } from './cluster-state.ts'
@@ -30,6 +31,7 @@ import {
   readSecondCluster,
   rememberSecondCluster,
 } from './node-settings.ts'
+import type { LoadedCode } from './process-versions.ts'
 import { createLevelRaiser, type LevelRaiser } from './raise-level.ts'
 import { createReconciler, type Reconciler, type ReconcilerInit } from './reconciler.ts'
 import { createMemberReplacing, type MemberReplacing, type ReplacingTimes } from './replace-members.ts'
@@ -45,8 +47,8 @@ const handOverMsMax = 1500
 const settlingTimeouts = 4
 /** The number of election timeouts from a replica's move until its log is deleted: 16 s with the default timing. */
 const retiredLogTimeouts = 20
-/** A member that does not report its feature level within this time is asked again later. */
-const askLevelMsMax = 1000
+/** The time that a member has to report its current record. */
+const askRecordMsMax = 1000
 
 export interface ClusterParts {
   readonly controller: ControllerLog
@@ -57,6 +59,7 @@ export interface ClusterParts {
   readonly departures: Departures
   readonly leftReplicas: LeftReplicas
   readonly levelRaiser: LevelRaiser
+  readonly processActivator: ProcessActivator
   readonly memberReplacing: MemberReplacing
   readonly slowDisks: SlowDisks
   /**
@@ -80,6 +83,9 @@ export function assembleCluster(init: {
   readonly role: 'full' | 'query'
   readonly zone?: string | undefined
   readonly oldEvents?: ClusterNode['oldEvents']
+  readonly holdLevel?: boolean | undefined
+  /** Describes the application code that this node runs now. */
+  readonly loadedCode: () => LoadedCode
   readonly release?: ReleaseLevels | undefined
   readonly replacing?: ReplacingTimes | undefined
   readonly copyLimits?: CopyLimits | undefined
@@ -104,6 +110,7 @@ export function assembleCluster(init: {
   const { isMember, isReachable } = lookup
   const release = init.release ?? thisRelease
   const { understood } = release
+  const holdsLevel = init.holdLevel === true
   const electionMs = init.timing.electionTicks * init.timing.tickMs
   const state = (): ClusterState => controller.state()
   let failure: Error | undefined
@@ -197,6 +204,8 @@ export function assembleCluster(init: {
       ...(init.zone === undefined ? {} : { zone: init.zone }),
       ...(init.oldEvents === undefined ? {} : { oldEvents: init.oldEvents }),
       ...(understood === firstLevel ? {} : { level: understood }),
+      ...(holdsLevel ? { holdsLevel } : {}),
+      ...init.loadedCode(),
     }),
     settings: init.settings,
     hasFormedAlone: () => hasFormedAlone(store),
@@ -217,14 +226,17 @@ export function assembleCluster(init: {
     else if (known === 'active') hasLeft = false
   })
   controller.onChange(() => void persistLevel(state().level))
+  const askRecord = (peerId: string): Promise<ClusterNode | null> =>
+    membership.askRecord(peerId, { timeoutMs: askRecordMsMax })
   const levelRaiser = createLevelRaiser({
     self: mesh.peerId,
+    holdsLevel,
     release,
     clock,
     log,
     controller,
     reportedLevel: peerId => membership.reportedLevel(peerId),
-    ask: peerId => membership.askLevel(peerId, { timeoutMs: askLevelMsMax }),
+    ask: askRecord,
   })
   const leaving = createLeaving({
     self: mesh.peerId,
@@ -257,6 +269,15 @@ export function assembleCluster(init: {
     membership,
     reconciler,
     levelRaiser,
+    processActivator: createProcessActivator({
+      self: mesh.peerId,
+      clock,
+      log,
+      controller,
+      loadedCode: init.loadedCode,
+      onCodeChanged: membership.updateSelf,
+      ask: askRecord,
+    }),
     memberReplacing: createMemberReplacing({
       self: mesh.peerId,
       clock,

@@ -4,13 +4,14 @@ import { type ErrorCode, GlynError } from '../core/errors.ts'
 import { formatDuration } from '../core/format.ts'
 import { levelOf } from '../core/level.ts'
 import { type ClusterState, members } from './cluster-state.ts'
+import { levelHolders } from './level-holders.ts'
 import type { MemberCalls } from './member-calls.ts'
 
 const askMsMax = 1000
 
 /**
- * Returns the milliseconds until the level rises. Returns null if a member runs an older release, if no rise is needed,
- * or if the time is unknown.
+ * Returns the milliseconds until the level rises. Returns null if a member runs an older release or holds the level, if no
+ * rise is needed, or if the time is unknown.
  */
 export type LevelLeft = () => Promise<number | null>
 
@@ -53,6 +54,11 @@ export function levelError(
     const names = older.map(({ name, peerId }) => `${name} (${peerId})`).join(', ')
     const text = `${what} is new, and ${names} still runs a release that does not support it: upgrade all members first`
     return new GlynError(olderCode, text)
+  }
+  const holders = levelHolders(state).map(({ name }) => name)
+  if (holders.length > 0) {
+    const text = `${what} is new, and the cluster level is held for a rollback: restart ${holders.join(', ')} without --hold-level, and the level rises an hour later`
+    return new GlynError('UNAVAILABLE', text, { details: { level: needed, leftMs: null } })
   }
   const when = leftMs === null ? '' : `in ${formatDuration(leftMs)}, `
   return new GlynError(

@@ -18,6 +18,7 @@ import { createKnownPeers } from './known-peers.ts'
 import { createOtherClusters, otherCluster, type Replaced, type SecondCluster } from './other-clusters.ts'
 import { createOutdatedPeers } from './outdated-peers.ts'
 import { createPeerClocks } from './peer-clocks.ts'
+import { isSameCode } from './process-versions.ts'
 import { createRemovedPeers, removedError } from './removed-peers.ts'
 import { createUndialablePeers, type UndialablePeers } from './undialable-peers.ts'
 
@@ -59,10 +60,12 @@ export interface Membership extends Omit<Goodbyes, 'peerChanged'> {
   start(): void
   /** Records this node in the controller's log. Throws UNAVAILABLE. */
   putSelf(): Promise<void>
+  /** Updates this node's record in the background, if it has changed. */
+  updateSelf(): void
   /** The level that a member reported when it last connected. Undefined if it has reported none to this node. */
   reportedLevel(peerId: string): number | undefined
-  /** Asks a member for the level that its current release understands. Returns null if it does not answer in time. */
-  askLevel(peerId: string, options: { readonly timeoutMs: number }): Promise<number | null>
+  /** Asks a member for its current record, which the log may not have yet. Returns null if it does not answer in time. */
+  askRecord(peerId: string, options: { readonly timeoutMs: number }): Promise<ClusterNode | null>
   /** Records the nodes that a joining node received, before its copy of the log has arrived. */
   learn(nodes: readonly ClusterNode[]): void
   /** False for removed and unknown peers, whose Raft messages are ignored (rule R17). */
@@ -165,6 +168,8 @@ export function createMembership(init: MembershipInit): Membership {
       listed.zone === self.zone &&
       listed.oldEvents === self.oldEvents &&
       levelOf(listed) === levelOf(self) &&
+      listed.holdsLevel === self.holdsLevel &&
+      isSameCode(listed, self) &&
       listed.addresses.join() === self.addresses.join()
     if (isSame) return
     isPuttingSelf = true
@@ -173,7 +178,7 @@ export function createMembership(init: MembershipInit): Membership {
       .catch((error: unknown) => {
         log.warn(
           { error: String(error) },
-          'cluster: the new addresses of this node could not be recorded yet; retrying',
+          'cluster: the record of this node could not be updated yet; retrying',
         )
       })
       .finally(() => {
@@ -282,10 +287,8 @@ export function createMembership(init: MembershipInit): Membership {
     putSelf: () =>
       controller.submit({ type: 'put-node', node: init.self() }, { timeoutMs: putSelfTimeoutMs }),
     reportedLevel: peerId => outdated.reportedLevel(peerId),
-    async askLevel(peerId, options) {
-      const answer = await askMember(peerId, options)
-      return answer === null ? null : levelOf(answer.node)
-    },
+    updateSelf: maybePutSelf,
+    askRecord: async (peerId, options) => (await askMember(peerId, options))?.node ?? null,
     clockOffsetOf: peerId => (peerId === mesh.peerId ? 0 : clocks.offsetOf(peerId)),
     learn: nodes => known.learn(nodes),
     maySpeak: peerId => known.maySpeak(peerId) && !outdated.has(peerId),

@@ -31,6 +31,8 @@ export interface Wait {
  * - `isFit` is false for a node that others cannot dial or whose disk is slow. Such a node gets the leadership only
  *   from a leader that must leave and has no other choice.
  * - `lossesOf` counts the working members that a node cannot reach. The node with the fewest leads.
+ * - `codeGapOf` rates the application code that a node cannot run. It outranks the other two, because missing code stops
+ *   work, whereas they only slow it down.
  */
 export function nextChange(
   status: RaftStatus,
@@ -38,6 +40,7 @@ export function nextChange(
   isReachable: (id: ReplicaId) => boolean,
   isFit: (id: ReplicaId) => boolean = () => true,
   lossesOf: (id: ReplicaId) => number = () => 0,
+  codeGapOf: (id: ReplicaId) => number = () => 0,
 ): NextChange {
   const { voters, learners } = status.configuration
   const members = [...voters, ...learners]
@@ -73,16 +76,18 @@ export function nextChange(
   }
   const [preferred] = wanted.voters
   if (preferred === undefined) return { type: 'done' }
+  const transferable = wanted.voters.filter(id => id !== status.id && isTransferable(status, id, isReachable))
+  const leastGap = Math.min(...transferable.map(codeGapOf))
+  const able = transferable.filter(id => codeGapOf(id) === leastGap)
+  const transferee = able.find(isFit) ?? able[0]
   if (!wanted.voters.includes(status.id) && voters.includes(status.id)) {
-    const able = wanted.voters.filter(id => isTransferable(status, id, isReachable))
-    const transferee = able.find(isFit) ?? able[0]
     return transferee === undefined ? waitFor('transfer', preferred) : { type: 'transfer', to: transferee }
   }
   const stray = learners.find(id => !isWanted(id))
   if (stray !== undefined) return { type: 'change', change: { type: 'remove', id: stray } }
-  const candidates = wanted.voters.filter(
-    id => id !== status.id && isFit(id) && isTransferable(status, id, isReachable),
-  )
+  const ownGap = codeGapOf(status.id)
+  if (transferee !== undefined && ownGap > leastGap) return { type: 'transfer', to: transferee }
+  const candidates = ownGap === leastGap ? able.filter(isFit) : []
   const fewest = Math.min(...candidates.map(lossesOf))
   const own = isFit(status.id) ? lossesOf(status.id) : Number.POSITIVE_INFINITY
   const better = candidates.find(

@@ -1,12 +1,13 @@
 // Maintains the cluster's feature level. The controller's leader raises it once every member has run a newer release
-// for a while. It first corrects the levels in the log: a member that was downgraded to the first release knows no
-// levels, and leaves its newer record unchanged.
+// for a while, and none holds the level. It first corrects the levels in the log: a member that was downgraded to the
+// first release knows no levels, and leaves its newer record unchanged.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { levelOf, type ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import { repeat } from '../time/waiting.ts'
-import { members } from './cluster-state.ts'
+import { type ClusterNode, members } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
+import { levelHolders } from './level-holders.ts'
 
 const pollIntervalMs = 1000
 /** This is short, because the members' answers go stale while the command waits. */
@@ -24,14 +25,16 @@ export interface LevelRaiser {
 
 export function createLevelRaiser(init: {
   readonly self: string
+  /** Whether this node runs with `--hold-level`, which its record may not say yet. */
+  readonly holdsLevel: boolean
   readonly release: ReleaseLevels
   readonly clock: Clock
   readonly log: Log
   readonly controller: Pick<ControllerLog, 'state' | 'isLeader' | 'submit'>
   /** The level that a member reported when it last connected. Undefined if it has reported none to this node. */
   readonly reportedLevel: (peerId: string) => number | undefined
-  /** Asks a member for the level of its current release. Returns null if it does not answer. */
-  readonly ask: (peerId: string) => Promise<number | null>
+  /** Asks a member for its current record. Returns null if it does not answer. */
+  readonly ask: (peerId: string) => Promise<Pick<ClusterNode, 'level' | 'holdsLevel'> | null>
 }): LevelRaiser {
   const { self, release, clock, log, controller } = init
   let stop: Cancel = () => {}
@@ -46,7 +49,8 @@ export function createLevelRaiser(init: {
     await correctRecordedLevels()
     const understood = members(controller.state()).map(levelOf)
     const level = Math.min(release.needed, ...understood)
-    if (level <= controller.state().level) {
+    const isHeld = init.holdsLevel || levelHolders(controller.state()).length > 0
+    if (isHeld || level <= controller.state().level) {
       common = undefined
       return
     }
@@ -65,11 +69,12 @@ export function createLevelRaiser(init: {
     }
   }
 
-  /** Asks every member again first, because a member may have been downgraded since its last report. */
+  /** Asks every member again first, because a member may have been downgraded, or begun to hold the level, since its last report. */
   async function raise(level: number): Promise<void> {
     const asked = members(controller.state()).filter(({ peerId }) => peerId !== self)
-    const levels = await Promise.all(asked.map(({ peerId }) => init.ask(peerId)))
-    if (!levels.every(one => one !== null && one >= level) || !controller.isLeader()) return
+    const answers = await Promise.all(asked.map(({ peerId }) => init.ask(peerId)))
+    const isAgreed = answers.every(one => one !== null && levelOf(one) >= level && one.holdsLevel !== true)
+    if (!isAgreed || !controller.isLeader()) return
     await controller.submit({ type: 'raise-level', level }, { timeoutMs: submitTimeoutMs })
     if (controller.state().level === level)
       log.info({ level }, 'cluster: every member runs the new release, and the cluster level has risen')

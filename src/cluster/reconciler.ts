@@ -11,6 +11,7 @@ import type { ControllerLog } from './controller-log.ts'
 import { type CopyLimits, copyingOf, copyLimits } from './copying.ts'
 import { createMoveWatch, type StalledMove, type WaitingStep } from './move-watch.ts'
 import { type NextChange, nextChange } from './next-change.ts'
+import { codeGapOf, fullMembers } from './process-versions.ts'
 import { controllerPlacement, placementChanges } from './wanted-placement.ts'
 import { createWarmingUpPeers } from './warming-up-peers.ts'
 
@@ -124,7 +125,10 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
   /** The revision at which the last scan found every group settled. No scan is needed until the revision changes. */
   let settledRevision = -1
   let wantedOf = wantedIn(controller.state())
+  let codeGaps = codeGapsIn(controller.state())
   let wasFit = true
+
+  const codeGapOfReplica = (id: ReplicaId): number => codeGaps.get(peerIdOf(id)) ?? 0
 
   const isFit = (id: ReplicaId): boolean => {
     const peerId = peerIdOf(id)
@@ -146,10 +150,12 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       settledRevision = -1
       lastState = state
       wantedOf = wantedIn(state)
+      codeGaps = codeGapsIn(state)
     }
     const revision = init.revision()
     if (revision === settledRevision) return nothingMoves
     settledRevision = offers.size === 0 ? revision : -1
+    const lacksCode = codeGapOfReplica(init.self) > Math.min(...codeGaps.values())
     const moving: Moving[] = []
     let led = 0
     for (const partition of init.partitions()) {
@@ -166,7 +172,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       if (status.role !== 'leader' || !status.canServe || status.transferTarget !== null) continue
       const wanted = wantedOf(partition)
       if (wanted === undefined) continue
-      if (isFitNow && !isCutOff && matchesPlacement(status, wanted)) {
+      if (isFitNow && !isCutOff && !lacksCode && matchesPlacement(status, wanted)) {
         settled.set(partition, known)
         moves.forget(partition)
       } else moving.push({ partition, raft, status, wanted })
@@ -222,7 +228,14 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
 
     for (const group of moving) {
       const { partition, status, wanted } = group
-      const next = nextChange(status, wanted, isReachable, isFit, id => lossesOf(peerIdOf(id)))
+      const next = nextChange(
+        status,
+        wanted,
+        isReachable,
+        isFit,
+        id => lossesOf(peerIdOf(id)),
+        codeGapOfReplica,
+      )
       const waitsFor = next.type === 'done' ? null : tryStep(group, next)
       if (next.type === 'done' || waitsFor === null) moves.forget(partition)
       else {
@@ -303,6 +316,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
         asked: asked.get(partition),
         isNew: id => warmingUp.has(peerIdOf(id)),
         isFit,
+        codeGapOf: codeGapOfReplica,
       })
       if (transferee === undefined || status.transferTarget !== null) continue
       if (!raft.transferLeadership(transferee.id)) continue
@@ -352,9 +366,10 @@ interface Candidate {
  * Picks the best transferee. In order of priority, it:
  * 1. has been asked the fewest times,
  * 2. has as much of the log as the others, apart from entries in flight,
- * 3. can be dialled and has a healthy disk,
- * 4. has not just started,
- * 5. is the preferred leader. Any other would transfer the leadership again, and callers would wait twice.
+ * 3. can run the most of the application's code,
+ * 4. can be dialled and has a healthy disk,
+ * 5. has not just started,
+ * 6. is the preferred leader. Any other would transfer the leadership again, and callers would wait twice.
  */
 function transfereeOf(
   candidates: readonly Candidate[],
@@ -363,11 +378,13 @@ function transfereeOf(
     asked = [],
     isNew,
     isFit,
+    codeGapOf,
   }: {
     readonly preference: readonly ReplicaId[]
     readonly asked: readonly ReplicaId[] | undefined
     readonly isNew: (id: ReplicaId) => boolean
     readonly isFit: (id: ReplicaId) => boolean
+    readonly codeGapOf: (id: ReplicaId) => number
   },
 ): Candidate | undefined {
   const best = Math.max(...candidates.map(({ match }) => match))
@@ -379,6 +396,7 @@ function transfereeOf(
     (a, b) =>
       timesAsked(a) - timesAsked(b) ||
       Number(isBehind(a)) - Number(isBehind(b)) ||
+      codeGapOf(a.id) - codeGapOf(b.id) ||
       Number(!isFit(a.id)) - Number(!isFit(b.id)) ||
       Number(isNew(a.id)) - Number(isNew(b.id)) ||
       rank(a) - rank(b) ||
@@ -406,6 +424,9 @@ function matchesPlacement({ id, configuration }: RaftStatus, wanted: Placement):
     isSame(configuration.learners, wanted.learners)
   )
 }
+
+const codeGapsIn = (state: ClusterState): ReadonlyMap<string, number> =>
+  new Map(fullMembers(state).map(node => [node.peerId, codeGapOf(state, node)]))
 
 /** Returns a lookup of the desired placement, which a round calls for each partition. */
 function wantedIn(state: ClusterState): (partition: number) => Placement | undefined {

@@ -33,6 +33,7 @@ import {
   releasesCheck,
 } from './health/nodes.ts'
 import { commandsCheck, copiesCheck, placementCheck, replicasCheck } from './health/partitions.ts'
+import { processVersionsCheck } from './health/process-versions.ts'
 import { definitionsCheck, reactionsCheck, timersCheck } from './health/reactions.ts'
 import { schemasCheck } from './health/schemas.ts'
 import { knownFieldsCheck } from './health/unknown-fields.ts'
@@ -61,6 +62,7 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   reactionsCheck,
   causesCheck,
   timersCheck,
+  processVersionsCheck,
   definitionsCheck,
   sameCodeCheck,
   processCommandsCheck,

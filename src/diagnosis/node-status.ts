@@ -2,6 +2,7 @@
 
 import type { MemberStatus, NodeStatus, PartitionStatus, PlacementStatus } from '../api/node-api.ts'
 import { replaceAfterMsDefault } from '../cluster/cluster-state.ts'
+import { levelHolders } from '../cluster/level-holders.ts'
 import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import { identifyHistory } from '../core/history-identity.ts'
 import { levelOf } from '../core/level.ts'
@@ -167,6 +168,7 @@ export function nodeStatus(
   const members = memberStatuses(sources)
   const partitions = partitionStatuses(sources)
   const conditions = partitionConditions(sources)
+  const levelHeldBy = levelHolders(sources.state).map(({ name }) => name)
   const count = (...wanted: readonly PartitionCondition['condition'][]): number =>
     conditions.filter(({ condition }) => wanted.includes(condition)).length
   return {
@@ -184,6 +186,7 @@ export function nodeStatus(
       zones: zonesOf(members, partitions),
       level: sources.state.level,
       levelRisesInMs: sources.levelLeftMs ?? null,
+      ...(levelHeldBy.length === 0 ? {} : { levelHeldBy }),
       lastBackup: sources.state.backups[0]?.takenAt ?? null,
     },
     archive: archiveOf(sources),

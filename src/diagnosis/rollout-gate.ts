@@ -1,6 +1,6 @@
-// Keeps a restarted node unready while its changed queries are being built or are broken, so that a rolling deployment
-// waits, and a broken release stops at its first node. A query must never take commands away from the whole cluster
-// (G6), so the gate stays closed only while at least half of the voting members are ready.
+// Keeps a starting node unready while its changed queries are being built, or while it cannot run a part of its code, so
+// that a rolling deployment waits, and a broken release stops at its first node. One file must never take commands away
+// from the whole cluster (G6), so the gate stays closed only while at least half of the voting members are ready.
 import { type ClusterNode, type ClusterState, members } from '../cluster/cluster-state.ts'
 import type { MemberCalls, MemberReply } from '../cluster/member-calls.ts'
 import type { Clock } from '../core/clock.ts'
@@ -21,6 +21,10 @@ export interface RolloutGateNeeds {
   readonly state: () => ClusterState
   /** The names of the queries that are not deployed yet. See `undeployed` of the query host. */
   readonly undeployedQueries: () => readonly string[]
+  /** Counts the files of aggregates, handlers and process managers that are loading or have failed to load. */
+  readonly unloadedFiles: () => number
+  /** The names of the processes that are older than their active version. A newer one only waits for its activation. */
+  readonly outdatedProcesses: () => readonly string[]
 }
 
 export interface RolloutGate {
@@ -80,21 +84,48 @@ export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolea
   return {
     reason() {
       if (isOpen) return null
-      const queries = needs.undeployedQueries()
-      if (queries.length > 0 && !isNeeded && isHalf(otherVoters().length)) {
+      const obstacle = findObstacle(needs)
+      if (obstacle !== null && !isNeeded && isHalf(otherVoters().length)) {
         maybeSurvey()
-        // The endpoint needs no access token, so the reason contains no names.
-        const state =
-          queries.length === 1 ? 'is being built or does not load' : 'are being built or do not load'
-        return `${queries.length} of its queries ${state}; see \`glyn-node queries\``
+        return `${obstacle.what}; see \`${obstacle.command}\``
       }
       isOpen = true
-      if (queries.length > 0 && isNeeded)
+      if (obstacle !== null && isNeeded)
         log.warn(
-          { queries },
-          'node: it reports ready although queries are being built or do not load, because fewer than half of the voting members are ready',
+          obstacle.fields,
+          `node: it reports ready although ${obstacle.what}, because fewer than half of the voting members are ready`,
         )
       return null
     },
+  }
+}
+
+interface Obstacle {
+  /** The endpoint needs no access token, so this contains no names. */
+  readonly what: string
+  /** The command that shows the details. */
+  readonly command: string
+  /** The details for the log. */
+  readonly fields: Readonly<Record<string, unknown>>
+}
+
+function findObstacle(needs: RolloutGateNeeds): Obstacle | null {
+  const files = needs.unloadedFiles()
+  if (files > 0) {
+    const what = `${files} of its files ${files === 1 ? 'has' : 'have'} not loaded`
+    return { what, command: 'glyn-node status', fields: { files } }
+  }
+  const processes = needs.outdatedProcesses()
+  if (processes.length > 0) {
+    const what = `${processes.length} of its process managers ${processes.length === 1 ? 'is' : 'are'} older than the active version`
+    return { what, command: 'glyn-node status', fields: { processes } }
+  }
+  const queries = needs.undeployedQueries()
+  if (queries.length === 0) return null
+  const state = queries.length === 1 ? 'is being built or does not load' : 'are being built or do not load'
+  return {
+    what: `${queries.length} of its queries ${state}`,
+    command: 'glyn-node queries',
+    fields: { queries },
   }
 }

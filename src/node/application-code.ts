@@ -25,6 +25,8 @@ export interface ApplicationCode {
   readonly unloadedProcesses: readonly string[]
   /** One line for each aggregate file that failed to load. */
   aggregateProblems(): readonly string[]
+  /** The number of handler files that could not even be read, and so have no thread. */
+  readonly unreadableHandlers: number
   /** One line for each file that failed to load. A reload changes this array in place. */
   readonly pluginProblems: readonly string[]
   /** One line for each kind of stored event that the code cannot read. A reload changes this array in place. */
@@ -69,6 +71,7 @@ export async function loadApplicationCode(
     handlers,
     processes: [...inCode, ...files.processes],
     unloadedProcesses: files.unloaded,
+    unreadableHandlers: files.problems.length - files.unloaded.length,
     aggregateProblems: () => aggregateProblems,
     pluginProblems,
     historyProblems,

@@ -2,6 +2,7 @@
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import { createGroupedTypes } from '../aggregates/grouped-types.ts'
 import { createQuarantine } from '../aggregates/quarantine.ts'
+import { activeVersionOf } from '../cluster/process-versions.ts'
 import { createClaimRegisters, createClaimReservations } from '../features/claims/index.ts'
 import { assembleErasure } from '../features/erasure/index.ts'
 import { assemblePubsub } from '../pubsub/assemble-pubsub.ts'
@@ -38,7 +39,14 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
   const { clock, log } = init
   const eventRouter = assembleEventRouter({ feed, sharedFeed, engine, erasure, upcaster, clock, log })
   const readerParts = { isPersonal, cipher, onForgotten, upcaster, eventRouter }
-  const reactions = assembleReactions({ ...common, ...readerParts })
+  const reactions = assembleReactions({
+    ...common,
+    ...readerParts,
+    activeVersions: {
+      of: process => activeVersionOf(kernel.state(), process),
+      foundStored: (process, version) => later().cluster.processActivator.foundStored(process, version),
+    },
+  })
   const reactionLeadership = createReactionLeadership({ ...common, reactions })
   const quarantine = createQuarantine(common)
   const registers = createClaimRegisters(common)
@@ -47,6 +55,7 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
   const host: AggregateHost = guardHost(
     assembleHost({ ...common, cipher, quarantine, reactions, pubsub, claims, recordGrouped }),
     () => later().cluster.membership.refusal(),
+    reactions.holds.refusalFor,
   )
   return {
     partitionOf,

@@ -11,6 +11,7 @@ import { createRaftJournal } from '../aggregates/raft-journal.ts'
 import { createSharedJournal } from '../aggregates/shared-journal.ts'
 import { levelForRemovals, levelForSealedRejections } from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
+import type { AggregateKey } from '../core/command.ts'
 import { cutsAggregate } from '../core/event-order.ts'
 import type { Log } from '../core/log.ts'
 import { secretAggregate } from '../features/claims/index.ts'
@@ -31,12 +32,16 @@ const ownAggregates = new Map(
   [claimAggregate, secretAggregate, cutsAggregate, retentionAggregate].map(one => [one.type, one]),
 )
 
-/** Wraps a host so that it rejects commands and appends whenever `refusal` returns an error. */
-export function guardHost(host: AggregateHost, refusal: () => Error | null): AggregateHost {
+/** Wraps a host so that it rejects commands and appends whenever `refusal` returns an error, and commands whenever `refusalFor` does. */
+export function guardHost(
+  host: AggregateHost,
+  refusal: () => Error | null,
+  refusalFor: (aggregate: AggregateKey) => Error | null,
+): AggregateHost {
   return {
     ...host,
     execute(partition, command) {
-      const reason = refusal()
+      const reason = refusal() ?? refusalFor(command.aggregate)
       return reason === null
         ? tracedCommand(command, 'leader', one => host.execute(partition, one))
         : Promise.reject(reason)

@@ -25,12 +25,19 @@ export function assembleNode(init: NodePartsInit): NodeParts {
   const kernel = assembleKernel(init, () => later)
   const events = assembleEvents(init, kernel, () => later)
   const { locals, table } = kernel
-  const { feed, sharedFeed, host } = events
+  const { feed, sharedFeed, host, reactions } = events
   const common = { ...init, ...kernel, ...events }
 
   const { announcer, rules: recordRules } = createPlacementRecords(common)
   const cluster = assembleCluster({
     ...common,
+    loadedCode() {
+      const versions = reactions.processes().map(({ formerly, version }) => [formerly, version] as const)
+      return {
+        ...(versions.length === 0 ? {} : { processVersions: Object.fromEntries(versions) }),
+        ...(init.unloadedFiles() === 0 ? {} : { hasUnloadedFiles: true }),
+      }
+    },
     onReplicaRetired(partition) {
       locals.invalidate()
       table.changed(partition)
@@ -41,6 +48,11 @@ export function assembleNode(init: NodePartsInit): NodeParts {
   })
   const { controller, membership } = cluster
   controller.onChange(() => locals.invalidate())
+  let activeVersions = controller.state().processVersions
+  controller.onChange(() => {
+    if (controller.state().processVersions !== activeVersions) reactions.activeVersionsChanged()
+    activeVersions = controller.state().processVersions
+  })
   const headOf: LogCopy['head'] = (partition, signal) => logCopy.head(partition, signal)
   const order =
     sharedFeed === undefined

@@ -77,6 +77,8 @@ export interface NodePartsInit {
   readonly zone?: string | undefined
   /** The value for this member's record. Omitted if this node keeps all events. */
   readonly oldEvents?: 'offloaded' | 'archive-alone' | undefined
+  /** Keeps the cluster level from rising while this node is a member. */
+  readonly holdLevel?: boolean | undefined
   /** Overrides the replacement delays in tests and simulations. */
   readonly replacing?: ReplacingTimes
   /** Overrides the copy limits in tests and simulations. */
@@ -90,6 +92,8 @@ export interface NodePartsInit {
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   /** One line per aggregate file that failed to load. */
   readonly aggregateProblems?: () => readonly string[]
+  /** Counts the files of aggregates, handlers and process managers that have not loaded. */
+  readonly unloadedFiles: () => number
   /** True if `aggregates` may be reloaded while the node runs. */
   readonly codeMayChange?: boolean
   /** The secret from which the ids of claim registers are derived. Defaults to a random one. */

@@ -1,6 +1,7 @@
 // Defines the order in which the parts of a node start and stop. Around that, `start-node.ts` opens and closes the data
 // directory, the shared store, the mesh and the queries.
 
+import type { ProcessActivator } from '../cluster/activate-processes.ts'
 import type { ChangeLog } from '../cluster/change-log.ts'
 import type { Departures } from '../cluster/decommission/departures.ts'
 import type { LeftReplicas } from '../cluster/decommission/left-replicas.ts'
@@ -25,6 +26,7 @@ type ManagedParts = Omit<
   readonly departures: Departures
   readonly leftReplicas: LeftReplicas
   readonly levelRaiser: LevelRaiser
+  readonly processActivator: ProcessActivator
   readonly memberReplacing: MemberReplacing
   readonly changeLog: ChangeLog
   readonly isolationWarning: IsolationWarning
@@ -54,6 +56,7 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       parts.departures.start()
       parts.leftReplicas.start()
       parts.levelRaiser.start()
+      parts.processActivator.start()
       parts.memberReplacing.start()
     },
 
@@ -73,6 +76,7 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       parts.departures.stop()
       parts.leftReplicas.stop()
       parts.levelRaiser.stop()
+      parts.processActivator.stop()
       parts.memberReplacing.stop()
       parts.membership.stop()
       parts.memberContacts.stop()

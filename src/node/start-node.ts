@@ -111,6 +111,7 @@ export async function startNode(
     shutdown.started(finish)
     clients.attach(api)
     ports.onStarted?.({ parts, queries: context.queries })
+    parts.reactions.holds.onResumed(retryProcess)
     for (const { name } of parts.reactions.processNames()) retryProcess(name)
     return { ...withDefinitions(api), control: null, http: null }
   } catch (error) {
@@ -228,9 +229,11 @@ async function startParts(
     name: nameOf(options, mesh),
     role: options.role,
     zone: options.zone,
+    holdLevel: options.holdLevel,
     oldEvents: oldEventsOfNode(options, store, start.settings?.partitions),
     aggregates: code.aggregates,
     aggregateProblems: code.aggregateProblems,
+    unloadedFiles: (): number => countUnloadedFiles(start, parts),
     codeMayChange: options.reload === true,
     handlers: code.handlers,
     processes: code.processes,
@@ -295,6 +298,7 @@ async function enterCluster(
   const release = start.tuning.release ?? thisRelease
   const needed = Math.max(release.needed, Number(store.settings().get(levelSetting) ?? 0))
   await awaitClusterState(parts, settings, { ...entry, release: { ...release, needed } })
+  parts.reactions.activeVersionsChanged()
   const heads = parts.sharedFeed === undefined ? await learnHeads(parts, entry) : undefined
   if (heads !== undefined) shutdown.onClose(heads.stop)
   if (parts.sharedFeed !== undefined) await sharing.awaitHeads(parts.sharedFeed)
@@ -357,7 +361,7 @@ function serve(
   unknownHeads: () => number,
 ): { readonly api: NodeApi; readonly finish: () => Promise<void>; retryProcess(name: string): void } {
   const { options, shutdown } = start
-  const { clock, log, gate, queries, feed } = context
+  const { clock, log, gate, queries, feed, reactions } = context
   log.info(
     { peerId: context.self, clusterId: context.settings.clusterId, addresses: context.mesh.addresses() },
     'node: ready',
@@ -367,11 +371,20 @@ function serve(
     ...context,
     queries: queries.status,
     undeployedQueries: queries.host.undeployed,
+    unloadedFiles: () => countUnloadedFiles(start, context),
+    outdatedProcesses: () =>
+      (options.role === 'full' ? reactions.processes() : []).flatMap(({ name, version, activeVersion }) =>
+        version < activeVersion ? [name] : [],
+      ),
     isStoreDown,
     unknownHeads,
   })
   shutdown.onClose(stop)
-  const { api, finalCopy, retryProcess } = startFeatures(context, { ...start, ...storage, readiness })
+  const { api, finalCopy, ...features } = startFeatures(context, { ...start, ...storage, readiness })
+  // Code that is not active yet cannot handle parked events. They are retried when its hold ends.
+  const retryProcess = (name: string): void => {
+    if (!reactions.holds.isHeld(reactions.originalName('process', name))) features.retryProcess(name)
+  }
   shutdown.onClose(start.code.watch(context, retryProcess))
   if (options.ownProcess === true) {
     limitHeapGrowth()
@@ -388,6 +401,15 @@ function serve(
     },
     retryProcess,
   }
+}
+
+/** A query node runs no handlers and process managers, but it needs the aggregates for their upcasts. */
+function countUnloadedFiles(
+  { code, options }: { readonly code: ApplicationCode; readonly options: CompleteNodeOptions },
+  { reactions }: Pick<NodeParts, 'reactions'>,
+): number {
+  const reactionFiles = code.unreadableHandlers + reactions.unloadedFiles().length
+  return code.aggregateProblems().length + (options.role === 'full' ? reactionFiles : 0)
 }
 
 const nameOf = (options: CompleteNodeOptions, mesh: Mesh): string => options.name ?? mesh.peerId.slice(-6)

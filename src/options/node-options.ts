@@ -94,6 +94,11 @@ export interface NodeOptions {
    * possible.
    */
   readonly zone?: string
+  /**
+   * Keeps the cluster level from rising, so that every member can still return to the previous release of glyn-node.
+   * Features that need the new level wait meanwhile. The level rises an hour after no member has this option any more.
+   */
+  readonly holdLevel?: boolean
   /** `query` holds no replicas and answers queries only. */
   readonly role?: 'full' | 'query'
   /** A human-readable name. Defaults to the end of the peer id. */

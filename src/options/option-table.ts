@@ -292,6 +292,16 @@ export const optionTable = {
       value: ({ label }) => label,
     },
   },
+  holdLevel: {
+    setting: {
+      group: 'Cluster',
+      flag: [
+        '--hold-level',
+        'keep the cluster level from rising, so that an upgrade of glyn-node can still be rolled back (default: false)',
+      ],
+      value: ({ toggle }) => toggle,
+    },
+  },
   role: {
     default: 'full',
     setting: {

@@ -54,6 +54,15 @@ t.test('--zone keeps the voters of each partition in different zones', t =>
   }),
 )
 
+t.test('--hold-level makes the member hold the cluster level', t =>
+  onVirtualTime(t, async world => {
+    const node = await start(world, 'a', [])
+    await start(world, 'b', ['--hold-level'])
+    await world.advance(1000)
+    t.same((await node.status()).cluster.levelHeldBy, ['b'])
+  }),
+)
+
 t.test('--replace-after sets when other nodes take the replicas of a missing one', t =>
   onVirtualTime(t, async world => {
     const node = await start(world, 'a', ['--replace-after', '30s'])

@@ -121,6 +121,11 @@ t.test('status says who still runs an older release', async t => {
     (await cli('status')).out,
     /\nupgrade +all members run the new release, and can be rolled back for 43 min; until/,
   )
+  node.status = async () => ({ ...status, cluster: { ...status.cluster, levelHeldBy: ['b'] } })
+  t.match(
+    (await cli('status')).out,
+    /\nupgrade +all members .* rolled back while --hold-level is set on b; until/,
+  )
 })
 
 t.test('records are imported only where no handler of an older release would act on them', async t => {

@@ -95,6 +95,7 @@ function lead(listed: readonly ClusterNode[], running: Readonly<Record<string, n
   const submitted: string[] = []
   const raiser = createLevelRaiser({
     self: 'a',
+    holdsLevel: false,
     release,
     clock,
     log: silentLog,
@@ -107,7 +108,10 @@ function lead(listed: readonly ClusterNode[], running: Readonly<Record<string, n
       },
     },
     reportedLevel: peerId => running[peerId] ?? undefined,
-    ask: async peerId => running[peerId] ?? null,
+    async ask(peerId) {
+      const level = running[peerId] ?? null
+      return level === null ? null : { level }
+    },
   })
   raiser.start()
   return {
@@ -215,5 +219,38 @@ t.test('the level rises after the last member is upgraded, and older releases ar
       { code: 'STORE_FORMAT' },
       'a member that is downgraded now exits',
     )
+  }),
+)
+
+t.test('the level stays while any member runs with --hold-level, and the hour starts when none does', t =>
+  onVirtualTime(t, async world => {
+    const options = { partitions: 1 }
+    const upgraded = { release: { ...thisRelease, wayBackMs: 10_000 } }
+    const restart = async (name: string, holdLevel: boolean, tuning = upgraded) => {
+      await world.stop(name)
+      return await startMember(world, name, { ...options, holdLevel }, tuning)
+    }
+    const previous = { release: { understood: 5, needed: 5, wayBackMs: 0 } }
+    for (const name of ['a', 'b', 'c']) await startMember(world, name, options, previous)
+    await settle(world)
+    await restart('c', true)
+    await restart('b', false)
+    const a = await restart('a', false)
+    await world.advance(30_000)
+    t.match((await a.status()).cluster, { level: 5, levelRisesInMs: null, levelHeldBy: ['c'] })
+    await t.rejects(a.parts.controller.requireLevel(6, 'this'), {
+      code: 'UNAVAILABLE',
+      message: /restart c without --hold-level/,
+    })
+    await restart('b', false, previous)
+    await settle(world)
+    await restart('b', false)
+
+    await restart('c', false)
+    await world.advance(5000)
+    const { cluster } = await a.status()
+    t.same([cluster.level, cluster.levelHeldBy], [5, undefined])
+    await world.advance(20_000)
+    t.equal((await a.status()).cluster.level, 6)
   }),
 )

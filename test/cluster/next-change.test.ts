@@ -238,3 +238,28 @@ t.test('whoever has lost the fewest links leads', async t => {
   t.equal(leads('b', { a: 1, b: 1, c: 1 }), 'transfer to a', 'all are alike: the preferred one')
   t.equal(leads('b', { a: 2, b: 1, c: 1 }), 'done')
 })
+
+t.test('the node that can run the most code leads, even if it is slower', async t => {
+  const lead = (
+    gaps: string,
+    options: { leader?: ReplicaId; lagging?: string; slow?: string } = {},
+  ): string =>
+    said(
+      nextChange(
+        statusOf('abc', options),
+        place('abc'),
+        () => true,
+        id => id !== options.slow,
+        () => 0,
+        id => Number(gaps['abc'.indexOf(id)]),
+      ),
+    )
+  t.equal(lead('200'), 'transfer to b')
+  t.equal(lead('210'), 'transfer to c')
+  t.equal(lead('200', { leader: 'b' }), 'done', 'the preferred node gets nothing back')
+  t.equal(lead('200', { lagging: 'bc' }), 'done', 'a transferee must have caught up')
+  t.equal(lead('200', { slow: 'b' }), 'transfer to c')
+  t.equal(lead('202', { slow: 'b' }), 'transfer to b')
+  t.equal(lead('022', { slow: 'a' }), 'done')
+  t.equal(lead('222', { leader: 'b' }), 'transfer to a', 'equal nodes are balanced as usual')
+})

@@ -76,6 +76,8 @@ function watch(t: Test, store = createMemoryStore()) {
     isStoreDown: () => facts.isStoreAway,
     members: { self: 'new', method: () => ({}) as never },
     undeployedQueries: () => [],
+    unloadedFiles: () => 0,
+    outdatedProcesses: () => [],
   })
   t.teardown(stop)
   facts.isServing = true

@@ -182,7 +182,11 @@ function formatUpgrade({ cluster, members }: NodeStatus): string {
   const present = members.filter(({ state }) => state !== 'removed')
   const newest = Math.max(...present.map(levelOf))
   const older = present.filter(member => levelOf(member) < newest)
-  if (older.length === 0 || levelOf(cluster) >= newest) return ''
+  if (levelOf(cluster) >= newest) return ''
+  if (older.length === 0)
+    return cluster.levelHeldBy === undefined
+      ? ''
+      : `upgrade    all members run the new release, and can be rolled back while --hold-level is set on ${cluster.levelHeldBy.join(', ')}; until then, features that need the new release are refused\n`
   const names = older.map(({ name }) => name).join(', ')
   return `upgrade    still on the older release: ${names}; every member can still be rolled back to it\n`
 }

@@ -35,6 +35,7 @@ import type { ReactionEnvironment, ReactionLog } from '../reactions/reaction.ts'
 import { readEvent } from '../read-event.ts'
 import { type EventUpcaster, upcastPage } from '../upcast-events.ts'
 import type { HostedHandler, HostedProcess } from './hosted-reactions.ts'
+import type { ActiveVersions } from './process-holds.ts'
 import { createReactions, type Reactions } from './reactions.ts'
 
 /** The part of the global order that reactions and ordered consumers use. */
@@ -67,6 +68,7 @@ export function assembleReactions(init: {
   /** One line per aggregate file that failed to load. */
   readonly aggregateProblems?: () => readonly string[]
   readonly level: () => number
+  readonly activeVersions: ActiveVersions
   readonly router: Router
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly state: () => ClusterState
@@ -83,6 +85,7 @@ export function assembleReactions(init: {
   const { store, shared, sharedFeed, clock, log, cipher, upcaster, router, remote, host } = init
   const reactions: Reactions = createReactions({
     startThread: init.startThread,
+    activeVersions: init.activeVersions,
     environment: {
       store:
         shared === undefined || sharedFeed === undefined

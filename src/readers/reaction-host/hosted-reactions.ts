@@ -26,6 +26,7 @@ import { createHandlerThread, type HandlerThread } from '../handler/handler-thre
 import type { CallHandler } from '../handler/run-handler.ts'
 import { runHandler } from '../handler/run-handler.ts'
 import { watchActionFields } from '../process/action-fields.ts'
+import { versionOf } from '../process/define-migrations.ts'
 import { type AnyProcess, checkProcess } from '../process/define-process.ts'
 import { processAggregate } from '../process/process-aggregate.ts'
 import { instanceOf, processReactions } from '../process/process-reactions.ts'
@@ -34,6 +35,12 @@ import { checkpointAggregate, resumedAggregate } from '../reactions/checkpoint-a
 import { processKeys } from '../reactions/names.ts'
 import type { Reaction, ReactionEnvironment } from '../reactions/reaction.ts'
 import type { LeadershipContext } from './partition-reactions.ts'
+import {
+  type ActiveVersions,
+  createProcessHolds,
+  type LoadedProcess,
+  type ProcessHolds,
+} from './process-holds.ts'
 import type { OwnReactionStatus, ReactionStatus } from './reaction-status.ts'
 
 /** A handler file, which runs on its own thread, or a definition in code, which runs on the main thread. */
@@ -64,6 +71,9 @@ export interface HostedReactions {
   addProcess(process: HostedProcess): 'new' | 'known'
   /** Looks the process up by its original name. */
   hasProcess(name: string): boolean
+  /** Returns the loaded processes with their versions, in the order in which they were added. */
+  processes(): readonly LoadedProcess[]
+  readonly holds: ProcessHolds
   /** Returns the meter of a process, by its original name. It outlasts reloads and leaderships. */
   meterOfProcess(name: string): WorkMeter
   /** Whether this is the new name of a renamed process. */
@@ -76,7 +86,10 @@ export interface HostedReactions {
   unloadedFiles(): readonly string[]
   /** Returns the identity, checkpoint keys and load state of each handler and process. */
   describe(): readonly {
-    readonly facts: Pick<OwnReactionStatus, 'name' | 'kind' | 'file' | 'isActivity'> &
+    readonly facts: Pick<
+      OwnReactionStatus,
+      'name' | 'kind' | 'file' | 'isActivity' | 'version' | 'activeVersion'
+    > &
       TimerWarnings & { readonly formerly: string }
     readonly keys: readonly string[]
     readonly meter: Pick<WorkMeter, 'read'>
@@ -127,11 +140,12 @@ export function createHostedReactions(init: {
   readonly environment: ReactionEnvironment
   readonly handlers: readonly HostedHandler[]
   readonly processes: readonly HostedProcess[]
+  readonly activeVersions: ActiveVersions
   readonly startThread?: StartThread | undefined
   /** Called once a file has reported its handler's name and version. */
   readonly onHandlerLoaded: (info: HandlerSettings, file: string) => void
 }): HostedReactions {
-  const { environment } = init
+  const { environment, activeVersions } = init
   const { clock } = environment
   const inline: { readonly settings: HandlerSettings; readonly reaction: Reaction; readonly hash: string }[] =
     []
@@ -161,12 +175,26 @@ export function createHostedReactions(init: {
   const runtime = createHandlerRuntime(environment)
   const { read } = runtime
   const sentByHandlers = createPairCounts()
+  const loadedProcesses = (): readonly LoadedProcess[] =>
+    [...processes.keys()].flatMap(one => findProcess(one) ?? [])
+  const holds = createProcessHolds({ log: environment.log, all: loadedProcesses, find: findProcess })
 
   for (const hosted of init.handlers) {
     if (typeof hosted === 'object' && 'contentHash' in hosted) addThread(hosted)
     else addInline(hosted)
   }
   for (const hosted of init.processes) addProcess(hosted)
+
+  function findProcess(formerly: string): LoadedProcess | undefined {
+    const known = processes.get(formerly)
+    if (known === undefined) return undefined
+    return {
+      name: known.name,
+      formerly,
+      version: versionOf(known.definition),
+      activeVersion: activeVersions.of(formerly),
+    }
+  }
 
   function addThread(plugin: PluginFile): HandlerThread {
     const thread = createHandlerThread({
@@ -219,7 +247,11 @@ export function createHostedReactions(init: {
     const notices = createTimerNotices(formerly, environment)
     processes.set(formerly, { ...hosted, definition, name, codeHash, notices })
     const watched = watchActionFields(definition, fields => actionFields.add(formerly, fields))
-    const aggregate = processAggregate(watched, { level: environment.level })
+    const aggregate = processAggregate(watched, {
+      level: environment.level,
+      activeVersion: () => activeVersions.of(formerly),
+      onNewerInstance: version => activeVersions.foundStored(formerly, version),
+    })
     aggregates.set(aggregate.type, aggregate)
     return 'new'
   }
@@ -320,7 +352,8 @@ export function createHostedReactions(init: {
         const onPassedOver = (instance: string, event: EventEnvelope): void =>
           countIgnored(name, instance, event)
         const meter = meterOf('process', process.name)
-        return processReactions({ name, process, environment, onPassedOver, notices, meter }, context)
+        const all = processReactions({ name, process, environment, onPassedOver, notices, meter }, context)
+        return all.map(reaction => holds.applyTo(process.name, reaction))
       })
       return [...inline.map(({ reaction }) => reaction), ...fromFiles, ...ofProcesses]
     },
@@ -331,6 +364,8 @@ export function createHostedReactions(init: {
     },
     addProcess,
     hasProcess: name => processes.has(name),
+    processes: loadedProcesses,
+    holds,
     meterOfProcess: name => meterOf('process', name),
     isLaterName: process =>
       !processes.has(process) && [...processes.values()].some(one => one.name === process),
@@ -371,8 +406,16 @@ export function createHostedReactions(init: {
         meter: meterOf('handler', formerly),
         own: running,
       }))
-      const ofProcesses = [...processes].map(([formerly, { name, file, notices }]) => ({
-        facts: { name, formerly, kind: 'process', file, ...notices.warnings() } as const,
+      const ofProcesses = [...processes].map(([formerly, { name, file, notices, definition }]) => ({
+        facts: {
+          name,
+          formerly,
+          kind: 'process',
+          file,
+          version: versionOf(definition),
+          activeVersion: activeVersions.of(formerly),
+          ...notices.warnings(),
+        } as const,
         keys: Object.values(processKeys(formerly)),
         meter: meterOf('process', formerly),
         own: running,

@@ -43,6 +43,7 @@ export interface PartitionReactionsInit
   > {
   /** The last loss of events that this node has noticed. */
   readonly truncation: Truncation | undefined
+  /** Whether the timers of a process may fire here. */
   readonly isKnownProcess: (process: string) => boolean
   /** Returns the meter of a process, by its original name. */
   readonly meterOfProcess: (process: string) => WorkMeter
@@ -64,7 +65,7 @@ export interface PartitionReactions {
   readonly partition: number
   readonly term: number
   committed(index: number): void
-  /** Starts reactions that were added or changed since the leadership began. */
+  /** Starts reactions that were added or changed since the leadership began, and those that are no longer held. */
   refresh(): void
   /** Returns undefined until all positions are known. */
   lastReader(): LastReader | undefined

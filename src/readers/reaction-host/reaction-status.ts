@@ -25,6 +25,10 @@ export interface ReactionStatus extends TimerWarnings, CallStatus, Partial<Reade
   /** Set for a handler that is an activity. */
   readonly isActivity?: true
   readonly file: string | null
+  /** The version of a process manager that this node has loaded. Earlier releases omit it. */
+  readonly version?: number
+  /** The version of a process manager that the cluster runs. While it differs from `version`, this node holds the work. */
+  readonly activeVersion?: number
   /**
    * `loading` means that its file or a checkpoint is still loading. `retrying` means that something failed; see
    * `lastError`. `stopped` means that it stopped on some partition, because of `onError` or `lost`.
@@ -84,7 +88,7 @@ export function createStatusOf({
     {
       formerly,
       ...info
-    }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file' | 'isActivity'> &
+    }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file' | 'isActivity' | 'version' | 'activeVersion'> &
       TimerWarnings & { readonly formerly: string },
     keys: readonly string[],
     own: Pick<OwnReactionStatus, 'state' | 'lastError'> & {

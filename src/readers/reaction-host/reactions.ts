@@ -34,12 +34,14 @@ import {
   describePendingSteps,
   type PendingWork,
 } from './pending-readers.ts'
+import type { ActiveVersions } from './process-holds.ts'
 import { byName, createStatusOf, type OwnReactionStatus, type ReactionStatus } from './reaction-status.ts'
 
 export interface ReactionsInit {
   readonly environment: ReactionEnvironment
   readonly handlers: readonly HostedHandler[]
   readonly processes: readonly HostedProcess[]
+  readonly activeVersions: ActiveVersions
   /** Starts the thread of a handler file. Defaults to a worker thread. */
   readonly startThread?: StartThread | undefined
   /** Returns the processes that have steps in a local log. Defaults to none. */
@@ -60,6 +62,8 @@ export interface Reactions
       | 'instancesOf'
       | 'activityInstancesOf'
       | 'activityProcesses'
+      | 'processes'
+      | 'holds'
     >,
     LeadershipEvents {
   /** Resolves when all progress so far is in the log. */
@@ -114,6 +118,8 @@ export interface Reactions
    * Sets the process files that currently fail to load. Their filters are unknown, so they block all removal of events.
    */
   setUnloadedProcesses(files: readonly string[]): void
+  /** Holds or resumes the processes whose active version has changed. */
+  activeVersionsChanged(): void
   /** Serves the clients that consume events from outside the cluster. */
   readonly consumers: ConsumerHost
   /**
@@ -177,7 +183,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       firstIndex,
       addedAt: key => headsOfKey.get(key)?.get(partition),
       truncation,
-      isKnownProcess: hosted.hasProcess,
+      isKnownProcess: name => hosted.hasProcess(name) && !hosted.holds.isHeld(name),
       meterOfProcess: hosted.meterOfProcess,
       reactionsOf: hosted.reactionsOf,
       onMisnamed(key, message) {
@@ -191,12 +197,18 @@ export function createReactions(init: ReactionsInit): Reactions {
 
   /**
    * Timers set under a new name before `formerly` was added are not missed, because the process sets them again under
-   * its original name.
+   * its original name. Those of a held process are not stuck either, and the hold has its own health check.
    */
-  const isMissed = ({ process }: StuckTimers): boolean => !hosted.isLaterName(process)
+  const isMissed = ({ process }: StuckTimers): boolean =>
+    !hosted.isLaterName(process) && !hosted.holds.isHeld(process)
 
   function refresh(): void {
     for (const partition of led.values()) partition.refresh()
+  }
+
+  function reviewHolds(): void {
+    hosted.holds.review()
+    refresh()
   }
 
   return {
@@ -210,6 +222,9 @@ export function createReactions(init: ReactionsInit): Reactions {
     instancesOf: hosted.instancesOf,
     activityInstancesOf: hosted.activityInstancesOf,
     activityProcesses: hosted.activityProcesses,
+    processes: hosted.processes,
+    holds: hosted.holds,
+    activeVersionsChanged: oncePerTurn(clock, reviewHolds),
     serveReads: hosted.runtime.serveReads,
     openStep: step => openStep(environment.reasons ?? plainReasons, step),
     originalName: (kind, name) => hosted.find(kind, name).formerly,
@@ -316,7 +331,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       need()
       const { name, formerly = name } = process.definition
       if (hosted.addProcess(process) === 'new') headsOfKey.set(processKeys(formerly).in, heads())
-      refresh()
+      reviewHolds()
     },
     setUnloadedProcesses(files) {
       unloadedProcesses = files

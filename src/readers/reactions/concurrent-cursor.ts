@@ -150,7 +150,9 @@ class ConcurrentCursor implements Cursor {
     const parked = [...this.#deferred.values()].filter(({ phase }) => phase === 'parked').length
     const waiting = lanes.filter(isAtLimit).length
     const isFailing = active.some(({ attempts }) => attempts.failure !== undefined || attempts.count > 0)
-    const blocker = active.find(({ attempts }) => attempts.blocker !== undefined)?.attempts.blocker
+    const blocker = active
+      .map(({ attempts }) => attempts.blocker)
+      .find(one => one === 'level' || one === 'refused-list')
     const haltedBy = this.#isPaused ? 'paused' : this.#isReady ? undefined : 'level'
     return {
       position: this.#window.position,

@@ -70,7 +70,7 @@ export interface Cursor extends ParkedOwner {
   receive(range: RoutedRange): void
   /** Like the position in `status`, but it inspects no lane. */
   position(): number
-  /** Called when `pausedBy` has changed. Running calls finish. */
+  /** Called when `pausedBy`, or `isHeld` of the reaction, may have changed. Running calls finish. */
   pauseChanged(): void
   status(): CursorStatus
   /** Starts no new work, and resolves when the current work has finished. */
@@ -103,9 +103,11 @@ export function createCursor(init: CursorInit): Cursor {
   signal.addEventListener('abort', endWaits)
 
   const isOver = (): boolean => signal.aborted || isStopped || isDraining
-  const mayPerform = (): boolean => !isOver() && init.pausedBy?.() === undefined
-  const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom
-  const canRelease = (): boolean => lanes.released === undefined && parked?.hasReleased === true
+  /** A held cursor does not even read, because the code that selects its events may still be rolled back. */
+  const isHeld = (): boolean => reaction.isHeld?.() === true
+  const mayPerform = (): boolean => !isOver() && init.pausedBy?.() === undefined && !isHeld()
+  const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom && !isHeld()
+  const canRelease = (): boolean => lanes.released === undefined && parked?.hasReleased === true && !isHeld()
 
   function advance(): void {
     if (isPumping || isOver() || !(canRead() || canRelease() || !isParkedOpen)) return
@@ -146,7 +148,8 @@ export function createCursor(init: CursorInit): Cursor {
 
   function receive(range: RoutedRange): void {
     // A read or a release that is in progress relies on the read index.
-    if (isParkedOpen && !isPumping && !isOver() && window.canReceive(range)) takeAll(window.receive(range))
+    if (isParkedOpen && !isPumping && !isOver() && !isHeld() && window.canReceive(range))
+      takeAll(window.receive(range))
     advance()
   }
 
@@ -247,7 +250,7 @@ export function createCursor(init: CursorInit): Cursor {
       parked: parked?.count ?? 0,
       lastError: policy.lastError(),
       pausedBy: init.pausedBy?.(),
-      waits: countWaits(lanes.all, reaction, init.pausedBy?.() && 'paused'),
+      waits: countWaits(lanes.all, reaction, isHeld() ? 'version' : init.pausedBy?.() && 'paused'),
       failedAttempts: mostFailures(lanes.all),
     }),
     async parked() {

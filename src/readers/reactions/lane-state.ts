@@ -34,8 +34,8 @@ export interface PageProgress {
   readonly cursor?: string
 }
 
-/** A full list or the cluster's level, which only another part of the system can clear. */
-export type Blocker = Extract<WaitReason, 'refused-list' | 'level'>
+/** A full list, the cluster's level or a process's version, which only another part of the system can clear. */
+export type Blocker = Extract<WaitReason, 'refused-list' | 'level' | 'version'>
 
 /** The attempts at the lane's first event. */
 export interface Attempts {

@@ -50,7 +50,7 @@ export interface PartitionCursorsInit {
 }
 
 export interface PartitionCursors {
-  /** Opens the reactions that are new or whose filter has changed, and their stand-ins. */
+  /** Opens the reactions that are new or whose filter has changed, and their stand-ins. Resumes those that are no longer held. */
   refresh(reactions: readonly Reaction[]): void
   /** Returns undefined until the reaction's position is known. */
   get(reaction: string): Cursor | undefined
@@ -80,6 +80,12 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
 
   function recordSkipped(): void {
     for (const routed of cursors.values()) routed.recordSkipped()
+  }
+
+  function reviewHold(key: string): void {
+    const cursor = cursors.get(key)?.cursor
+    cursor?.pauseChanged()
+    cursor?.advance()
   }
 
   /** Restarts a reaction whose reloaded file wants other events, as a new leader would. */
@@ -193,6 +199,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       for (const reaction of reactions) {
         if (!opened.has(reaction.key)) void open(reaction, init.positions)
         else if (opened.get(reaction.key) !== wantsOf(reaction)) void reopen(reaction)
+        else if (reaction.isHeld !== undefined) reviewHold(reaction.key)
         if (reaction.insteadOf === undefined) continue
         for (const { key, of, through } of standInsOf(checkpointer.standIns(), reaction.key))
           if (!opened.has(key)) void open(reaction.insteadOf(of), init.positions, { through, by: reaction })

@@ -46,6 +46,8 @@ export interface Reaction {
   readonly level?: number
   /** The ordered cursor awaits this before each attempt. It resolves early if the signal aborts. */
   whenAllowed?(signal: AbortSignal, isRetry: boolean): Promise<void> | undefined
+  /** While it is true, the ordered cursor reads and performs nothing. `refresh` of the partition announces a change. */
+  readonly isHeld?: () => boolean
   /** Returns the limit that holds its calls back at the moment. */
   limitReached?(): 'rate-limit' | 'concurrency'
   /** Returns what blocks the row, if the error is no fault of the row or the code. */

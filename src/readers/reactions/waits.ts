@@ -8,6 +8,7 @@
  * - `global-order`: an event waits for the next ordering barrier.
  * - `checkpoint`: the reaction's position must be stored before it continues.
  * - `level`: the cluster's level does not allow the work yet.
+ * - `version`: this node, or the leader of an instance, does not have the active version of the process manager.
  * - `retry-list`, `refused-list`: the list of waiting retries, or of refused commands, is full.
  */
 export type WaitReason = (typeof waitReasons)[number]
@@ -16,6 +17,7 @@ export type WaitReason = (typeof waitReasons)[number]
 export const waitReasons = [
   'paused',
   'level',
+  'version',
   'refused-list',
   'retry-list',
   'backoff',

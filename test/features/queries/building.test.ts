@@ -168,7 +168,7 @@ t.test('after a power cut with a broken query, at least half of the voting membe
     const nodes = await Promise.all(['a', 'b', 'c'].map(name => start(name, broken())))
     await world.advance(15_000)
     t.ok(nodes.filter(node => node.readiness().isReady).length >= 2)
-    t.match(world.logs.join('\n'), /reports ready although queries are being built/)
+    t.match(world.logs.join('\n'), /reports ready although 1 of its queries is being built/)
   }),
 )
 

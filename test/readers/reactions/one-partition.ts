@@ -158,7 +158,13 @@ export function createPartition() {
         execute: (_partition, command) => execute(command),
         send: execute,
       } as Partial<ReactionEnvironment> as ReactionEnvironment
-      const reactions = createReactions({ environment, handlers: [], processes: [], ...given })
+      const reactions = createReactions({
+        environment,
+        activeVersions: { of: () => 1, foundStored() {} },
+        handlers: [],
+        processes: [],
+        ...given,
+      })
       leader = reactions
       term += 1
       reactions.lead(partition, { term, commitIndex: rows.length })

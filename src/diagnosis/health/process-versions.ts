@@ -1,0 +1,79 @@
+// The health check that process managers run at their active version, and that a new version becomes active.
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { type ClusterNode, levelForProcessVersions } from '../../cluster/cluster-state.ts'
+import { levelHolders } from '../../cluster/level-holders.ts'
+import { type PendingActivation, pendingActivations } from '../../cluster/process-versions.ts'
+import { counted } from '../../core/counted.ts'
+import type { StatusSources } from '../status-sources.ts'
+
+/** The last node of a deployment takes the previous version with it, so work is held while that node restarts. */
+const restartMsMax = 60_000
+
+/** Says what keeps a version from becoming active, and what an operator can do. */
+function obstacleTo(
+  { missing }: PendingActivation,
+  { state, contacts }: StatusSources,
+): { readonly because: string; readonly todo: string } {
+  if (missing.length > 0) {
+    const nameOf = ({ name, peerId }: ClusterNode): string =>
+      contacts.of(peerId).isConnected ? name : `${name} (not reachable)`
+    return {
+      because: `${missing.map(nameOf).join(', ')} ${missing.length === 1 ? 'has' : 'have'} not loaded it`,
+      todo: 'finish the deployment or roll it back. If a member is permanently lost, remove it with glyn-node members remove',
+    }
+  }
+  if (state.level >= levelForProcessVersions)
+    return { because: 'the controller has not recorded it', todo: 'check that the controller has a leader' }
+  const holders = levelHolders(state).map(({ name }) => name)
+  const until =
+    holders.length === 0
+      ? 'wait for the level, which rises an hour after the last member was upgraded'
+      : `restart ${holders.join(', ')} without --hold-level, and the level rises an hour later`
+  return {
+    because: `it needs cluster level ${levelForProcessVersions}, and the cluster is at level ${state.level}`,
+    todo: `roll the deployment back, or ${until}`,
+  }
+}
+
+/** A pending version is only a note, because deployment scripts wait for a status without problems. */
+function checkProcessVersions(sources: StatusSources): Finding[] {
+  const { self, state, reactions } = sources
+  if (state.nodes.get(self)?.role !== 'full') return []
+  const pending = pendingActivations(state)
+  const processes = reactions.filter(({ kind }) => kind === 'process')
+  const held = processes.flatMap((process): Finding[] => {
+    const { name, formerly = name, version = 1, activeVersion = 1, partitions } = process
+    const id = `${self} ${formerly}`
+    if (version < activeVersion)
+      return [
+        {
+          id,
+          what: `process ${name} does not run on this node, which has version ${version}, because version ${activeVersion} is active`,
+          todo: `an active version cannot be rolled back: deploy version ${activeVersion} or a newer one`,
+        },
+      ]
+    const activation = pending.find(one => one.process === formerly)
+    if (version === activeVersion || partitions === 0 || activation === undefined) return []
+    const what = `process ${name} is held in ${counted(partitions, 'partition')} that this node leads, until version ${activation.version} is active`
+    return [{ id, what, ...obstacleTo(activation, sources) }]
+  })
+  const notes = pending.map((activation): Finding => {
+    const { process, version } = activation
+    const name = processes.find(({ formerly }) => formerly === process)?.name ?? process
+    const what = `process ${name}: version ${version} is not active yet`
+    return { id: process, what, ...obstacleTo(activation, sources), tone: 'note' }
+  })
+  return [...held, ...notes]
+}
+
+export const processVersionsCheck: HealthCheck<StatusSources> = {
+  name: 'process-versions',
+  holds: 'Each process manager runs at its active version, except briefly during a deployment',
+  promisedIn: ['deploying.md', 'process-versions.md'],
+  kind: 'reaction',
+  severity: 'warning',
+  gracePeriodMs: restartMsMax,
+  gracePeriodAdvice: 'this is normal for a moment during a deployment',
+  reportedWithinMs: restartMsMax + healthCheckIntervalMs,
+  find: checkProcessVersions,
+}
