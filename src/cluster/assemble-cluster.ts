@@ -17,6 +17,7 @@ import type { ClusterLookup } from './cluster-lookup.ts'
 import { type ClusterNode, type ClusterSettings, type ClusterState, members } from './cluster-state.ts'
 import { type ControllerLog, createControllerLog } from './controller-log.ts'
 import type { CopyLimits } from './copying.ts'
+import { createLeadershipDecliner, type LeadershipDecliner } from './decline-leaderships.ts'
 import { createDepartures, type Departures } from './decommission/departures.ts'
 import { createLeaving, type Leaving } from './decommission/leaving.ts'
 import { createLeftReplicas, type LeftReplicas } from './decommission/left-replicas.ts'
@@ -60,6 +61,7 @@ export interface ClusterParts {
   readonly leftReplicas: LeftReplicas
   readonly levelRaiser: LevelRaiser
   readonly processActivator: ProcessActivator
+  readonly leadershipDecliner: LeadershipDecliner
   readonly memberReplacing: MemberReplacing
   readonly slowDisks: SlowDisks
   /**
@@ -277,6 +279,14 @@ export function assembleCluster(init: {
       loadedCode: init.loadedCode,
       onCodeChanged: membership.updateSelf,
       ask: askRecord,
+    }),
+    leadershipDecliner: createLeadershipDecliner({
+      self: mesh.peerId,
+      rpc,
+      clock,
+      log,
+      state,
+      isConnected: peerId => mesh.isConnected(peerId),
     }),
     memberReplacing: createMemberReplacing({
       self: mesh.peerId,

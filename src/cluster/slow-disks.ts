@@ -8,7 +8,7 @@ import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
 import { createDiskPace, type PaceLimits, type SlowDisk, sampleIntervalMs } from './disk-pace.ts'
 
-const slowDiskMethod = 'cluster.slowDisk'
+export const slowDiskMethod = 'cluster.slowDisk'
 const announceIntervalMs = 5000
 const announceTimeoutMs = 1000
 /** An announcement that is not repeated within this time expires, because the peer has recovered or is gone. */

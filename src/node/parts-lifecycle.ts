@@ -3,6 +3,7 @@
 
 import type { ProcessActivator } from '../cluster/activate-processes.ts'
 import type { ChangeLog } from '../cluster/change-log.ts'
+import type { LeadershipDecliner } from '../cluster/decline-leaderships.ts'
 import type { Departures } from '../cluster/decommission/departures.ts'
 import type { LeftReplicas } from '../cluster/decommission/left-replicas.ts'
 import type { IsolationWarning } from '../cluster/isolation-warning.ts'
@@ -27,6 +28,7 @@ type ManagedParts = Omit<
   readonly leftReplicas: LeftReplicas
   readonly levelRaiser: LevelRaiser
   readonly processActivator: ProcessActivator
+  readonly leadershipDecliner: LeadershipDecliner
   readonly memberReplacing: MemberReplacing
   readonly changeLog: ChangeLog
   readonly isolationWarning: IsolationWarning
@@ -57,6 +59,7 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       parts.leftReplicas.start()
       parts.levelRaiser.start()
       parts.processActivator.start()
+      parts.leadershipDecliner.start()
       parts.memberReplacing.start()
     },
 
@@ -77,6 +80,7 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       parts.leftReplicas.stop()
       parts.levelRaiser.stop()
       parts.processActivator.stop()
+      parts.leadershipDecliner.stop()
       parts.memberReplacing.stop()
       parts.membership.stop()
       parts.memberContacts.stop()
