@@ -386,6 +386,16 @@ async function metricsOfNode(seen: {
     ({ timers }) => timers,
   )
   ofProcesses(
+    'glyn_process_version',
+    'The version of a process manager that this node has loaded',
+    ({ version }) => version ?? null,
+  )
+  ofProcesses(
+    'glyn_process_active_version',
+    'The version of a process manager that the cluster runs. A node with another one holds its work',
+    ({ activeVersion }) => activeVersion ?? null,
+  )
+  ofProcesses(
     'glyn_process_refused_commands',
     'Refused commands and events of a process manager that wait for an operator, in the whole cluster',
     ({ refused }) => refused,

@@ -62,6 +62,7 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
   reactions: { reactions: [reaction({ state: 'stopped' })] },
   causes: { unordered: { sinceMs: nowMs - 5000, partitions: [2], why: 'partition 1 has no leader' } },
   timers: { stuckTimers: [{ process: 'reminders', timers: 2, error: null }] },
+  'process-versions': { reactions: [reaction({ kind: 'process', version: 1, activeVersion: 2 })] },
   definitions: {
     running: [
       { peerId: 'peer-a', name: 'a', runs: ['handler mails'] },

@@ -33,7 +33,13 @@ async function scrape(t: Test): Promise<string> {
       messages: { handled: 1 },
       failedAnswers: [{ question: 'get', state: 'failing', failures: 1 }],
     })),
-    reactions: ['handler', 'process'].map(kind => ({ ...reader, kind, waits: { call: 1 } })),
+    reactions: ['handler', 'process'].map(kind => ({
+      ...reader,
+      kind,
+      waits: { call: 1 },
+      version: 1,
+      activeVersion: 1,
+    })),
     consumers: [reader],
   } as unknown as NodeStatus
   const metrics = createMetrics(() => ({ ...node, status: async () => status }))
