@@ -21,6 +21,7 @@ import {
   writeJson,
   writeLine,
 } from '../io.ts'
+import { describeOneNode } from '../one-node.ts'
 import { formatCount, formatQueries } from '../queries-table.ts'
 import { showText } from '../show-value.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
@@ -35,7 +36,10 @@ Examples:
 
 The column "behind" is the lag: the number of log entries (one per command) that
 the query has not processed. "seconds" is the age of the oldest of them. "busy" is
-the share of the last ten seconds in which the query worked. See docs/queries.md.`
+the share of the last ten seconds in which the query worked.
+
+Each node has its own read models, so the list, rebuild, pause and resume concern
+one node. See docs/queries.md.`
 
 type QueriesFlags = TargetFlags & { readonly json?: boolean; readonly watch?: boolean }
 
@@ -63,6 +67,20 @@ export function createQueriesCommand(context: CommandContext): Command {
     .addCommand(createQueriesPauseCommand(context, 'resume'))
   return addDeadLetterCommands(queries, context, deadLetters)
 }
+
+/** Each node has its own read models. These return no text for a cluster of one. */
+const listScope = (client: ControlClient): Promise<string> =>
+  scopeOf(client, node => `\nThis shows only ${showText(node)}. Each node has its own read models.\n`)
+
+const changeScope = (client: ControlClient): Promise<string> =>
+  scopeOf(
+    client,
+    node =>
+      `This applies only to ${showText(node)}. Repeat it with the --url or --data-dir of each other node.\n`,
+  )
+
+const scopeOf = async (client: ControlClient, text: (node: string) => string): Promise<string> =>
+  describeOneNode(await client.status({ brief: true, own: true }), text).join('')
 
 const deadLetters: DeadLetterCommandSpec = {
   owner: 'query',
@@ -123,16 +141,16 @@ function createQueriesPauseCommand({ io }: CommandContext, action: 'pause' | 're
   return new Command(action)
     .description(
       action === 'pause'
-        ? 'Pauses a query until you resume it, even across restarts. It processes no events, but keeps answering.'
-        : 'Resumes a paused query.',
+        ? 'Pauses a query on one node until you resume it, even across restarts. It processes no events, but keeps answering.'
+        : 'Resumes a paused query on one node.',
     )
     .argument('<query>', 'the name of the query')
     .action(async (name: string, _: object, command: Command) => {
       const flags = command.optsWithGlobals<TargetFlags & { readonly json?: boolean }>()
       await withControlClient(io, flags, async client => {
         const query = await suggesting({ UNKNOWN_QUERY: name }, client.queries[action](name))
-        if (flags.json === true) await writeJson(io.stdout, query)
-        else if (action === 'resume')
+        if (flags.json === true) return await writeJson(io.stdout, query)
+        if (action === 'resume')
           await writeLine(io.stdout, `${name} is resumed, ${counted(query.lag, 'entry', 'entries')} behind`)
         else
           await writeLine(
@@ -142,6 +160,7 @@ function createQueriesPauseCommand({ io }: CommandContext, action: 'pause' | 're
               `${name} is paused and keeps answering. Resume it with: glyn-node queries resume ${name}`,
             ),
           )
+        await write(io.stdout, await changeScope(client))
       })
     })
 }
@@ -156,7 +175,7 @@ const clearLine = `${ownEscape}[K`
 async function listQueries(io: Io, client: ControlClient, isJson: boolean): Promise<void> {
   const queries = await client.queries.list()
   if (isJson) await writeJson(io.stdout, queries)
-  else await write(io.stdout, formatQueries(io, queries))
+  else await write(io.stdout, `${formatQueries(io, queries)}${await listScope(client)}`)
 }
 
 /**
@@ -193,7 +212,7 @@ async function watchQueries(io: Io, client: ControlClient, isJson: boolean): Pro
 async function poll(io: Io, client: ControlClient, isJson: boolean): Promise<string> {
   try {
     const queries = await client.queries.list()
-    return isJson ? `${JSON.stringify(queries)}\n` : formatQueries(io, queries)
+    return isJson ? `${JSON.stringify(queries)}\n` : `${formatQueries(io, queries)}${await listScope(client)}`
   } catch (error) {
     if (!isGlynError(error) || (!error.retryable && error.code !== 'NODE_NOT_RUNNING')) throw error
     if (isJson) return `${JSON.stringify({ error: { code: error.code, message: error.message } })}\n`
@@ -221,7 +240,7 @@ const pollIntervalMs = 200
 
 function createQueriesRebuildCommand({ io }: CommandContext): Command {
   return new Command('rebuild')
-    .description('Rebuilds the read model of a query from the first event, alongside the old one.')
+    .description("Rebuilds one node's read model of a query from the first event, alongside the old one.")
     .argument('<query>', 'the name of the query')
     .option('--no-wait', 'return as soon as the rebuild has started')
     .addHelpText('after', queriesRebuildExamples)
@@ -237,6 +256,7 @@ function createQueriesRebuildCommand({ io }: CommandContext): Command {
             io.stdout,
             asCalled(io, `${name} is being rebuilt; glyn-node queries --watch shows the progress`),
           )
+        if (flags.json !== true) await write(io.stdout, await changeScope(client))
       })
     })
 }

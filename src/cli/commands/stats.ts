@@ -88,7 +88,8 @@ function ofNode(io: Io, { node, store, commands, queries, mesh, quarantined }: S
   ])
   const table =
     rows.length === 0 ? '' : `\n${formatTable(io, ['type', 'aggregates', 'events', 'kinds'], rows)}`
-  return `${formatLines(lines)}${table}`
+  const scope = `This shows only ${node.name}, and the events of the partitions with a replica on it.`
+  return `${formatLines(lines)}${table}${mesh.members > 1 ? `\n${formatLines([scope])}` : ''}`
 }
 
 function ofAggregate(io: Io, stats: AggregateStats): string {
