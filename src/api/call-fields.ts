@@ -132,8 +132,11 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
     parked: [null, { limit: true, ...read }],
     sql: [null, null, null, { limit: true, ...readModel }],
   },
-  handlers: { ...parkedEvents, pause: [null, read], resume: [null, read] },
+  handlers: { ...parkedEvents, list: [read], pause: [null, read], resume: [null, read] },
   processes: {
+    list: [read],
+    countInstances: [null, { after: true, ...read }],
+    migrateInstances: [null, { after: true, ...read }],
     refused: [null, read],
     retryRefused: [null, selection, read],
     dropRefused: [null, selection, read],

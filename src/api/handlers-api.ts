@@ -1,6 +1,7 @@
 // The operator's API for handlers and activities.
 import type { ParkedEventsApi } from './consumers-api.ts'
 import type { ReadOptions } from './queries-api.ts'
+import type { ReactionTotal } from './reaction-totals.ts'
 
 /** The state of a handler or an activity after `pause` or `resume`. */
 export interface PauseOutcome {
@@ -10,6 +11,8 @@ export interface PauseOutcome {
 
 /** Manages handlers and activities in the whole cluster. */
 export interface HandlersApi extends ParkedEventsApi {
+  /** Lists the handlers and activities by name, with their figures in the whole cluster. Check `isComplete`. */
+  list(options?: ReadOptions): Promise<readonly ReactionTotal[]>
   /**
    * Stops new calls until `resume`, also across restarts and leader changes. Running calls finish, and their results are
    * recorded. Throws ENTITY_NOT_FOUND, and UNAVAILABLE below cluster level 5 or if a partition has no leader. Some

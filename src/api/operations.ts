@@ -14,6 +14,7 @@ import { argumentsOf, type Call, type MemberMethod, type Operation } from './ope
 import { processOperations } from './process-operations.ts'
 import { projectionOperations } from './projection-operations.ts'
 import { queryOperations } from './query-operations.ts'
+import { reactionListOperations } from './reaction-list-operations.ts'
 import { storyOperations } from './story-operations.ts'
 import { ticketOperations } from './ticket-operations.ts'
 import { tokenOperations } from './token-operations.ts'
@@ -23,6 +24,7 @@ const all = {
   ...aggregateOperations,
   ...queryOperations,
   ...watchOperations,
+  ...reactionListOperations,
   ...handlerOperations,
   ...processOperations,
   ...leftBehindOperations,

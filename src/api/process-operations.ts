@@ -1,8 +1,8 @@
 // The HTTP routes of process managers.
 import { z } from 'zod'
 import { aggregateKey } from './event-schemas.ts'
-import { handlingDeadLetters, type Operation, timeoutMs } from './operation.ts'
-import type { RefusedCommand, RefusedOutcome } from './processes-api.ts'
+import { handlingDeadLetters, type Operation, type Parameter, timeoutMs } from './operation.ts'
+import type { InstanceCounts, MigratedInstances, RefusedCommand, RefusedOutcome } from './processes-api.ts'
 import { count, named, schemaOf, time } from './schema-of.ts'
 
 const refusedCommand = schemaOf<RefusedCommand>()(
@@ -50,7 +50,60 @@ const handleRefused = handlingDeadLetters({
   errors: ['ENTITY_NOT_FOUND'],
 })
 
+const after: Parameter = {
+  name: 'after',
+  description: 'The `next` of the previous response. Omit it for the first page.',
+  schema: { type: 'string' },
+}
+
+const next = z.string().nullable().describe('Pass it as `after` to continue. Null after the last page.')
+
+const instanceCounts = schemaOf<InstanceCounts>()(
+  'InstanceCounts',
+  z.object({
+    activeVersion: count().describe('The version that the cluster runs.'),
+    versions: z
+      .array(z.object({ version: count(), instances: count() }))
+      .describe('The running instances of this page by their stored version.'),
+    ended: count().describe('The number of ended instances in this page. They need no migration.'),
+    next,
+  }),
+)
+
+const migratedInstances = schemaOf<MigratedInstances>()(
+  'MigratedInstances',
+  z.object({
+    version: count().describe('The active version, to which the instances were migrated.'),
+    examined: count().describe('The number of instances in this page.'),
+    migrated: count(),
+    failed: z
+      .array(z.object({ instance: z.string(), message: z.string() }))
+      .describe('The instances whose migration failed. They are unchanged.'),
+    next,
+  }),
+)
+
 export const processOperations = {
+  'GET /v1/processes/:name/instances/count': {
+    id: 'countInstances',
+    group: 'processes',
+    right: 'status',
+    summary: 'Counts one page of the instances of a process manager by version',
+    parameters: [after, timeoutMs],
+    answers: { 200: { json: instanceCounts } },
+    errors: ['ENTITY_NOT_FOUND'],
+    call: { method: 'processes.countInstances' },
+  },
+  'POST /v1/processes/:name/instances/migrate': {
+    id: 'migrateInstances',
+    group: 'processes',
+    right: 'operate',
+    summary: 'Migrates one page of the instances of a process manager to its active version',
+    parameters: [after, timeoutMs],
+    answers: { 200: { json: migratedInstances } },
+    errors: ['ENTITY_NOT_FOUND'],
+    call: { method: 'processes.migrateInstances', timeoutMs: 60_000 },
+  },
   'GET /v1/processes/:name/refused': {
     id: 'getRefused',
     group: 'processes',

@@ -1,6 +1,7 @@
 // The API of process managers, shared by the library, HTTP and the CLI.
 import type { RefusedCommand } from '../readers/dead-letters/refused-commands.ts'
-import type { ParkedOptions, ParkedSelection } from './queries-api.ts'
+import type { ParkedOptions, ParkedSelection, ReadOptions } from './queries-api.ts'
+import type { ReactionTotal } from './reaction-totals.ts'
 
 export type { RefusedCommand } from '../readers/dead-letters/refused-commands.ts'
 
@@ -18,8 +19,51 @@ export interface RefusedOutcome {
   readonly left: number
 }
 
-/** Manages the refused commands of process managers. Any node answers for the whole cluster. */
+/** Selects one page of the instances of a process manager, which are ordered by id. */
+export interface InstancesOptions extends ReadOptions {
+  /** The `next` of the previous call. Omit it for the first page. */
+  readonly after?: string
+}
+
+/** The counts of one page of instances. */
+export interface InstanceCounts {
+  /** The version that the cluster runs. */
+  readonly activeVersion: number
+  /** The running instances by their stored version, in ascending order. */
+  readonly versions: readonly { readonly version: number; readonly instances: number }[]
+  /** The number of ended instances. They need no migration. */
+  readonly ended: number
+  /** Pass it as `after` to continue. It is null after the last page. */
+  readonly next: string | null
+}
+
+/** The result of migrating one page of instances. */
+export interface MigratedInstances {
+  /** The active version, to which they were migrated. */
+  readonly version: number
+  /** The number of instances in the page, including ended ones and those that had the version already. */
+  readonly examined: number
+  readonly migrated: number
+  /** The instances whose migration failed. They are unchanged. */
+  readonly failed: readonly { readonly instance: string; readonly message: string }[]
+  /** Pass it as `after` to continue. It is null after the last page. */
+  readonly next: string | null
+}
+
+/** Manages process managers, their instances and their refused commands. Any node answers for the whole cluster. */
 export interface ProcessesApi {
+  /** Lists the process managers by name, with their figures in the whole cluster. Check `isComplete`. */
+  list(options?: ReadOptions): Promise<readonly ReactionTotal[]>
+  /**
+   * Counts one page of instances by version. Repeat the call until `next` is null, and add up the results. Throws
+   * ENTITY_NOT_FOUND if the process is not loaded, and UNAVAILABLE if the leader of a partition does not answer.
+   */
+  countInstances(name: string, options?: InstancesOptions): Promise<InstanceCounts>
+  /**
+   * Migrates the running instances of one page to the active version. Repeat the call until `next` is null. Throws like
+   * `countInstances`, and UNAVAILABLE while a newer version waits for its activation. After an error, call it again.
+   */
+  migrateInstances(name: string, options?: InstancesOptions): Promise<MigratedInstances>
   /**
    * Lists up to 1000 commands, oldest first, that their target refused or could not accept and that the process did not
    * handle. Throws ENTITY_NOT_FOUND if the process is not loaded and has no list.

@@ -30,8 +30,10 @@ import { startHandlers } from '../features/handlers/index.ts'
 import { startLeftBehind } from '../features/left-behind/index.ts'
 import { startLiveQueries } from '../features/live-queries/index.ts'
 import { startMessages } from '../features/messages/index.ts'
+import { startProcessInstances } from '../features/process-instances/index.ts'
 import { startProjections } from '../features/projections/index.ts'
 import { createQueriesApi, type NodeQueries } from '../features/queries/index.ts'
+import { startReactionTotals } from '../features/reaction-totals/index.ts'
 import { createRunningCopies, startRetention } from '../features/retention/index.ts'
 import { createResumeReactions, type StoreGate } from '../features/shared-store/index.ts'
 import { createSubscriptionsApi } from '../features/subscriptions/index.ts'
@@ -123,6 +125,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
   const queries = createQueriesApi({ ...context, counts, heads: backup.heads })
   const listConsumers = consumers.api.consumers.list
   const deadLetters = startDeadLetters({ ...context, commands, consumers, queryControl: queries.control })
+  const totals = startReactionTotals({ ...context, refusedCounts: deadLetters.refusedCounts })
   const pauses = startHandlers({
     ...context,
     node: { ...commands, ...queries.api, ...backup, queries: deadLetters.api.queries },
@@ -182,7 +185,12 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       ...consumers.api,
       ...startProjections({ ...context, ...consumers, ...subscriptions, heads: backup.heads, listConsumers }),
       ...deadLetters.api,
-      handlers: { ...deadLetters.api.handlers, ...pauses },
+      handlers: { ...deadLetters.api.handlers, ...pauses, list: totals.listHandlers },
+      processes: {
+        ...deadLetters.api.processes,
+        ...startProcessInstances(context),
+        list: totals.listProcesses,
+      },
       leftBehind: startLeftBehind({ ...context, ...commands, leaders: consumers.leaders }),
       archive: archive.api,
       ...erasure,

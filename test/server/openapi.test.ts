@@ -142,6 +142,7 @@ t.test('a running node answers as the document says', async t => {
   await call('GET /v1/queries/{name}/{question}', '/v1/queries/sum/all')
   await call('GET /v1/queries', '/v1/queries')
   await call('GET /v1/cluster', '/v1/cluster')
+  await call('GET /v1/processes', '/v1/processes')
   await call('GET /v1/placement', '/v1/placement')
   await call('GET /v1/stats', '/v1/stats')
   await call('GET /v1/explain/{type}/{id}', '/v1/explain/counter/a')
@@ -187,6 +188,8 @@ t.test('a running node answers as the document says', async t => {
     'GET /v1/queries/{name}/{question}': '/v1/queries/sum/none',
     'GET /v1/queries/{name}/parked': '/v1/queries/none/parked',
     'GET /v1/processes/{name}/refused': '/v1/processes/none/refused',
+    'GET /v1/processes/{name}/instances/count': '/v1/processes/none/instances/count',
+    'POST /v1/processes/{name}/instances/migrate': '/v1/processes/none/instances/migrate',
     'POST /v1/queries/{name}/-/pause': '/v1/queries/none/-/pause',
     'POST /v1/handlers/{name}/pause': '/v1/handlers/none/pause',
     'DELETE /v1/members/{peerId}': '/v1/members/nobody',

@@ -6,14 +6,15 @@ import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, write, writeJson, writeLine } from '../io.ts'
+import { countCell, listReactions } from '../reaction-list.ts'
 import { costCells, costHead } from '../reader-cost.ts'
-import { formatLines, showText } from '../show-value.ts'
+import { formatLines } from '../show-value.ts'
 import { formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `
 Examples:
-  # List the handlers and activities, with their state on this node
+  # List the handlers and activities, with their state in the whole cluster
   $ glyn-node handlers
 
   # Stop new calls in the whole cluster
@@ -23,8 +24,12 @@ Examples:
   $ glyn-node handlers parked
   $ glyn-node handlers retry mail acc-1
 
+The table covers all members. A count with a "+" lacks some partitions, which a
+line below the table names. With --json, these totals are in the field "cluster",
+and the other fields cover the partitions that this node leads.
+
 The columns "events/s" and "busy" cover the last ten seconds. "busy" is the share
-of that time in which at least one call was running.
+of that time in which at least one call was running, on the busiest node.
 
 A handler parks failed events if its definition has \`onError: 'park'\`. See
 docs/failed-events.md.`
@@ -44,21 +49,22 @@ export function createHandlersCommand(context: CommandContext): Command {
       throw new GlynError('INVALID_ARGUMENT', text)
     }
     await withControlClient(io, flags, async client => {
-      const found = (await client.status()).reactions.filter(({ kind }) => kind === 'handler')
-      if (flags.json === true) return await writeJson(io.stdout, found)
+      const { rows: found, json, notes, errorOf } = await listReactions(client, 'handler')
+      if (flags.json === true) return await writeJson(io.stdout, json)
       const rows = found.map(each => [
         each.name,
         describeState(each),
-        String(each.lag),
-        String(each.parked ?? 'unknown'),
+        countCell(each, each.lag),
+        countCell(each, each.parked),
         ...costCells(each),
-        showText(each.lastError?.message ?? ''),
+        errorOf(each),
       ])
       const head = ['handler', 'state', 'behind', 'parked', ...costHead, 'last error']
       const none = 'no handlers; add a file to the handlers folder of the config directory\n'
       await write(io.stdout, rows.length === 0 ? none : formatTable(io, head, rows))
       const work = found.flatMap(each => describeWork(each, Date.now()).map(line => `${each.name}: ${line}`))
-      if (work.length > 0) await write(io.stdout, `\n${formatLines(work)}`)
+      const lines = [...notes, ...work]
+      if (lines.length > 0) await write(io.stdout, `\n${formatLines(lines)}`)
     })
   })
   handlers.addCommand(createPauseCommand(context, 'pause')).addCommand(createPauseCommand(context, 'resume'))

@@ -1,16 +1,28 @@
-// `processes` shows the status of process managers and manages their refused commands.
+// `processes` shows the status of process managers, migrates their instances, and manages their refused commands.
 import { Command } from 'commander'
+import { describeState } from '../../api/describe-calls.ts'
 import { GlynError } from '../../core/errors.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
-import { type CommandContext, write, writeJson } from '../io.ts'
+import { type CommandContext, type Io, write, writeJson } from '../io.ts'
+import { parseDuration } from '../parse-arguments.ts'
+import {
+  type CountedInstances,
+  countInstances,
+  createMigrateCommand,
+  describeInstances,
+} from '../process-instances.ts'
+import { countCell, listReactions, type ReactionList, type ReactionRow } from '../reaction-list.ts'
 import { costCells, costHead } from '../reader-cost.ts'
-import { showText } from '../show-value.ts'
+import { formatLines } from '../show-value.ts'
 import { formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const examples = `
 Examples:
   $ glyn-node processes
+
+  # Migrate the idle instances to the active version
+  $ glyn-node processes migrate welcome
 
   # List the refused commands, with their targets and reasons
   $ glyn-node processes refused
@@ -26,17 +38,29 @@ it, and the process did not handle that itself. The same list has the events for
 which the process threw an error. Such an instance waits until you retry or drop
 the event. See docs/failed-events.md.
 
-The column "ignored" counts events that arrived after their instance had ended,
-since this node started. "events/s" and "busy" cover the last ten seconds. "busy"
-is the share of that time in which the process delivered an event or a timer, or
-sent a command.`
+The table covers all members. A count with a "+" lacks some partitions, which a
+line below the table names. With --json, these totals are in the field "cluster",
+and "timers" and "lag" beside it cover the partitions that this node leads.
 
-type Flags = TargetFlags & { readonly json?: boolean }
+The column "ignored" counts events that arrived after their instance had ended,
+since each node started. "events/s" and "busy" cover the last ten seconds. "busy"
+is the share of that time in which the process delivered an event or a timer, or
+sent a command, on the busiest node.`
+
+type Flags = TargetFlags & {
+  readonly json?: boolean
+  readonly instances: boolean
+  readonly countTimeout: string
+}
 
 export function createProcessesCommand(context: CommandContext): Command {
   const { io } = context
   const processes = new Command('processes')
-    .description('Lists the process managers, and retries or drops their refused commands.')
+    .description(
+      'Lists the process managers, migrates their instances, and retries or drops their refused commands.',
+    )
+    .option('--count-timeout <duration>', 'how long to count the instances of each version', '5s')
+    .option('--no-instances', 'do not count the instances, which reads each of them')
     .option('--json', 'print the result as JSON')
     .allowExcessArguments()
     .addHelpText('after', examples)
@@ -47,26 +71,41 @@ export function createProcessesCommand(context: CommandContext): Command {
       const text = `processes has no command ${JSON.stringify(other)}; allowed: ${names}, or no subcommand for the list`
       throw new GlynError('INVALID_ARGUMENT', text)
     }
+    const countMs = parseDuration('--count-timeout', flags.countTimeout)
     await withControlClient(io, flags, async client => {
-      const found = (await client.status()).reactions.filter(({ kind }) => kind === 'process')
-      if (flags.json === true) return await writeJson(io.stdout, found)
-      const rows = found.map(each => [
-        each.name,
-        each.state,
-        String(each.lag),
-        String(each.timers),
-        // A node of the first release reports neither count.
-        String(each.refused ?? 'unknown'),
-        String(each.passedOver ?? 'unknown'),
-        ...costCells(each),
-        showText(each.lastError?.message ?? ''),
-      ])
-      const head = ['process', 'state', 'behind', 'timers', 'refused', 'ignored', ...costHead, 'last error']
-      const none = 'no processes; add a file to the processes folder of the config directory\n'
-      await write(io.stdout, rows.length === 0 ? none : formatTable(io, head, rows))
+      const list = await listReactions(client, 'process')
+      const count = async ({ name }: ReactionRow) =>
+        [name, await countInstances(client, name, countMs)] as const
+      const counts = new Map(flags.instances && list.hasTotals ? await Promise.all(list.rows.map(count)) : [])
+      if (flags.json !== true) return await write(io.stdout, formatProcesses(io, list, counts))
+      await writeJson(
+        io.stdout,
+        list.json.map(each => ({ ...each, instances: counts.get(each.name) ?? null })),
+      )
     })
   })
-  return addDeadLetterCommands(processes, context, deadLetters)
+  return addDeadLetterCommands(processes.addCommand(createMigrateCommand(context)), context, deadLetters)
+}
+
+function formatProcesses(io: Io, list: ReactionList, counts: ReadonlyMap<string, CountedInstances>): string {
+  if (list.rows.length === 0)
+    return 'no processes; add a file to the processes folder of the config directory\n'
+  const head = ['process', 'state', 'behind', 'timers', 'refused', 'ignored', ...costHead, 'last error']
+  const rows = list.rows.map(each => [
+    each.name,
+    each.version === each.activeVersion ? each.state : describeState(each),
+    countCell(each, each.lag),
+    countCell(each, each.timers),
+    String(each.refused ?? 'unknown'),
+    countCell(each, each.passedOver),
+    ...costCells(each),
+    list.errorOf(each),
+  ])
+  const lines = [
+    ...list.notes,
+    ...[...counts].map(([name, counted]) => `${name}: ${describeInstances(io, name, counted)}`),
+  ]
+  return `${formatTable(io, head, rows)}${lines.length === 0 ? '' : `\n${formatLines(lines)}`}`
 }
 
 const deadLetters: DeadLetterCommandSpec = {

@@ -22,6 +22,7 @@ import {
   toFailedEntry,
 } from './local-failures.ts'
 import { mergeOwners } from './merge-failures.ts'
+import type { RefusedCommandsApi } from './refused-commands-api.ts'
 
 const listTimeoutMs = 2000
 const handleTimeoutMs = 60_000
@@ -32,7 +33,8 @@ export interface FailuresNeeds extends LocalFailuresNeeds {
   readonly state: () => ClusterState
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   /** The dead-letter APIs of the readers. Only that of the queries is limited to this node. */
-  readonly node: Pick<NodeApi, 'processes' | 'consumers'> & {
+  readonly node: Pick<NodeApi, 'consumers'> & {
+    readonly processes: RefusedCommandsApi
     readonly handlers: ParkedEventsApi
   } & LocalFailuresNeeds['node']
   /** The number of refused commands per process, or null if it is unknown. */

@@ -12,7 +12,7 @@ import { createFailuresApi, type FailuresNeeds } from './failures-api.ts'
 import { createParkedApi } from './parked-entries-api.ts'
 import { createParkedEventsApi } from './parked-events-api.ts'
 import type { ParkedLeaders } from './parked-requests.ts'
-import { createProcessesApi, type ProcessesNeeds } from './refused-commands-api.ts'
+import { createProcessesApi, type ProcessesNeeds, type RefusedCommandsApi } from './refused-commands-api.ts'
 import { createRefusedCounts, type RefusedCounts, type RefusedCountsNeeds } from './refused-counts.ts'
 import { retryAfterReload } from './retry-after-reload.ts'
 
@@ -40,7 +40,10 @@ export type DeadLettersNeeds = Omit<
   }
 
 export interface RunningDeadLetters {
-  readonly api: Pick<NodeApi, 'queries' | 'processes' | 'failures'> & { readonly handlers: ParkedEventsApi }
+  readonly api: Pick<NodeApi, 'queries' | 'failures'> & {
+    readonly handlers: ParkedEventsApi
+    readonly processes: RefusedCommandsApi
+  }
   /** Counts the refused commands of each process manager. */
   readonly refusedCounts: RefusedCounts
   /** Redelivers the events that a process manager failed to handle. Call it when its code has been loaded. */

@@ -25,7 +25,9 @@ const handleTimeoutMs = 60_000
 
 export interface ProcessesNeeds extends RefusedActionsNeeds, Pick<NodeApi, 'loadAggregate'> {}
 
-export function createProcessesApi(needs: ProcessesNeeds): ProcessesApi {
+export type RefusedCommandsApi = Pick<ProcessesApi, 'refused' | 'retryRefused' | 'dropRefused'>
+
+export function createProcessesApi(needs: ProcessesNeeds): RefusedCommandsApi {
   const { clock, reactions } = needs
   const act = createRefusedAction(needs)
 

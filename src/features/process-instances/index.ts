@@ -1,0 +1,101 @@
+// Counts the instances of a process manager by version, and migrates the idle ones. Each call handles a part of the
+// instances and returns a cursor, so no call is long and no node keeps state for it.
+import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
+import { checkPositive } from '../../api/check-arguments.ts'
+import type {
+  InstanceCounts,
+  InstancesOptions,
+  MigratedInstances,
+  ProcessesApi,
+} from '../../api/processes-api.ts'
+import { activeVersionOf, pendingActivations } from '../../cluster/process-versions.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { migrateCommand } from '../../readers/process/migrate-command.ts'
+import type { Reactions } from '../../readers/reaction-host/reactions.ts'
+import { createInstancePages, type InstancePagesNeeds } from './instance-pages.ts'
+
+const countTimeoutMs = 10_000
+const migrateTimeoutMs = 60_000
+/** The number of concurrent migrations. They share commits, and leave room for the application's commands. */
+const migrationsAtOnce = 32
+
+export interface ProcessInstancesNeeds extends InstancePagesNeeds, CommandPath {
+  readonly host: CommandPath['host']
+  readonly reactions: Pick<Reactions, 'originalName'>
+}
+
+export function startProcessInstances(
+  needs: ProcessInstancesNeeds,
+): Pick<ProcessesApi, 'countInstances' | 'migrateInstances'> {
+  const { clock, reactions } = needs
+  const readPage = createInstancePages(needs)
+  const send = createCommandSender(needs)
+
+  async function countInstances(name: string, options: InstancesOptions = {}): Promise<InstanceCounts> {
+    const process = reactions.originalName('process', name)
+    const { instances, next } = await readPage(process, checkOptions(options, countTimeoutMs))
+    const running = instances.flatMap(({ version }) => version ?? [])
+    const versions = [...Map.groupBy(running, version => version)]
+      .map(([version, { length }]) => ({ version, instances: length }))
+      .sort((a, b) => a.version - b.version)
+    const activeVersion = activeVersionOf(needs.state(), process)
+    return { activeVersion, versions, ended: instances.length - running.length, next }
+  }
+
+  async function migrateInstances(name: string, input: InstancesOptions = {}): Promise<MigratedInstances> {
+    const process = reactions.originalName('process', name)
+    const options = checkOptions(input, migrateTimeoutMs)
+    const untilMs = clock.now() + options.timeoutMs
+    const version = requireActivation(name, process)
+    const { instances, next } = await readPage(process, options)
+    const outdated = instances
+      .filter(one => one.version !== null && one.version < version)
+      .map(({ id }) => id)
+    const failed: MigratedInstances['failed'][number][] = []
+
+    async function migrate(instance: string): Promise<void> {
+      const timeoutMs = Math.max(1, Math.ceil(untilMs - clock.now()))
+      try {
+        const outcome = await send(migrateCommand(process, instance, version), { ...options, timeoutMs })
+        if (outcome.type === 'rejected') failed.push({ instance, message: outcome.message })
+      } catch (error) {
+        // These concern one instance. Any other error would also hit the remaining ones.
+        if (!hasCode(error, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED', 'MESSAGE_TOO_LARGE')) throw error
+        failed.push({ instance, message: error.message })
+      }
+    }
+
+    for (let from = 0; from < outdated.length; from += migrationsAtOnce)
+      await Promise.all(outdated.slice(from, from + migrationsAtOnce).map(migrate))
+    failed.sort((a, b) => (a.instance < b.instance ? -1 : 1))
+    return { version, examined: instances.length, migrated: outdated.length - failed.length, failed, next }
+  }
+
+  /** Returns the active version. While a newer one waits, success would suggest that its migrations can be deleted. */
+  function requireActivation(name: string, process: string): number {
+    const state = needs.state()
+    const pending = pendingActivations(state).find(one => one.process === process)
+    if (pending === undefined) return activeVersionOf(state, process)
+    const missing = pending.missing.map(node => node.name).join(', ')
+    const todo = missing === '' ? 'glyn-node status says what it waits for' : `deploy it to ${missing} first`
+    throw new GlynError(
+      'UNAVAILABLE',
+      `version ${pending.version} of process ${name} is not active yet; ${todo}`,
+    )
+  }
+
+  return { countInstances, migrateInstances }
+}
+
+function checkOptions({ after, timeoutMs, signal }: InstancesOptions, timeoutMsDefault: number) {
+  if (after !== undefined && typeof after !== 'string')
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `after is ${JSON.stringify(after)}; allowed: the \`next\` of the previous call`,
+    )
+  return {
+    after: after ?? null,
+    timeoutMs: checkPositive('timeoutMs', timeoutMs ?? timeoutMsDefault),
+    signal,
+  }
+}
