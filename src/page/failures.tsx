@@ -16,6 +16,7 @@ import { AggregateLink, confirm, Time, Failure as Trouble, useDoing } from './el
 import { formatCount, formatJson } from './format.ts'
 import { useMay } from './rights.ts'
 import { hrefOf, hrefOfStory } from './routes.ts'
+import { isRoutineFailure } from './routine-retries.ts'
 import { describeBlocked } from './words.ts'
 
 /** Thousands of entries may have to be handled. */
@@ -118,7 +119,7 @@ function OwnerFailures(props: {
                 {one.nodes.length > 0 && `, on ${one.nodes.join(', ')}`}
                 {one.state === 'failing' && `, tried ${formatCount(one.attempts ?? 1, 'time')}`}
               </span>
-              <p class={canBeChosen(one) ? 'bad' : 'dim'}>
+              <p class={canBeChosen(one) && !isRoutineFailure(one) ? 'bad' : 'dim'}>
                 {one.state === 'held' ? 'waits behind an earlier entry of its aggregate' : one.message}
               </p>
               {describeBlocked(one) !== null && <p>{describeBlocked(one)}</p>}

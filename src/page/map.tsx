@@ -9,6 +9,7 @@ import { Failure, Section, useRectangles } from './elements.tsx'
 import { formatCount, formatNumber } from './format.ts'
 import { columnsOf, isStuck, pathOf, widthOf } from './map-layout.ts'
 import { hrefOf } from './routes.ts'
+import { withoutRoutineRetries } from './routine-retries.ts'
 
 const pollMs = 5000
 /** With more boxes than this, everything is drawn smaller. */
@@ -24,7 +25,7 @@ const hrefOfBox = ({ kind, name }: FlowBox): string =>
 
 export function MapView(): JSX.Element {
   const { answer, error } = usePolled<Flow>('v1/flow', pollMs)
-  const failures = usePolled<FailureList>('v1/failures', pollMs).answer ?? nothing
+  const failures = withoutRoutineRetries(usePolled<FailureList>('v1/failures', pollMs).answer ?? nothing)
   return (
     <main class="single">
       <h1 class="unseen">Map</h1>

@@ -3,9 +3,11 @@ import type { ComponentChildren, JSX } from 'preact'
 import type { ConsumerStatus } from '../api/consumers-api.ts'
 import { describeFailedAnswer } from '../api/describe-answers.ts'
 import { describeKind, describeState, describeWork, isRoutineRetry } from '../api/describe-calls.ts'
+import { describeMissing } from '../api/describe-missing.ts'
 import type { FailureList, FailuresOf } from '../api/failures-api.ts'
 import type { NodeStatus } from '../api/node-api.ts'
 import type { QueryStatus } from '../api/queries-api.ts'
+import type { ReactionTotal } from '../api/reaction-totals.ts'
 import { formatDuration } from '../core/format.ts'
 import { call, usePolled } from './calls.ts'
 import { Cost, type ReportedCost } from './cost.tsx'
@@ -33,8 +35,20 @@ export const countParked = ({ queries, reactions, consumers }: NodeStatus): numb
     ...consumers.map(({ parked }) => parked),
   ].reduce((sum, count) => sum + count, 0)
 
+/** A total, or this node's own status until the totals have arrived. */
+type ShownReaction = NodeStatus['reactions'][number] &
+  Partial<Pick<ReactionTotal, 'missing' | 'lastErrorNode'>>
+
+const askTotals = async (signal: AbortSignal): Promise<readonly ReactionTotal[]> =>
+  (
+    await Promise.all(['v1/handlers', 'v1/processes'].map(path => call<ReactionTotal[]>(path, { signal })))
+  ).flat()
+
 export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Element {
-  const { queries, reactions, consumers, node } = status
+  const { queries, consumers, node } = status
+  const totals = usePolled('totals', pollMs, askTotals)
+  const ofCluster = totals.error === null ? totals.answer : null
+  const reactions: readonly ShownReaction[] = ofCluster ?? status.reactions
   const failures = usePolled<FailureList>('v1/failures', pollMs)
   const wanted = path.length === 2 ? path.join(' ') : undefined
   const isShown = (kind: string, name: string): boolean =>
@@ -42,6 +56,7 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
   const onDone = (): void => {
     refresh()
     failures.refresh()
+    totals.refresh()
   }
   rememberLags(
     [
@@ -91,12 +106,12 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
         <Section
           id="reactions"
           title="Handlers and processes"
-          about={`for the partitions that ${node.name} leads`}
+          about={ofCluster === null ? `for the partitions that ${node.name} leads` : 'on all nodes'}
         >
           {reactions.length === 0 && <p class="dim">There are none.</p>}
           <ul class="workers">
             {shownReactions.map(reaction => (
-              <ReactionItem key={`${reaction.kind} ${reaction.name}`} reaction={reaction} refresh={refresh} />
+              <ReactionItem key={`${reaction.kind} ${reaction.name}`} reaction={reaction} refresh={onDone} />
             ))}
           </ul>
         </Section>
@@ -121,7 +136,8 @@ function ReaderSummary(props: {
   readonly name: string
   readonly state: string
   readonly isBad: boolean
-  readonly lag: number
+  /** Null if it is unknown. */
+  readonly lag: number | null
   readonly more?: readonly string[]
   readonly cost?: ReportedCost
   readonly children?: ComponentChildren
@@ -133,7 +149,7 @@ function ReaderSummary(props: {
         <a href={hrefOf(['processing', kind, name])}>{name}</a>
       </h3>
       <p class={props.isBad ? 'bad' : 'dim'}>
-        {state}, <Lag id={`${kind} ${name}`} lag={lag} />
+        {state}, {lag === null ? 'lag unknown' : <Lag id={`${kind} ${name}`} lag={lag} />}
         {more.map(text => `, ${text}`)}
       </p>
       {props.cost !== undefined && <Cost {...props.cost} name={name} />}
@@ -144,13 +160,17 @@ function ReaderSummary(props: {
 
 function LastError(props: {
   readonly error: QueryStatus['lastError']
+  readonly node?: string | null
   readonly isRoutine?: boolean
 }): JSX.Element | null {
-  const { error, isRoutine = false } = props
+  const { error, node = null, isRoutine = false } = props
   if (error === null) return null
   return (
     <p class={isRoutine ? 'dim' : 'bad'}>
-      {error.message} <span class="dim">({formatSince(error.time)} ago)</span>
+      {error.message}{' '}
+      <span class="dim">
+        ({formatSince(error.time)} ago{node !== null && `, on ${node}`})
+      </span>
     </p>
   )
 }
@@ -234,17 +254,18 @@ function QueryItem({
 }
 
 function ReactionItem(props: {
-  readonly reaction: NodeStatus['reactions'][number]
+  readonly reaction: ShownReaction
   readonly refresh: () => void
 }): JSX.Element {
   const { reaction, refresh } = props
   const { kind, name, state, lag, timers, partitions, lastError, pausedBy, waitsFor } = reaction
+  const { missing = [], lastErrorNode = null, activeVersion = 1 } = reaction
   const doing = useDoing()
   const may = useMay()
   const isFailing = state !== 'running' && state !== 'loading'
   const isRoutine = isRoutineRetry(reaction)
   const isPaused = pausedBy !== undefined
-  // Only the leader of a partition knows of a pause, so a node that leads none offers both actions.
+  // Only the leader of a partition knows of a pause, so both actions are offered if no leader has reported.
   const labels = partitions === 0 ? ['Pause', 'Resume'] : [isPaused ? 'Resume' : 'Pause']
   const change = (label: string): void =>
     void doing.run(async () => {
@@ -266,12 +287,16 @@ function ReactionItem(props: {
         <ReaderSummary
           kind={kind}
           name={name}
-          lag={lag}
+          lag={lag === 0 && missing.length > 0 ? null : lag}
           cost={reaction}
           isBad={(isFailing && !isRoutine) || isPaused || waitsFor !== undefined}
           state={`${describeKind(reaction)}, ${describeState(reaction)}`}
-          more={timers > 0 ? [formatCount(timers, 'timer')] : []}
+          more={[
+            ...(timers > 0 ? [formatCount(timers, 'timer')] : []),
+            ...(activeVersion > 1 ? [`version ${activeVersion} is active`] : []),
+          ]}
         >
+          {missing.length > 0 && <p>{describeMissing(missing)}</p>}
           {describeWork(reaction, Date.now()).map(line => (
             <p key={line}>{line}</p>
           ))}
@@ -293,7 +318,7 @@ function ReactionItem(props: {
         )}
       </div>
       {doing.said}
-      {isFailing && <LastError error={lastError} isRoutine={isRoutine} />}
+      {isFailing && <LastError error={lastError} node={lastErrorNode} isRoutine={isRoutine} />}
     </li>
   )
 }
