@@ -98,7 +98,14 @@ export type {
   SubscribeOptions,
   Subscription,
 } from './api/node-api.ts'
-export type { ProcessesApi, RefusedOutcome, RefusedSelection } from './api/processes-api.ts'
+export type {
+  InstanceCounts,
+  InstancesOptions,
+  MigratedInstances,
+  ProcessesApi,
+  RefusedOutcome,
+  RefusedSelection,
+} from './api/processes-api.ts'
 export type {
   CheckpointStore,
   OpenedProjection,
@@ -110,6 +117,7 @@ export type {
   ProjectOptions,
 } from './api/projections-api.ts'
 export type { ParkedApi, ParkedOptions, QueriesApi, SqlApi, SqlOptions } from './api/queries-api.ts'
+export type { MissingPartitions, ReactionTotal } from './api/reaction-totals.ts'
 export type {
   Found,
   FoundList,

@@ -77,7 +77,7 @@ export const waitsOf = ({ waits = {} }: Reaction): readonly WaitReason[] =>
   waitReasons.filter(reason => waits[reason] !== undefined)
 
 /** Five attempts take about three seconds of backoff, which covers a dropped connection or an election. */
-const routineAttemptsMax = 4
+export const routineAttemptsMax = 4
 
 /** Whether it only retries events that have failed a few times. An earlier release does not report the number. */
 export const isRoutineRetry = ({ state, failedAttempts = Number.POSITIVE_INFINITY }: Reaction): boolean =>

@@ -19,7 +19,7 @@ t.test('docs/timers.md', async t => {
   await follow(t, project, stepsOf(page), {
     's1 Hold': { before: () => project.start(quotedIn(page, 'npx glyn-node start --topic seats')) },
     // On a slow machine, the timer may have fired before this command counts it.
-    'glyn-node processes': { masks: [/(?<=running +0 +)[01]/g] },
+    'glyn-node processes': { masks: [/(?<=running +0 +)[01]/g, /(?<=seat-hold: ).*/g] },
     // Without a terminal, Node.js 22 would print TAP.
     'node --test': { before: () => project.succeed('export NODE_OPTIONS=--test-reporter=spec') },
   })

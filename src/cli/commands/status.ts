@@ -12,6 +12,7 @@ import { levelOf } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
+import { describeOneNode } from '../one-node.ts'
 import { formatLines } from '../show-value.ts'
 import { formatRemoved, formatTable } from '../table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
@@ -228,7 +229,8 @@ function formatQueries(io: Io, { queries }: NodeStatus): string {
   )
 }
 
-function formatReactions(io: Io, { reactions }: NodeStatus): string {
+function formatReactions(io: Io, status: NodeStatus): string {
+  const { reactions } = status
   const paint = createPaint(io, io.stdout)
   const table = formatTable(
     io,
@@ -250,7 +252,13 @@ function formatReactions(io: Io, { reactions }: NodeStatus): string {
   const work = reactions.flatMap(reaction =>
     describeWork(reaction, Date.now()).map(line => `${reaction.name}: ${line}`),
   )
-  return work.length === 0 ? table : `${table}\n${formatLines(work)}`
+  const scope = describeOneNode(
+    status,
+    node =>
+      `These tables show only ${node}. ${asCalled(io, '`glyn-node handlers` and `glyn-node processes`')} show the totals of the cluster.`,
+  )
+  const lines = [...work, ...scope]
+  return lines.length === 0 ? table : `${table}\n${formatLines(lines)}`
 }
 
 function formatSeconds(seconds: number): string {

@@ -70,6 +70,7 @@ t.test('every node prints the totals, and its JSON keeps the figures of the node
     'stats',
   ])
     t.match((await cli(`${line} --data-dir b`)).out, /^This (shows only|applies only to) b\b/m, line)
+  t.match((await cli('status --data-dir b')).out, /^These tables show only b\. /m)
 })
 
 t.test('a leader without the file makes a total incomplete, and still lists it', async t => {
