@@ -20,6 +20,7 @@ export const simulateFields = {
   queries: true,
   handlers: true,
   processes: true,
+  releases: true,
   workload: true,
   invariants,
   nodes: true,

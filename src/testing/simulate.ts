@@ -33,6 +33,7 @@ import { hasForkedReaders, marker } from './simulator/forked-readers.ts'
 import type { GrowthStep } from './simulator/growth.ts'
 import type { Invariant } from './simulator/invariant.ts'
 import { type FaultKind, faultKinds } from './simulator/nemesis.ts'
+import { checkReleases, type ProcessRelease } from './simulator/releases/releases.ts'
 import { createDice, type Dice } from './simulator/seeded-random.ts'
 import { createSimulatedOutside, type SimulatedOutside } from './simulator/simulated-outside.ts'
 import { runSimulation } from './simulator/simulation.ts'
@@ -55,6 +56,11 @@ export interface SimulateOptions {
     | readonly (AnyHandler | AnyActivity)[]
     | ((outside: SimulatedOutside) => readonly (AnyHandler | AnyActivity)[])
   readonly processes?: readonly AnyProcess[]
+  /**
+   * Later releases of `processes`, oldest first, such as `[[billingV2], [billingV3]]`. They are deployed node by node
+   * during the faults, and some deployments are rolled back first. Each must select and correlate events as the first does.
+   */
+  readonly releases?: readonly (readonly AnyProcess[])[]
   /** Each client calls this function repeatedly while faults are injected. */
   readonly workload?: (client: SimulatedClient) => Promise<void>
   /** The invariants are checked after every committed command, and at the end of the run. */
@@ -186,6 +192,7 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   warnOfUnknownOptions(options, given)
   // A new cluster has no checkpoints under former names.
   const handlers = given?.map(withoutFormerName)
+  const releases = releasesOf(options).map(release => release.map(withoutFormerName))
   const plan = planOf(options)
   const init: SimulationInit = {
     plan,
@@ -208,10 +215,8 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
       ...(plan.reacts ? [witness, clerk] : []),
       ...(plan.ends ? [porter, keeper] : []),
     ],
-    processes: options.processes?.map(withoutFormerName) ?? [
-      ...(plan.reacts ? [echo] : []),
-      ...(plan.ends ? [billing] : []),
-    ],
+    earlierReleases: releases.slice(0, -1),
+    processes: releases.at(-1) ?? [...(plan.reacts ? [echo] : []), ...(plan.ends ? [billing] : [])],
     workload: options.workload ?? workloadOf(plan),
     invariants: options.invariants ?? [],
     onLine: options.onLine,
@@ -222,6 +227,9 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   const activities = addActivityCounts(report.activities, after.activities)
   return { seed, plan, ...report, ...after, activities, restored: backup.entries.length }
 }
+
+const releasesOf = ({ processes, releases = [] }: SimulateOptions): readonly ProcessRelease[] =>
+  processes === undefined ? [] : [processes, ...releases]
 
 const withArchive = (init: SimulationInit): SimulationInit => ({
   ...init,
@@ -288,7 +296,7 @@ function warnOfUnknownOptions(options: SimulateOptions, handlers: readonly objec
   for (const aggregate of options.aggregates ?? []) warnOfDefinition('aggregate', aggregate)
   for (const query of options.queries ?? []) warnOfDefinition('query', query)
   for (const handler of handlers) warnOfDefinition('handler', handler)
-  for (const process of options.processes ?? []) warnOfDefinition('process', process)
+  for (const process of releasesOf(options).flat()) warnOfDefinition('process', process)
 }
 
 /** Throws INVALID_ARGUMENT with the name of the invalid option. */
@@ -317,6 +325,7 @@ function checkOptions(options: SimulateOptions): void {
   for (const name of ['clockJumps', 'upgrades'] as const)
     if (options.archive !== undefined && options[name] === true)
       refuse(name, true, 'false, together with archive')
+  if (options.releases !== undefined) checkReleases(options.processes, options.releases)
   if (options.aggregates !== undefined && options.workload === undefined)
     refuse('workload', 'missing', 'a function, because the built-in workload needs the built-in aggregates')
 }

@@ -19,6 +19,7 @@ function smallCluster(seed: number): SimulateOptions {
 import { activityWorld } from './activity-world.ts'
 import { archiveWorld } from './archive-world.ts'
 import { copiesWorld } from './copies-world.ts'
+import { migrationWorld } from './migration-world.ts'
 import { reactionWorld } from './reaction-world.ts'
 import { routingWorld } from './routing-world.ts'
 
@@ -27,6 +28,7 @@ export const worlds = {
   any: (seed: number): SimulateOptions => ({ seed }),
   activities: activityWorld,
   reactions: reactionWorld,
+  migrations: migrationWorld,
   archive: archiveWorld,
   routing: routingWorld,
   copies: copiesWorld,

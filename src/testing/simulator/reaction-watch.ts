@@ -11,6 +11,7 @@ import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { isSystemType, removedEventType } from '../../core/system-types.ts'
 import { type RefusedCommand, refusedType } from '../../readers/dead-letters/refused-commands.ts'
 import { type AnyHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
+import type { ProcessMigration, ProcessMigrations } from '../../readers/process/define-migrations.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import { outputAgainId, outputEntry, outputId } from '../../readers/process/derived-id.ts'
 import {
@@ -117,15 +118,25 @@ export class ReactionWatch {
     }))
   }
 
-  /** Returns the process managers, wrapped with injected errors. */
-  processes(): readonly AnyProcess[] {
+  /** Returns the process managers of a release, wrapped with injected errors. */
+  processes(release: readonly AnyProcess[]): readonly AnyProcess[] {
     const { mayThrow } = this.#init
-    return this.#init.processes.map(process =>
+    const flaky = (migration: ProcessMigration): ProcessMigration => ({
+      ...migration,
+      state(old, instance) {
+        if (mayThrow()) throw new Error('the simulator lets the migration throw')
+        return migration.state === undefined ? old : migration.state(old, instance)
+      },
+    })
+    return release.map(process =>
       warningOfActions({
         ...process,
-        react(state: unknown, event: EventEnvelope, timer?: string) {
+        ...(process.migrations && {
+          migrations: process.migrations.map(flaky) as ProcessMigrations<unknown>,
+        }),
+        react(...input: Parameters<AnyProcess['react']>) {
           if (mayThrow()) throw new Error('the simulator lets the process throw')
-          return process.react(state, event, timer)
+          return process.react(...input)
         },
       }),
     )

@@ -53,7 +53,8 @@ export interface SimulatedWorld {
   readonly queriesOf: (peerId: string) => readonly AnyQuery[]
   readonly handlersOf: (peerId: string) => readonly AnyHandler[]
   readonly activitiesOf?: (peerId: string, process: SimulatedProcess) => readonly AnyActivity[]
-  readonly processes: readonly AnyProcess[]
+  /** Called at each start of a node. */
+  readonly processesOf: (peerId: string) => readonly AnyProcess[]
   readonly settings: Omit<ClusterSettings, 'clusterId'>
   readonly timing: RaftTiming
   /** The maximum rate at which a clock runs fast or slow. */
@@ -306,7 +307,7 @@ export function createSimulatedNode(
       aggregates: world.aggregates,
       queries: world.queriesOf(peerId).filter(isSupported).map(withRecordedDatabase),
       handlers: [...world.handlersOf(peerId), ...activities],
-      processes: world.processes,
+      processes: world.processesOf(peerId),
       onFatal: () => end(own, 'failed'),
       onLeft: () => end(own, 'failed'),
       ...world.optionsOf?.(peerId),

@@ -95,7 +95,10 @@ export interface SimulationInit {
   readonly activities: readonly AnyActivity[]
   /** Gives the fakes of outside services the time of this cluster. */
   readonly connectOutside: (run: OutsideRun) => void
+  /** The process managers of the last release. */
   readonly processes: readonly AnyProcess[]
+  /** The releases before it, oldest first. The cluster starts with the first. */
+  readonly earlierReleases: readonly (readonly AnyProcess[])[]
   /** Each client calls this function repeatedly while faults are injected. */
   readonly workload: (client: SimulatedClient) => Promise<void>
   /** The invariants are checked after every committed command, and at the end of the run. */
@@ -123,6 +126,8 @@ export interface SimulationReport {
   /** The number of commands from process managers that got an outcome. */
   readonly reacted: number
   readonly timersFired: number
+  /** The number of times that an instance of a process manager was migrated. */
+  readonly migrated: number
   /** The number of events that were removed because of `ends`, `carry` and `keepFor`. */
   readonly removed: number
   /** The number of events that named consumers and the projection handled. */

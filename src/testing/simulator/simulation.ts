@@ -47,6 +47,8 @@ import { startProber } from './prober.ts'
 import { RaftWatch } from './raft-watch.ts'
 import { ReactionWatch } from './reaction-watch.ts'
 import { runRecovery } from './recovery.ts'
+import { createMigrationWatch } from './releases/migration-watch.ts'
+import { createRollouts } from './releases/rollouts.ts'
 import { runRemovalPhases } from './removal-phases.ts'
 import { createRemovalWatch } from './removal-watch.ts'
 import { startRoutingWatch } from './routing-watch.ts'
@@ -101,6 +103,7 @@ export async function runSimulation(
     violated,
     onCommand(history, rows, isWhole) {
       reactions.committed(rows)
+      migrations.committed(history, rows)
       ledger.committed(history, rows)
       cuts.committed(rows)
       causes.committed(rows)
@@ -156,6 +159,18 @@ export async function runSimulation(
   const isViolated = (): boolean => violation !== null
   const isRestored = ({ partition, index }: Position): boolean =>
     index <= (restored?.positions.get(partition) ?? 0)
+  const releases = [...init.earlierReleases, init.processes]
+  const rollouts = createRollouts({
+    // A restored cluster has the last release from the start, although its instances may be older.
+    releases: (restored === undefined ? releases : [init.processes]).map(release =>
+      reactions.processes(release),
+    ),
+    time,
+    dice: dice.apart('rollouts'),
+    trace,
+    fleet: () => fleet,
+  })
+  const migrations = createMigrationWatch({ releases, oracle: () => oracle, rollouts, isRestored, violated })
   const outside = {
     time,
     trace,
@@ -243,7 +258,7 @@ export async function runSimulation(
     ],
     handlersOf: peerId => reactions.handlers(peerId),
     activitiesOf: (peerId, process) => activities.activities(peerId, process),
-    processes: reactions.processes(),
+    processesOf: rollouts.load,
     settings: {
       topic: 'simulation',
       scope,
@@ -490,6 +505,7 @@ export async function runSimulation(
         isOver: () => isEnding,
       })
     nemesis.start()
+    rollouts.start(plan.faultsMs)
     erasure.start(() => isEnding)
     const endMs = time.now() + plan.faultsMs
     await phases.runUntil(() => time.now() >= endMs)
@@ -503,7 +519,7 @@ export async function runSimulation(
     await converge(
       convergenceMsMax,
       'the healed cluster converges',
-      () => (working === 0 ? null : `${working} clients wait for an answer`),
+      () => (working === 0 ? rollouts.findUnfinished() : `${working} clients wait for an answer`),
       findUnhealthy,
     )
     await consumers.fixWorkers()
@@ -549,7 +565,7 @@ export async function runSimulation(
           queriesOf: () => [...init.queries, ...ownQueries],
           handlersOf: () => [],
           activitiesOf: () => [],
-          processes: [],
+          processesOf: () => [],
         },
         fleet,
         dice: dice.apart('recovery'),
@@ -582,6 +598,7 @@ export async function runSimulation(
     accepted: ledger.acceptedCount,
     reacted: reactions.commands,
     timersFired: reactions.fired,
+    migrated: migrations.count(),
     removed: [...oracle.released.values()].reduce((a, b) => a + b, 0),
     consumed: consumers.handledCount(),
     forgotten: erasure.forgottenCount(),
