@@ -5,6 +5,7 @@ import { activityBugs } from './planted-activity-bugs.ts'
 import { plantedArchiveBugs } from './planted-archive-bugs.ts'
 import { featureBugs } from './planted-bugs-of-features.ts'
 import { plantedForkBugs } from './planted-fork-bugs.ts'
+import { migrationBugs } from './planted-migration-bugs.ts'
 import { routedReactionBugs } from './planted-reaction-bugs.ts'
 import type { WorldName } from './worlds.ts'
 
@@ -145,6 +146,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...plantedForkBugs,
   ...activityBugs,
   ...routedReactionBugs,
+  ...migrationBugs,
   {
     name: 'cut-of-the-uncommitted',
     what: 'a cut names what is in the log of a replica, and not yet committed',

@@ -10,6 +10,7 @@ t.setTimeout(900_000)
 for (const [world, count] of [
   ['consumers', 'consumed'],
   ['erasure', 'forgotten'],
+  ['migrations', 'migrated'],
 ] as const) {
   t.test(`${seeds} seeds of the world ${world}`, async t => {
     let total = 0

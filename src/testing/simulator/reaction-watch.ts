@@ -132,7 +132,9 @@ export class ReactionWatch {
       warningOfActions({
         ...process,
         ...(process.migrations && {
-          migrations: process.migrations.map(flaky) as ProcessMigrations<unknown>,
+          migrations: process.migrations.map(
+            flaky,
+          ) as readonly ProcessMigration[] as ProcessMigrations<unknown>,
         }),
         react(...input: Parameters<AnyProcess['react']>) {
           if (mayThrow()) throw new Error('the simulator lets the process throw')
