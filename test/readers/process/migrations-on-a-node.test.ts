@@ -119,7 +119,6 @@ t.test('a firing that waits behind a parked event fires once after the release t
     await untilSecond(world, 70)
     t.match((await instanceOf(node, 'ann')).waiting, [{ type: 'event' }, { type: 'timer', name: 'bill' }])
     node = await deploy(world, v2)
-    await node.processes.retryRefused('billing', { all: true })
     await world.advance(3000)
     t.same(await billsOf(node, 'ann'), [2])
     await untilSecond(world, 130)
@@ -148,7 +147,6 @@ for (const [what, broken, reason] of [
       })
       t.match((await node.status()).problems.join('\n'), reason, 'status reports the timer')
       node = await deploy(world, v2)
-      await node.processes.retryRefused('billing', { all: true })
       await world.advance(3000)
       t.same(await Promise.all(['event', 'timer'].map(id => billsOf(node, id))), [[2], [2]])
       t.same((await instanceOf(node, 'event')).state, { inputs: 103 })
@@ -193,5 +191,34 @@ t.test('an instance is migrated from its snapshot, under the former name of its 
     await untilSecond(world, 70)
     t.match(await instanceOf(node, 'ann'), { version: 2, state: { inputs: 205 } })
     t.same(await billsOf(node, 'ann'), [2])
+  }),
+)
+
+t.test('a story follows a timer through its migration', t =>
+  onVirtualTime(t, async world => {
+    await add(await deploy(world, v1), 'ann', start)
+    const node = await deploy(world, v2)
+    await untilSecond(world, 70)
+    const { boxes } = await node.story('counter/ann/1')
+    t.match(
+      boxes.flatMap(({ timers }) => timers),
+      [
+        { name: 'monthly', state: 'fired' },
+        { name: 'monthly', state: 'waits' },
+      ],
+    )
+  }),
+)
+
+t.test('a migrated instance is handed over with its new timer and commands, and is not migrated again', t =>
+  onVirtualTime(t, async world => {
+    await add(await deploy(world, v1), 'ann', start)
+    await add(await deploy(world, v2), 'ann', touch)
+    const node = await deploy(world, billing('monthly', { ...second, name: 'successor' }))
+    t.match(await node.leftBehind.handOver('process', 'billing', { to: 'successor' }), { timers: 1 })
+    await untilSecond(world, 70)
+    t.same(await billsOf(node, 'ann'), [2])
+    const { state } = await node.loadAggregate('glyn.process.successor', 'ann')
+    t.match(state, { version: 2, state: { inputs: 102 }, timers: { monthly: {} } })
   }),
 )
