@@ -1,5 +1,6 @@
 // The HTTP routes of aggregates.
 import { z } from 'zod'
+import { commandListMax } from './command-request.ts'
 import { deletion } from './deletion.ts'
 import {
   aggregateKey,
@@ -52,6 +53,22 @@ const failedLine = z.object({
   error: errorBody,
 })
 const batchAnswer = named('BatchAnswer', z.union([z.object({ key, outcome }), failedLine]))
+
+const commandList = named(
+  'CommandList',
+  z.strictObject({
+    commands: z
+      .array(z.strictObject({ type: z.string(), id: z.string(), ...commandFields }))
+      .min(1)
+      .max(commandListMax),
+  }),
+)
+
+const index = count().describe('The index of the command in the request, from 0.')
+const commandListAnswer = named(
+  'CommandListAnswer',
+  z.union([z.object({ index, outcome }), z.object({ index, error: errorBody })]),
+)
 
 const appendLine = named(
   'Append',
@@ -318,6 +335,18 @@ export const aggregateOperations = {
       'Outcomes arrive in the order of completion, while the request is still being sent. Commands of one aggregate are executed in the order of their lines.',
     body: { lines: batchLine },
     answers: { 200: { lines: batchAnswer } },
+    errors: errorsOfCommands,
+  },
+  'POST /v1/commands': {
+    id: 'executeIndependentCommands',
+    group: 'aggregates',
+    right: 'execute',
+    isCheckedByItem: true,
+    summary: 'Executes independent commands concurrently',
+    description:
+      'Each command is authorised, validated and executed as if it had a request of its own, and waits for no other. Outcomes arrive in the order of completion. The header `traceparent` is ignored: put it in the metadata of each command.',
+    body: { json: commandList },
+    answers: { 200: { lines: commandListAnswer } },
     errors: errorsOfCommands,
   },
   'POST /v1/append': {

@@ -1,6 +1,6 @@
 // Parses the JSON form of a command: the body of POST …/commands, or a line of a batch.
 
-import type { Metadata } from '../core/command.ts'
+import type { AggregateKey, Metadata } from '../core/command.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { fromJson, NotJson } from '../core/json.ts'
@@ -43,6 +43,26 @@ export function parseBatchRequest(
     checkAggregateKey({ type: type as string, id: id as string })
   })
   return { type: type as string, id: id as string, ...parseFields(fields, where) }
+}
+
+/** The maximum number of commands in one `POST /v1/commands`. */
+export const commandListMax = 1000
+
+/** A command whose other fields have not been validated yet. */
+type ListedCommand = AggregateKey & Readonly<Record<string, unknown>>
+
+/** Parses the body of `POST /v1/commands` only as far as needed to authorise each command. Throws INVALID_ARGUMENT. */
+export function parseCommandList(body: unknown): readonly ListedCommand[] {
+  if (!isObject(body) || Object.keys(body).some(field => field !== 'commands'))
+    return refuseField('the body', 'the value', body, 'an object with the one field commands')
+  const { commands } = body
+  if (!Array.isArray(commands) || commands.length === 0 || commands.length > commandListMax)
+    return refuseField('the body', 'commands', commands, `a list of 1 to ${commandListMax} commands`)
+  for (const [index, command] of commands.entries()) {
+    if (!isObject(command) || typeof command['type'] !== 'string' || typeof command['id'] !== 'string')
+      refuseField('the body', `commands[${index}]`, command, 'an object whose type and id are strings')
+  }
+  return commands
 }
 
 /**

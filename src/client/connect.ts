@@ -32,6 +32,11 @@ export interface ConnectOptions {
   readonly token?: string
   /** For HTTPS targets: the client certificate, and the CA of the nodes. */
   readonly tls?: ClientTls
+  /**
+   * For HTTP and socket targets: combines concurrent commands into batches. Defaults to true. Turn it off behind a
+   * proxy that buffers responses, or that must see each command's URL.
+   */
+  readonly batch?: boolean
   /** For members: the scope of the cluster. Defaults to `default`. */
   readonly scope?: string
   /** For members: the bytes of the swarm key file, when the mesh has one. */
@@ -50,6 +55,7 @@ const tlsFields: FieldNames<ClientTls> = { cert: true, key: true, ca: true }
 const connectOptions: FieldNames<ConnectOptions> = {
   token: true,
   tls: tlsFields,
+  batch: true,
   scope: true,
   secret: true,
   timeoutMs: true,
@@ -124,13 +130,14 @@ async function openClient(target: string | readonly string[], options: ConnectOp
       throw error
     }
   }
-  const { token, tls } = options
+  const { token, tls, batch = true } = options
   // Imported lazily, so that embedding a node does not load HTTP code.
   const { createHttpClient } = await import('./http-client.ts')
   const opened = createHttpClient(
     kind.type === 'socket'
       ? { socketPath: kind.path }
       : { url: targets, ...(token === undefined ? {} : { token }), ...(tls === undefined ? {} : { tls }) },
+    { batch },
   )
   if (lazy) return toClient(name, opened, options)
   try {
@@ -240,6 +247,7 @@ function refuseOptions(targets: readonly string[], { type }: Kind, options: Conn
   if (type !== 'url' && options.token !== undefined) refuse('token', 'an address that begins with http')
   if (options.tls !== undefined && !(type === 'url' && targets.every(target => /^https:/i.test(target))))
     refuse('tls', 'an address that begins with https')
+  if (type === 'peer' && options.batch !== undefined) refuse('batch', 'HTTP addresses and sockets')
   if (type !== 'peer' && options.scope !== undefined)
     refuse('scope', 'members of the cluster, such as node-1:4001')
   if (type !== 'peer' && options.secret !== undefined)

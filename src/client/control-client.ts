@@ -13,6 +13,7 @@ import { aggregatePath, requestEvents, sendCommand } from './aggregate-calls.ts'
 import { sendAppends } from './append-call.ts'
 import { type BatchConnection, openBatchConnection } from './batch-connection.ts'
 import { createCalledApi } from './call-client.ts'
+import { combineCommands, type SendCommand } from './combine-commands.ts'
 import { createHttpCalls, type HttpCalls, type HttpTarget } from './http-calls.ts'
 import { createHttpWatch } from './http-watch.ts'
 import { createHttpSource } from './server-sent-events.ts'
@@ -81,9 +82,20 @@ export interface ControlClient extends RemoteNode {
   close(): Promise<void>
 }
 
+export interface ControlOptions {
+  /** Combines concurrent commands into batches. */
+  readonly batch?: boolean
+}
+
 /** Connects on first use. Throws INVALID_ARGUMENT for an invalid URL. */
-export function createControlClient(target: HttpTarget): ControlClient {
+export function createControlClient(
+  target: HttpTarget,
+  { batch = false }: ControlOptions = {},
+): ControlClient {
   const calls = createHttpCalls(target)
+  const send: SendCommand = batch
+    ? combineCommands(calls, systemClock)
+    : ({ type, id }, command, options) => sendCommand(calls, aggregatePath(type, id), command, options)
   const called = createCalledApi(calls)
   const closed = new AbortController()
   return {
@@ -97,7 +109,7 @@ export function createControlClient(target: HttpTarget): ControlClient {
       const { commandId = uuidv7(), metadata, ...others } = pickSent(options)
       const caused = withCause(metadata, type)
       const own = { ...others, commandId, ...(caused && { metadata: caused }), ...(signal && { signal }) }
-      return await sendCommand(calls, aggregatePath(type, id), command, own)
+      return await send({ type, id }, command, own)
     },
     append: (appends, { timeoutMs = defaultTimeoutMs, signal } = {}) =>
       sendAppends(calls, appends, { timeoutMs, signal }),

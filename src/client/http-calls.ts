@@ -71,6 +71,14 @@ export interface HttpBody extends AsyncIterable<Uint8Array> {
   readonly isInOrder: boolean
 }
 
+/** One attempt at the current node, for a call that shares its request with others. */
+export interface HttpAttempt {
+  /** Reports that no response has arrived in time, and returns the TIMEOUT to pass to `failed`. */
+  late(timeoutMs: number): GlynError
+  /** Explains the error, and fails over if another node might succeed. */
+  failed(error: unknown): unknown
+}
+
 export interface HttpCalls {
   /** The socket path or URL, for messages. */
   readonly name: string
@@ -78,6 +86,7 @@ export interface HttpCalls {
   call(call: HttpCall, alsoFine?: readonly number[]): Promise<unknown>
   /** The body as it comes in. Throws as `call` when the server refuses. */
   stream(call: HttpStream): Promise<HttpBody>
+  beginAttempt(): HttpAttempt
   /** Converts a connection failure to a GlynError. */
   explain(error: unknown): unknown
   /**
@@ -94,12 +103,15 @@ export interface HttpCalls {
 export type HttpTransport = Pick<HttpCalls, 'name' | 'call' | 'stream' | 'explain' | 'isClosed'>
 
 /** Splits lines into request bodies. An oversized line gets a request of its own. */
-export function* inBodies<Item extends { readonly line: string }>(items: readonly Item[]): Generator<Item[]> {
+export function* inBodies<Item extends { readonly line: string }>(
+  items: readonly Item[],
+  countMax = Number.POSITIVE_INFINITY,
+): Generator<Item[]> {
   let body: Item[] = []
   let bytes = 0
   for (const item of items) {
     const length = Buffer.byteLength(item.line)
-    if (body.length > 0 && bytes + length > bodyBytesMax) {
+    if (body.length >= countMax || (body.length > 0 && bytes + length > bodyBytesMax)) {
       yield body
       body = []
       bytes = 0
@@ -183,7 +195,14 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
   const explain = (error: unknown, { name, origin } = current()): unknown => {
     const isSocket = target.socketPath !== undefined
     const found = explainFailure(error, name, isSocket)
-    if (hasAnswered || isSocket || !origin.startsWith('http:') || !hasCode(found, 'UNAVAILABLE')) return found
+    if (
+      found === error ||
+      hasAnswered ||
+      isSocket ||
+      !origin.startsWith('http:') ||
+      !hasCode(found, 'UNAVAILABLE')
+    )
+      return found
     const text = `${found.message}; if the node uses TLS, use an https:// address`
     return new GlynError('UNAVAILABLE', text, { cause: error })
   }
@@ -195,16 +214,28 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     return found
   }
 
+  const beginAttempt = (): HttpAttempt => {
+    const sentMs = systemClock.now()
+    const endpoint = current()
+    return {
+      late(timeoutMs) {
+        onSilence(sentMs)
+        return new GlynError('TIMEOUT', `${endpoint.name} did not answer within ${timeoutMs} ms`)
+      },
+      failed: error => failed(error, endpoint),
+    }
+  }
+
   return {
     get name() {
       return current().name
     },
     explain,
+    beginAttempt,
     onSilence: target.socketPath === undefined ? onSilence : undefined,
     call(call, alsoFine = []) {
-      const sentMs = systemClock.now()
-      const endpoint = current()
-      const { name, prefix } = endpoint
+      const attempt = beginAttempt()
+      const { name, prefix } = current()
       const send = async (signal: AbortSignal): Promise<unknown> => {
         const response = await pool().request({
           method: call.method,
@@ -224,14 +255,11 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
         if (response.statusCode < 300 || alsoFine.includes(response.statusCode)) return answer
         throw toCallError(answer, response.statusCode, name)
       }
-      const late = (): GlynError => {
-        onSilence(sentMs)
-        return new GlynError('TIMEOUT', `${name} did not answer within ${call.timeoutMs} ms`)
-      }
+      const late = (): GlynError => attempt.late(call.timeoutMs)
       return withHardDeadline(systemClock, call.timeoutMs, send, { late, outer: call.signal }).catch(
         (error: unknown) => {
           call.signal?.throwIfAborted()
-          throw failed(error, endpoint)
+          throw attempt.failed(error)
         },
       )
     },

@@ -6,7 +6,7 @@ import { callNode } from '../api/operation.ts'
 import { defaultEventsLimit } from '../api/timeouts.ts'
 import type { GlynError } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
-import { type ControlClient, createControlClient } from './control-client.ts'
+import { type ControlClient, type ControlOptions, createControlClient } from './control-client.ts'
 import type { HttpTarget } from './http-calls.ts'
 import { createLeadingNodes } from './leading-nodes.ts'
 import { createMemberApi } from './member-api.ts'
@@ -23,14 +23,14 @@ export const createRetryingCalls = (node: ControlClient): MemberApi =>
   )
 
 /** Connects on first use. Throws INVALID_ARGUMENT for an invalid URL. */
-export function createHttpClient(target: HttpTarget): PeerClient {
-  const node = createControlClient(target)
+export function createHttpClient(target: HttpTarget, options: ControlOptions = {}): PeerClient {
+  const node = createControlClient(target, options)
   const urls = [...new Set([target.url ?? []].flat())]
   const leading =
     urls.length < 2
       ? undefined
       : createLeadingNodes({
-          nodes: urls.map(url => createControlClient({ ...target, url })),
+          nodes: urls.map(url => createControlClient({ ...target, url }, options)),
           usual: node,
           clock: systemClock,
         })

@@ -2,8 +2,9 @@
 // caller's `traceparent` propagates unchanged through commands, events and their effects.
 import { createRequire } from 'node:module'
 import type * as Api from '@opentelemetry/api'
-import type { CommandEnvelope } from '../core/command.ts'
+import type { CommandEnvelope, Metadata } from '../core/command.ts'
 import { isGlynError, messageOf } from '../core/errors.ts'
+import { limits } from '../core/limits.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { packageVersion } from './version.ts'
 
@@ -33,6 +34,21 @@ function findTracing(): Tracing | undefined {
 }
 
 export const isTracing = (): boolean => findTracing() !== undefined
+
+/** Adds the application's active span as `traceparent`, unless the metadata has one or no more room. */
+export function withActiveTrace(metadata: Metadata | undefined): Metadata | undefined {
+  const trace = findTracing()?.api.trace
+  const span = trace?.getActiveSpan()?.spanContext()
+  if (span === undefined || trace?.isSpanContextValid(span) !== true) return metadata
+  // The node reports invalid metadata, which copying would hide.
+  if (
+    metadata !== undefined &&
+    (typeof metadata !== 'object' || metadata === null || Array.isArray(metadata))
+  )
+    return metadata
+  if (Object.keys(metadata ?? {}).length >= limits.metadataEntriesMax) return metadata
+  return { traceparent: formatTraceparent(span), ...metadata }
+}
 
 interface SpanOptions {
   readonly kind: 'entry' | 'leader' | 'handler'

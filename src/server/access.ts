@@ -109,6 +109,16 @@ export function checkItem(request: FastifyRequest, about: About): void {
   if (right !== undefined && Object.hasOwn(verbs, right)) callerOf(request).check(right as Verb, { about })
 }
 
+/** Returns {@link checkItem} for one request. If an item is refused, the tokens are refreshed, at most once. */
+export function createItemCheck(
+  request: FastifyRequest,
+  callers: Pick<Callers, 'learn'>,
+): (about: About) => Pending<void> {
+  let learned: Promise<void> | undefined
+  const learn = (): Promise<void> => (learned ??= callers.learn())
+  return about => checkWithRefresh({ learn }, () => checkItem(request, about))
+}
+
 /** Returns the target of a call. The path takes precedence over the body. */
 function aboutOf({ params, body }: FastifyRequest, verb: Verb): About {
   const about: Record<string, string> = {}

@@ -6,11 +6,11 @@ import { readLineGroups } from '../api/read-lines.ts'
 import { type ErrorBody, fromErrorBody, toErrorBody } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
 import type { About } from '../core/rights.ts'
-import { checkItem } from './access.ts'
+import { createItemCheck } from './access.ts'
 import { traceparentOf } from './aggregate-routes.ts'
 import { beginStream } from './begin-stream.ts'
 import { createCallSignal } from './call-signal.ts'
-import { type Caller, callerOf, checkWithRefresh } from './callers.ts'
+import { type Caller, callerOf } from './callers.ts'
 import type { ClientStream } from './client-stream.ts'
 import { createKeyedScheduler } from './keyed-scheduler.ts'
 import type { ServerContext } from './server-context.ts'
@@ -102,16 +102,11 @@ async function runLines(
   const { node, request, context, answers, signal } = call
   const caller = callerOf(request)
   const traceparent = traceparentOf(request)
-  /** Tokens are refreshed at most once per request. */
-  let learned: Promise<void> | undefined
-  const learn = async (): Promise<void> => {
-    learned ??= context.callers.learn()
-    await learned
-  }
+  const checkItem = createItemCheck(request, context.callers)
   /** Returns the error response for an unauthorised line, or null. */
   const refuse = async ({ key, about }: LineCall): Promise<object | null> => {
     try {
-      await checkWithRefresh({ learn }, () => checkItem(request, about))
+      await checkItem(about)
       return null
     } catch (error) {
       context.audit.refused(request, error)

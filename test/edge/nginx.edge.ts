@@ -6,10 +6,14 @@ import t, { type Test } from 'tap'
 import { Agent, request } from 'undici'
 import { readLineGroups } from '../../src/api/read-lines.ts'
 import { run as runCommand } from '../../src/cli/main.ts'
+import { connect } from '../../src/client/connect.ts'
 import { type ControlClient, createControlClient } from '../../src/client/control-client.ts'
+import { silentLog } from '../../src/core/log.ts'
+import { createControlServer } from '../../src/server/control-server.ts'
 import { createWorkplace, run } from '../e2e/real-node.ts'
 import { gather } from '../support/gather.ts'
 import { createMemoryIo, runCli } from '../support/memory-io.ts'
+import { startMemoryNode } from '../support/memory-node.ts'
 import { freePort } from '../support/postgres-server.ts'
 import { startCutter, startDocumentedNginx, startNginx } from './start-nginx.ts'
 
@@ -96,6 +100,25 @@ t.test('behind the defaults of nginx, a batch and an import of any size arrive',
   )
   t.equal(there?.length, 3051)
   t.same(here, there)
+})
+
+t.test('behind the defaults of nginx, a slow command of a batch delays no other', async t => {
+  const node = await startMemoryNode(t)
+  const server = await createControlServer({ node, tcp: { host: '127.0.0.1', port: 0 }, log: silentLog })
+  t.teardown(() => server.close())
+  const held = Promise.withResolvers<void>()
+  node.before((_, { commandId }) => (commandId === 'slow' ? held.promise : undefined))
+  const client = await connect(await startNginx(t, Number(new URL(server.url ?? '').port)))
+  t.teardown(() => client.close())
+  // Together, they are more than nginx takes in one request.
+  const command = { type: 'Add', data: { by: 1, note: 'x'.repeat(20_000) } }
+  const send = (commandId: string) => client.execute('counter', commandId, command, { commandId })
+  const slow = send('slow')
+  const others = await Promise.all(Array.from({ length: 60 }, (_, index) => send(`quick-${index}`)))
+  t.match(others, Array(60).fill({ sequence: 1 }))
+  held.resolve()
+  t.match(await slow, { sequence: 1 })
+  t.equal(new Set(node.executed.map(({ options }) => options.signal)).size, 2, 'two requests carried them')
 })
 
 t.test('what nginx ends in good order although it was cut is seen as cut', async t => {

@@ -4,7 +4,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type Context, context, ROOT_CONTEXT, type Span, type SpanOptions, trace } from '@opentelemetry/api'
 import t from 'tap'
-import { defineActivity, defineHandler, type GlynNode, send } from '../../src/index.ts'
+import { connect, defineActivity, defineHandler, type GlynNode, send } from '../../src/index.ts'
 import { add, createPlace } from '../readers/reactions/on-a-node.ts'
 import { eventually } from '../support/eventually.ts'
 
@@ -127,4 +127,24 @@ t.test('with an SDK each step is a span', async t => {
   const [recorded] = find('decide Record')
   t.equal(recorded?.parent, call?.spanId, 'the call to the recording of its result')
   t.equal(charged?.parent, recorded?.spanId, 'and that to its command')
+
+  await node.close()
+  node = await place.start({ partitions: 1, http: { port: 0 } })
+  const client = await connect(node.http ?? '')
+  t.teardown(() => client.close())
+  const callers = ['one', 'two', 'three'].map(name => trace.getTracer('app').startSpan(name))
+  await Promise.all(
+    callers.map((span, index) =>
+      context.with(trace.setSpan(ROOT_CONTEXT, span), () =>
+        client.execute('counter', `batched-${index}`, { type: 'Add', data: { by: 1 } }),
+      ),
+    ),
+  )
+  t.strictSame(
+    find('execute Add')
+      .slice(-3)
+      .map(({ parent }) => parent),
+    callers.map(span => span.spanContext().spanId),
+    'each command of a batch belongs to the span of its caller',
+  )
 })

@@ -138,6 +138,7 @@ t.test('a running node answers as the document says', async t => {
     { type: 'countr', id: 'b', command: 'Add' },
   ]
   await call('POST /v1/batch', '/v1/batch', lines.map(line => `${JSON.stringify(line)}\n`).join(''))
+  await call('POST /v1/commands', '/v1/commands', JSON.stringify({ commands: lines }))
   await call('GET /v1/events', '/v1/events?until=now')
   await call('GET /v1/queries/{name}/{question}', '/v1/queries/sum/all')
   await call('GET /v1/queries', '/v1/queries')

@@ -1,0 +1,169 @@
+// Combines the commands that a program issues in one turn of its event loop into one `POST /v1/commands`. No command
+// waits for a timer or for another command, and one without company is sent as an ordinary request. Each request is
+// complete before its answers are read, because a proxy may buffer it.
+import { type BatchRequest, commandListMax } from '../api/command-request.ts'
+import type { ExecuteOptions } from '../api/node-api.ts'
+import { readAnswerLines } from '../api/read-lines.ts'
+import { callTimeoutMs, graceMs, timeoutMsMax } from '../api/timeouts.ts'
+import type { Clock } from '../core/clock.ts'
+import { type AggregateKey, type Command, toJsonCommand } from '../core/command.ts'
+import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError } from '../core/errors.ts'
+import type { Outcome } from '../core/outcome.ts'
+import { withActiveTrace } from '../platform/tracing.ts'
+import { nativeImmediate } from '../time/native-timers.ts'
+import { aggregatePath, sendCommand } from './aggregate-calls.ts'
+import { type HttpCalls, inBodies } from './http-calls.ts'
+
+/** A longer command gains nothing from a batch, and its upload would delay the others. */
+const lineLengthMax = 32 * 1024
+/** After a node or a proxy has refused a batch, commands are sent singly for this long. */
+const pauseMs = 10_000
+
+/** Makes one attempt to execute a command. */
+export type SendCommand = (
+  aggregate: AggregateKey,
+  command: Command,
+  options: ExecuteOptions,
+) => Promise<Outcome>
+
+/** `alone` means that the command was not executed, and needs a request of its own. */
+type Result = Outcome | 'alone'
+
+interface Pending {
+  readonly line: string
+  /** Also true if the caller has given up. */
+  isSettled: boolean
+  /** Called once if the command settles after it was sent. */
+  onSettled?: () => void
+  /** Both have no effect once the command has settled. */
+  resolve(result: Result): void
+  reject(error: unknown): void
+}
+
+interface Answer {
+  readonly index: number
+  readonly outcome?: Outcome
+  readonly error: ErrorBody
+}
+
+export function combineCommands(calls: HttpCalls, clock: Pick<Clock, 'now' | 'after'>): SendCommand {
+  let gathered: Pending[] = []
+  let pausedUntilMs = Number.NEGATIVE_INFINITY
+
+  function gather(line: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted()
+      const attempt = calls.beginAttempt()
+      const settling =
+        <Value>(settle: (value: Value) => void) =>
+        (value: Value): void => {
+          if (pending.isSettled) return
+          pending.isSettled = true
+          cancel()
+          signal?.removeEventListener('abort', onAbort)
+          settle(value)
+          pending.onSettled?.()
+        }
+      const pending: Pending = {
+        line,
+        isSettled: false,
+        resolve: settling(resolve),
+        reject: settling(error => reject(signal?.aborted === true ? signal.reason : attempt.failed(error))),
+      }
+      const onAbort = (): void => pending.reject(signal?.reason)
+      const cancel = clock.after(timeoutMs + graceMs, () => pending.reject(attempt.late(timeoutMs + graceMs)))
+      signal?.addEventListener('abort', onAbort)
+      if (gathered.push(pending) === 1) nativeImmediate(flush)
+    })
+  }
+
+  function flush(): void {
+    const commands = gathered.filter(({ isSettled }) => !isSettled)
+    gathered = []
+    for (const batch of inBodies(commands, commandListMax)) {
+      if (batch.length === 1) batch[0]?.resolve('alone')
+      else void post(batch)
+    }
+  }
+
+  async function post(batch: readonly Pending[]): Promise<void> {
+    const abandoned = new AbortController()
+    let unsettled = batch.length
+    let answered = 0
+    // Closing the connection tells the node to stop trying, as it does for a single command.
+    const onSettled = (): void => {
+      unsettled -= 1
+      if (unsettled === 0 && answered < batch.length) abandoned.abort()
+    }
+    for (const pending of batch) pending.onSettled = onSettled
+    let hasBegun = false
+    try {
+      const answers = await calls.stream({
+        method: 'POST',
+        path: '/v1/commands',
+        headers: { 'content-type': 'application/json' },
+        body: `{"commands":[${batch.map(({ line }) => line).join(',')}]}`,
+        // Each command has its own deadline, which passes earlier.
+        silenceMsMax: timeoutMsMax + 2 * graceMs,
+        signal: abandoned.signal,
+      })
+      hasBegun = true
+      for await (const group of readAnswerLines(answers)) {
+        for (const line of group) {
+          if (line === '') continue
+          const { index, outcome, error } = JSON.parse(line) as Answer
+          answered += 1
+          if (outcome === undefined) batch[index]?.reject(fromErrorBody(error))
+          else batch[index]?.resolve(outcome)
+        }
+      }
+      if (unsettled > 0)
+        throw new GlynError(
+          'UNAVAILABLE',
+          `${calls.name} ended its response before the command had an outcome`,
+        )
+    } catch (error) {
+      if (unsettled === 0) return
+      // An older node does not know the route, and a gateway may not pass it on.
+      if (!hasBegun && !hasCode(error, 'OVERLOADED')) pausedUntilMs = clock.now() + pauseMs
+      // A refusal may concern the route or one command. Separate requests give each command its own result.
+      const isRefused = !hasBegun && isGlynError(error) && !error.retryable && error.code !== 'INTERNAL'
+      for (const pending of batch) {
+        if (isRefused) pending.resolve('alone')
+        else pending.reject(error)
+      }
+    }
+  }
+
+  return async ({ type, id }, command, { signal, timeoutMs = callTimeoutMs, ...others }) => {
+    const sendAlone = (sent: Command, options: ExecuteOptions): Promise<Outcome> =>
+      sendCommand(calls, aggregatePath(type, id), sent, { ...options, ...(signal && { signal }) })
+    // An instrumented HTTP client adds the trace to each request, but the commands of a batch have different traces.
+    const metadata = withActiveTrace(others.metadata)
+    const options = { ...others, ...(metadata && { metadata }), timeoutMs }
+    const beganMs = clock.now()
+    if (beganMs < pausedUntilMs) return await sendAlone(command, options)
+
+    const json = toJsonCommand(command)
+    // A URL turns the type and the id into strings, so a batch does too.
+    const line = JSON.stringify({
+      type: `${type}`,
+      id: `${id}`,
+      command: json.type,
+      data: json.data,
+      ...options,
+    })
+    if (line.length > lineLengthMax) return await sendAlone(json, options)
+    const result = await gather(line, timeoutMs, signal)
+    if (result !== 'alone') return result
+
+    // The caller may have changed its objects meanwhile, so the options come from the line.
+    const { type: _type, id: _id, command: _command, data, ...sent } = JSON.parse(line) as BatchRequest
+    // Error messages quote the timeout, so it stays as the caller set it unless a refusal has used up some of it.
+    const spentMs = clock.now() < pausedUntilMs ? Math.floor(clock.now() - beganMs) : 0
+    return await sendAlone(
+      { type: json.type, data },
+      { ...sent, timeoutMs: Math.max(1, timeoutMs - spentMs) },
+    )
+  }
+}

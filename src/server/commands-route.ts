@@ -1,0 +1,91 @@
+// Many independent commands in one request. This is how `connect` sends commands that are issued concurrently.
+import type { FastifyInstance, FastifyReply } from 'fastify'
+import { parseCommandList, parseCommandRequest } from '../api/command-request.ts'
+import { ndjson, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
+import type { NodeApi } from '../api/node-api.ts'
+import { toErrorBody } from '../core/errors.ts'
+import { nativeImmediate } from '../time/native-timers.ts'
+import { createItemCheck } from './access.ts'
+import { executeCommand } from './aggregate-routes.ts'
+import { beginStream } from './begin-stream.ts'
+import { fieldsOf } from './call-log.ts'
+import { createCallSignal } from './call-signal.ts'
+import { callerOf } from './callers.ts'
+import type { ClientStream } from './client-stream.ts'
+import type { ServerContext } from './server-context.ts'
+
+/** These responses are short and frequent, so their connection stays open. */
+const { connection: _, ...headers } = streamHeaders(ndjson)
+
+/**
+ * `POST /v1/commands`: each command is authorised, validated and executed as if it had a request of its own. Responses
+ * are `{"index","outcome"}` or `{"index","error"}`, in order of completion. Any status but 200 means that no command was
+ * executed.
+ */
+export function addCommandsRoute(app: FastifyInstance, context: ServerContext): void {
+  app.post('/v1/commands', (request, reply) => {
+    const commands = parseCommandList(request.body)
+    const answer = createAnswerWriter(reply, { count: commands.length, node: context.node() })
+    const checkItem = createItemCheck(request, context.callers)
+    // The header `traceparent` is ignored, because the commands belong to different traces.
+    const origin = { caller: callerOf(request), traceparent: undefined, signal: createCallSignal(reply) }
+    commands.forEach(async ({ type, id, ...fields }, index) => {
+      try {
+        const name = fields['command']
+        await checkItem(typeof name === 'string' ? { type, id, command: name } : { type, id })
+        const command = { type, id, ...parseCommandRequest(fields, 'the body') }
+        answer({ index, outcome: await executeCommand(context, command, origin) })
+      } catch (cause) {
+        const error = toErrorBody(cause)
+        context.audit.refused(request, cause)
+        if (error.code === 'INTERNAL')
+          context.log.error({ ...fieldsOf(request), err: cause }, 'an HTTP call failed')
+        answer({ index, error })
+      }
+    })
+  })
+}
+
+/**
+ * Returns a function that sends one of `count` answers. The answers of one turn of the event loop share a write. If
+ * that is all of them, the response is an ordinary one, which costs less than a stream.
+ */
+function createAnswerWriter(
+  reply: FastifyReply,
+  { count, node }: { readonly count: number; readonly node: NodeApi },
+): (answer: object) => void {
+  let missing = count
+  let lines = ''
+  let stream: ClientStream | undefined
+  let heartbeat: NodeJS.Timeout | undefined
+
+  function begin(): ClientStream {
+    const begun = beginStream(reply, headers, 'batch', node)
+    // An empty line is a heartbeat.
+    heartbeat = setInterval(() => begun.isFlushed && begun.write('\n'), streamHeartbeatMs).unref()
+    return begun
+  }
+
+  function flush(): void {
+    const text = lines
+    lines = ''
+    if (text === '' || reply.request.raw.socket.destroyed) return
+    if (stream === undefined && missing === 0) {
+      void reply.headers(headers).send(text)
+      return
+    }
+    stream ??= begin()
+    stream.write(text)
+    if (missing === 0) stream.end()
+  }
+
+  return answer => {
+    const isFirst = lines === ''
+    lines += `${JSON.stringify(answer)}\n`
+    missing -= 1
+    if (missing === 0) {
+      clearInterval(heartbeat)
+      flush()
+    } else if (isFirst) nativeImmediate(flush)
+  }
+}
