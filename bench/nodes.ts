@@ -22,6 +22,7 @@ export const partitions = 32
 /** The first start of a node with 800 new files takes minutes. */
 const readyTimeoutMs = 600_000
 const settleTimeoutMs = 120_000
+const syncsMetric = 'glyn_store_sync_seconds_count'
 const accountType = 'bank_account'
 
 /** Creates a config directory with the bank account and no queries. */
@@ -79,11 +80,13 @@ export async function startChildNode(
     readonly config?: string
     /** Further flags of `glyn-node start`. */
     readonly flags?: readonly string[]
+    /** The path of `bin/glyn-node.js`. Defaults to that of the package under test. */
+    readonly executable?: string | undefined
   } = {},
 ): Promise<ChildNode> {
   const { bootstrap = [], config = createConfig(folder), flags = [] } = options
   const launch = () =>
-    launchNode([
+    launchNode(options.executable ?? executable, [
       ...['--topic', names.topic, '--scope', names.scope],
       ...['--partitions', `${options.partitions ?? partitions}`, '--replicas', '3'],
       ...['--config', config, '--data-dir', join(folder, name), '--name', name, '--log-level', 'error'],
@@ -124,9 +127,10 @@ interface ReadyLine {
 }
 
 function launchNode(
+  program: string,
   options: readonly string[],
 ): Promise<{ readonly child: ChildProcess; readonly ready: ReadyLine }> {
-  const child = spawn(process.execPath, [executable, 'start', '--json', ...options], {
+  const child = spawn(process.execPath, [program, 'start', '--json', ...options], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   return new Promise((resolve, reject) => {
@@ -155,18 +159,21 @@ export function clientOf(node: ChildNode, cleanUp: CleanUp): ControlClient {
 interface Usage {
   readonly cpuSeconds: number
   readonly memoryBytes: number
+  /** The number of transactions of the store, each with one fsync. */
+  readonly syncs: number
 }
 
-/** Sums the CPU time and the resident memory of the nodes. */
+/** Sums the CPU time, the resident memory and the fsyncs of the nodes. */
 export async function usageOf(nodes: readonly ChildNode[]): Promise<Usage> {
   const all = await Promise.all(nodes.map(({ control }) => processOf(control)))
   return {
     cpuSeconds: all.reduce((sum, one) => sum + one.cpuSeconds, 0),
     memoryBytes: all.reduce((sum, one) => sum + one.memoryBytes, 0),
+    syncs: all.reduce((sum, one) => sum + one.syncs, 0),
   }
 }
 
-/** Reads the CPU time and the resident memory of a node from its metrics. */
+/** Reads the usage of a node from its metrics. */
 export async function processOf(control: string): Promise<Usage> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     get({ socketPath: control, path: '/metrics', agent: false }, resolve).on('error', reject)
@@ -180,6 +187,8 @@ export async function processOf(control: string): Promise<Usage> {
   return {
     cpuSeconds: read('process_cpu_seconds_total'),
     memoryBytes: read('process_resident_memory_bytes'),
+    // A node with a shared store does not have this metric.
+    syncs: metrics.includes(syncsMetric) ? read(syncsMetric) : 0,
   }
 }
 

@@ -11,7 +11,7 @@ export interface Part {
   readonly isPeer?: true
   /** Returns why the part cannot run on this machine, or null. */
   readonly obstacle?: () => string | null
-  /** The part takes so long that it runs only with `--only`. */
+  /** The part runs only with `--only`, because it takes long or needs further flags. */
   readonly isOptIn?: true
 }
 
@@ -57,6 +57,11 @@ export const parts: readonly Part[] = [
   { name: 'test-cluster', summary: 'a simulated day with a provider that never answers' },
   { name: 'check', summary: 'time and memory of glyn-node check' },
   { name: 'sql-events', summary: 'time and memory of sql --events' },
+  {
+    name: 'paired',
+    isOptIn: true,
+    summary: 'three nodes through connect, against another checkout (--against)',
+  },
   { name: 'history', isOptIn: true, summary: 'a long history, with and without compression (20 minutes)' },
 ]
 

@@ -1,6 +1,6 @@
 // `npm run bench`: runs the selected parts one after the other, and prints their tables as Markdown.
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { messageOf } from '../src/core/errors.ts'
 import { buildPackage } from '../test/support/build-package.ts'
@@ -15,7 +15,7 @@ import { type BenchSettings, fullSizes, quickSizes } from './settings.ts'
 
 const here = import.meta.dirname
 
-const usage = `  npm run bench                       runs all parts except the peers and history
+const usage = `  npm run bench                       runs all parts except the peers, paired and history
   npm run bench -- --readme           measures the README's table (about 7 minutes)
   npm run bench -- --manual           measures all of docs/performance.md (about 25 minutes)
   npm run bench -- --only <part>      runs one part; can be repeated
@@ -28,6 +28,7 @@ const usage = `  npm run bench                       runs all parts except the p
   npm run bench -- --dir <folder>     measures on the disk of this folder (default: bench/results)
   npm run bench -- --events <count>   sets the size of the history part (default: 20,000,000, which take 8 GB)
   npm run bench -- --history <folder> keeps the data of history and sql-events there for later runs
+  npm run bench -- --against <folder> runs the part paired, which compares this checkout with another one
 
 Parts:
 ${parts.map(({ name, summary }) => `  ${name.padEnd(16)}${summary}`).join('\n')}`
@@ -45,7 +46,14 @@ const flags = parseFlags(usage, {
   dir: { type: 'string', default: join(here, 'results') },
   events: { type: 'string', default: '20000000' },
   history: { type: 'string' },
+  against: { type: 'string' },
 })
+if (flags.against !== undefined) {
+  if (!existsSync(join(flags.against, 'node_modules')))
+    exitWithUsageError(`--against ${flags.against}: no node_modules there; allowed: a checkout after npm ci`)
+  flags.only.push('paired')
+} else if (flags.only.includes('paired'))
+  exitWithUsageError('the part paired needs --against <another checkout>')
 const partNames = parts.map(({ name }) => name)
 for (const name of flags.only) {
   if (!partNames.includes(name))
@@ -117,6 +125,7 @@ async function measureParts(): Promise<Report> {
       folder,
       historyEvents,
       historyFolder: flags.history === undefined ? null : resolve(flags.history),
+      otherPackage: flags.against === undefined ? null : buildOtherPackage(resolve(flags.against), folder),
     }
     for (const { part, round } of runnable) {
       if (interruption.signal.aborted) break
@@ -140,6 +149,14 @@ async function measureParts(): Promise<Report> {
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }
+}
+
+/** Builds the checkout with its own tools and dependencies, and writes nothing into it. Returns the package's folder. */
+function buildOtherPackage(checkout: string, folder: string): string {
+  const built = join(folder, 'other-package')
+  buildPackage(built, checkout)
+  symlinkSync(join(checkout, 'node_modules'), join(built, 'node_modules'), 'junction')
+  return built
 }
 
 function readReport(file: string): Report {

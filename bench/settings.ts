@@ -77,6 +77,8 @@ export interface BenchSettings extends Readonly<Sizes> {
   readonly historyEvents: number
   /** Where long histories are kept for the next run. If null, they are deleted. */
   readonly historyFolder: string | null
+  /** The folder of the built package that the `paired` part compares with. */
+  readonly otherPackage: string | null
 }
 
 /** Registers an action for the end of the part. Actions run in reverse order. */

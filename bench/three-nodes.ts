@@ -1,4 +1,5 @@
 // Measures three nodes over HTTP, each with the read model. A command is acknowledged when two nodes have synced it.
+// Commands are sent as plain requests, and then through `connect`, which combines them.
 import { comparisonRows, createDriver, rateRow } from './load/driver.ts'
 import { startHttpCluster } from './load/glyn-bank.ts'
 import { labels } from './report/labels.ts'
@@ -14,9 +15,13 @@ await runPart(async (settings, cleanUp) => {
   cluster.ignoreLeaders()
   await driver.warmUp(settings.compileMs / 2)
   const toAnyNode = await driver.measure()
+  await cluster.useClient()
+  await driver.warmUp(settings.compileMs / 2)
+  const throughClient = await driver.measure()
   await driver.verify()
   return [
     ...comparisonRows(labels.threeNodes, toLeaders),
+    ...comparisonRows(labels.threeNodesClient, throughClient),
     rateRow('hot-aggregate', 'one aggregate on three nodes', hot),
     rateRow('variants', 'HTTP, three nodes, commands sent to any node', toAnyNode),
   ]

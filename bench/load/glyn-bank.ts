@@ -2,6 +2,7 @@
 import { cpSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NodeApi } from '../../src/api/node-api.ts'
+import { connect } from '../../src/client/connect.ts'
 import type { ControlClient } from '../../src/client/control-client.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
 import {
@@ -24,10 +25,12 @@ export interface HttpCluster {
   readonly control: ControlClient
   /** The HTTP API of the first node. */
   readonly http: HttpClient
-  /** Sends each command to the leader of its partition, as the shipped client does. */
+  /** Sends each command to the leader of its partition, with one plain HTTP request each. */
   readonly bank: Bank
   /** Makes later accounts send their commands to the nodes in turn, as a load balancer does. */
   ignoreLeaders(): void
+  /** Makes the bank send its commands through `connect`, with the HTTP addresses of all nodes. */
+  useClient(connectTo?: typeof connect): Promise<void>
 }
 
 export interface ClusterOptions {
@@ -36,6 +39,8 @@ export interface ClusterOptions {
   readonly queries: readonly string[]
   readonly partitions?: number
   readonly flags?: readonly string[]
+  /** As for `startChildNode`. */
+  readonly executable?: string
 }
 
 const type = 'bank_account'
@@ -62,7 +67,7 @@ export const libraryBank = (node: Pick<NodeApi, 'execute' | 'loadAggregate' | 'l
 export async function startHttpCluster(
   folder: string,
   cleanUp: CleanUp,
-  { nodes: count, queries, partitions = defaultPartitions, flags = [] }: ClusterOptions,
+  { nodes: count, queries, partitions = defaultPartitions, flags = [], executable }: ClusterOptions,
 ): Promise<HttpCluster> {
   const config = createConfig(folder)
   for (const file of queries)
@@ -72,6 +77,7 @@ export async function startHttpCluster(
   const options = {
     partitions,
     config,
+    executable,
     flags: ['--http', '127.0.0.1:0', '--http-token-file', tokenFile, ...flags],
   }
   const first = await startChildNode(folder, 'node-1', cleanUp, options)
@@ -83,7 +89,9 @@ export async function startHttpCluster(
   await settled(control, count)
   await ledAsWanted(control)
 
-  const { token } = await control.tokens.create('bench', { may: [`execute ${type}/*`, 'query balance'] })
+  // `connect` needs the permission `status` to find the leaders.
+  const may = [`execute ${type}/*`, 'query balance', 'status']
+  const { token } = await control.tokens.create('bench', { may })
   const clients = nodes.map(node => {
     if (node.http === null) throw new Error('a node did not report its HTTP address')
     const client = createHttpClient(node.http, { authorization: `Bearer ${token}` })
@@ -103,24 +111,35 @@ export async function startHttpCluster(
   const pathOf = (id: string): string => `/v1/aggregates/${type}/${id}/commands`
   const controls = nodes.map(node => clientOf(node, cleanUp))
 
+  const bank: Bank = {
+    open: id => route(id).call(pathOf(id), { command: 'OpenAccount' }),
+    deposit: requestPerAccount(id => [
+      route(id),
+      pathOf(id),
+      { command: 'DepositMoney', data: { amount: 1 } },
+    ]),
+    storedBalance: id => storedBalance(control, id),
+    async readModelTotals() {
+      if (!queries.includes('balance.ts')) return []
+      const options = { after: await control.heads(), timeoutMs: catchUpTimeoutMs }
+      const totals = await Promise.all(controls.map(one => one.query('balance', 'total', {}, options)))
+      return totals.map(total => (total as { readonly amount: number }).amount)
+    },
+  }
+
   return {
     nodes,
     control,
     http: clientAt(0),
-    bank: {
-      open: id => route(id).call(pathOf(id), { command: 'OpenAccount' }),
-      deposit: requestPerAccount(id => [
-        route(id),
-        pathOf(id),
-        { command: 'DepositMoney', data: { amount: 1 } },
-      ]),
-      storedBalance: id => storedBalance(control, id),
-      async readModelTotals() {
-        if (!queries.includes('balance.ts')) return []
-        const options = { after: await control.heads(), timeoutMs: catchUpTimeoutMs }
-        const totals = await Promise.all(controls.map(one => one.query('balance', 'total', {}, options)))
-        return totals.map(total => (total as { readonly amount: number }).amount)
-      },
+    bank,
+    async useClient(connectTo = connect) {
+      const client = await connectTo(
+        nodes.flatMap(({ http }) => http ?? []),
+        { token },
+      )
+      cleanUp(() => client.close())
+      const { open, deposit } = libraryBank(client)
+      Object.assign(bank, { open, deposit })
     },
     ignoreLeaders() {
       let next = 0

@@ -3,6 +3,8 @@
 export const labels = {
   oneNode: 'glyn-node, one node',
   threeNodes: 'glyn-node, three nodes',
+  oneNodeClient: 'glyn-node, one node, through `connect`',
+  threeNodesClient: 'glyn-node, three nodes, through `connect`',
   emmett: 'Emmett on PostgreSQL',
   restate: 'Restate, one node',
   nats: 'NATS JetStream, one node',

@@ -49,6 +49,20 @@ const ratios: readonly Ratio[] = [
     divisor: ['variants', labels.rawLimit],
     goal: { min: 0.7 },
   },
+  {
+    name: 'three nodes through `connect` ÷ NATS JetStream on three',
+    inFlight: 32,
+    dividend: ['throughput', labels.threeNodesClient],
+    divisor: ['throughput', labels.natsCluster],
+    goal: { min: 0.7 },
+  },
+  {
+    name: 'one node through `connect` ÷ NATS JetStream on one',
+    inFlight: 256,
+    dividend: ['throughput', labels.oneNodeClient],
+    divisor: ['throughput', labels.nats],
+    goal: { min: 1 },
+  },
 ]
 
 /** Takes the rows of one round, and returns the ratios whose operands are both among them. */

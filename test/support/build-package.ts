@@ -6,9 +6,9 @@ import { join } from 'node:path'
 const checkout = join(import.meta.dirname, '../..')
 
 /** Builds the code that users get. Pass the folder to tests as `PACKAGE_UNDER_TEST`. */
-export function buildPackage(folder: string): void {
-  copyOtherParts(folder)
-  const build = [join(checkout, 'tools/build.ts'), folder]
+export function buildPackage(folder: string, from = checkout): void {
+  copyOtherParts(folder, from)
+  const build = [join(from, 'tools/build.ts'), folder]
   const { status } = spawnSync(process.execPath, build, { stdio: ['ignore', 2, 2] })
   if (status !== 0) throw new Error(`node ${build.join(' ')} ended with ${status}`)
 }
@@ -29,8 +29,8 @@ export async function buildQuickPackage(folder: string): Promise<void> {
   })
 }
 
-function copyOtherParts(folder: string): void {
+function copyOtherParts(folder: string, from = checkout): void {
   mkdirSync(folder, { recursive: true })
   for (const part of ['bin', 'config', 'proto', 'package.json'])
-    cpSync(join(checkout, part), join(folder, part), { recursive: true })
+    cpSync(join(from, part), join(folder, part), { recursive: true })
 }
