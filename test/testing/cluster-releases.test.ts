@@ -65,10 +65,44 @@ t.test('deploy stops at a node that does not become ready', async t => {
   cluster.cut('b')
   await t.rejects(cluster.deploy(release('two')), {
     code: 'TIMEOUT',
-    message: /stopped at node b, which is not ready .*: it cannot reach a quorum/,
+    message: /the deployment stopped .*: node b is not ready: it cannot reach a quorum/,
   })
   cluster.heal()
   t.strictSame(await releasesOf(cluster), ['two', 'two', 'one'])
+})
+
+const version2 = { processes: [{ ...reminders, version: 2, migrations: [{ to: 2 }] }] }
+const activeVersionsOf = (cluster: TestCluster) =>
+  Promise.all(cluster.nodes.map(async node => (await node.status()).reactions[0]?.activeVersion))
+
+for (const nodes of [1, 3] as const)
+  t.test(`settle waits for an activation only when each of ${nodes} nodes has the version`, async t => {
+    await using cluster = await createTestCluster({ nodes, aggregates, processes: [reminders] })
+    for (const name of (['a', 'b', 'c'] as const).slice(0, nodes)) {
+      t.strictSame(new Set(await activeVersionsOf(cluster)), new Set([1]))
+      await cluster.restart(name, version2)
+      await cluster.settle()
+    }
+    t.strictSame(new Set(await activeVersionsOf(cluster)), new Set([2]))
+  })
+
+t.test('deploy waits for the activation, and settle explains why older code then does no work', async t => {
+  await using cluster = await createTestCluster({ aggregates, processes: [reminders] })
+  const [node] = cluster.nodes
+  await write(node, 'before', 'RemindOnce')
+  await cluster.settle()
+  await cluster.deploy(version2)
+  await cluster.deploy({})
+  await cluster.advance('30d')
+  t.strictSame(await typesOf(node, 'before'), ['RemindOnce'])
+  await write(node, 'after', 'RemindOnce')
+  await t.rejects(cluster.settle(), {
+    code: 'TIMEOUT',
+    message: /process reminders has not caught up \(this node has version 1, and version 2 is active\)/,
+  })
+  await cluster.deploy(version2)
+  await cluster.settle()
+  t.strictSame(await typesOf(node, 'before'), ['RemindOnce', 'Reminded'])
 })
 
 t.test('a release from a directory takes no virtual time to load, so a seed repeats its run', async t => {

@@ -4,6 +4,7 @@ import type { NodeInternals } from '../../node/node-ports.ts'
 import type { OwnReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
 import type { WaitReason } from '../../readers/reactions/waits.ts'
 import { pause } from '../../time/waiting.ts'
+import { dueActivation } from './activation.ts'
 import type { VirtualWorld } from './virtual-world.ts'
 
 /** The time between two checks for work. It is longer than a round trip on the virtual network. */
@@ -61,6 +62,8 @@ export function createIdleTime(init: IdleTimeInit): IdleTime {
     }
     if ([...world.sleepers].some(sleeper => sleeper.isBusy())) yield 'a sleep is ending'
     if (positions().size > 1) yield 'some nodes have not received all events'
+    const activation = goal === 'settled' ? dueActivation(world) : null
+    if (activation !== null) yield activation
   }
 
   /** The log positions of the nodes. Nodes that agree share one entry. */
@@ -179,10 +182,17 @@ interface ReaderStatus {
   readonly state: string
   readonly lag: number
   readonly lastError: { readonly message: string } | null
+  readonly version?: number
+  readonly activeVersion?: number
 }
 
 const hasWork = ({ state, lag }: ReaderStatus): boolean =>
   state === 'loading' || (lag > 0 && !['paused', 'stopped', 'failed'].includes(state))
 
-const describe = (kind: string, { name, lastError }: ReaderStatus): string =>
-  `${kind} ${name} has not caught up${lastError === null ? '' : ` (${lastError.message})`}`
+function describe(kind: string, { name, lastError, version, activeVersion }: ReaderStatus): string {
+  const why =
+    version === activeVersion
+      ? lastError?.message
+      : `this node has version ${version}, and version ${activeVersion} is active`
+  return `${kind} ${name} has not caught up${why === undefined ? '' : ` (${why})`}`
+}

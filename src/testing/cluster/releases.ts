@@ -40,26 +40,39 @@ export interface Rollout {
   /** Restarts the node with the new release. */
   readonly restart: (name: TestNodeName) => Promise<void>
   readonly readiness: (name: TestNodeName) => Readiness
+  /** Describes a version of a process manager that is about to become active. */
+  readonly dueActivation: () => string | null
 }
 
-/** Throws TIMEOUT if a node does not become ready. */
-export async function rollOut({ names, clock, isUp, restart, readiness }: Rollout): Promise<void> {
-  async function replace(name: TestNodeName): Promise<void> {
-    await restart(name)
-    for (
-      const deadline = clock.now() + patienceMs;
-      !readiness(name).isReady;
-      await pause(clock, pollIntervalMs)
-    )
+/** Throws TIMEOUT if a node does not become ready, or a version does not become active. */
+export async function rollOut({
+  names,
+  clock,
+  isUp,
+  restart,
+  readiness,
+  dueActivation,
+}: Rollout): Promise<void> {
+  async function waitWhile(obstacle: () => string | null): Promise<void> {
+    for (const deadline = clock.now() + patienceMs; obstacle() !== null; await pause(clock, pollIntervalMs))
       if (clock.now() > deadline)
         throw new GlynError(
           'TIMEOUT',
-          `the deployment stopped at node ${name}, which is not ready after ${patienceMs / 1000} s of virtual time: ${readiness(name).reason}`,
+          `the deployment stopped after waiting for ${patienceMs / 1000} s of virtual time: ${obstacle()}`,
         )
+  }
+
+  async function replace(name: TestNodeName): Promise<void> {
+    await restart(name)
+    await waitWhile(() => {
+      const { isReady, reason } = readiness(name)
+      return isReady ? null : `node ${name} is not ready: ${reason}`
+    })
   }
 
   const running = names.filter(isUp)
   // The nodes that are down start together, because they may need each other for a quorum.
   await Promise.all(names.filter(name => !isUp(name)).map(replace))
   for (const name of running) await replace(name)
+  await waitWhile(dueActivation)
 }

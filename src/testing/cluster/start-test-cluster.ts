@@ -12,6 +12,7 @@ import type { NodeInternals } from '../../node/node-ports.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import { isActivity } from '../../readers/activity/define-activity.ts'
 import { pause, withHardDeadline } from '../../time/waiting.ts'
+import { dueActivation } from './activation.ts'
 import { checkOptions, invalid } from './check-options.ts'
 import { type ConsumerActivity, createConsumerActivity } from './consumer-activity.ts'
 import { createIdleTime, patienceMs, positionOf } from './idle-time.ts'
@@ -364,6 +365,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
           isUp: name => runs.has(name),
           restart: name => restart(name, application),
           readiness: name => runningNode(name).node.readiness(),
+          dueActivation: () => dueActivation(world),
         }),
       )
     },

@@ -77,7 +77,8 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
   restart(node: TestNodeName, release?: TestRelease): Promise<void>
   /**
    * Restarts all nodes with a release, as a rolling deployment does: first those that are down, then the others one by one, each when the
-   * previous one is ready. Throws TIMEOUT if a node is not ready after two minutes of virtual time, and leaves the remaining nodes as they are.
+   * previous one is ready. It resolves when the new versions of process managers are active. Throws TIMEOUT if a node is not ready after two
+   * minutes of virtual time, and leaves the remaining nodes as they are.
    */
   deploy(release: TestRelease): Promise<void>
   /** Cuts the link between two nodes. Without `other`, cuts all links of the node. */
