@@ -53,6 +53,14 @@ t.test('docs/outside-calls.md, on the shop', async t => {
   t.equal(await project.job('start.ts').stop(), 0)
 })
 
+t.test('examples/subscriptions/README.md', async t => {
+  const project = await createProject(t)
+  project.copy('examples/subscriptions')
+  await follow(t, project, stepsOf('examples/subscriptions/README.md'), {
+    'node --test': { output: /^ℹ pass 3$/m, timeoutMs: 300_000 },
+  })
+})
+
 t.test('examples/processes', async t => {
   const project = await createProject(t)
   project.copy('examples/processes')

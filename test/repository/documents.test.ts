@@ -20,6 +20,7 @@ const documents = [
   join('examples', 'README.md'),
   join('examples', 'orders', 'README.md'),
   join('examples', 'shop', 'README.md'),
+  join('examples', 'subscriptions', 'README.md'),
   join('proto', 'README.md'),
   join('test', 'manual', 'README.md'),
   join('test', 'parity', 'README.md'),

@@ -1,0 +1,2 @@
+// This query is the same in both releases.
+export { default } from '../../config/queries/invoices.ts'
