@@ -57,4 +57,5 @@ export function codeGapOf(state: ClusterState, node: ClusterNode): number {
 
 export const isSameCode = (one: LoadedCode, other: LoadedCode): boolean =>
   one.hasUnloadedFiles === other.hasUnloadedFiles &&
-  JSON.stringify(one.processVersions) === JSON.stringify(other.processVersions)
+  (one.processVersions === other.processVersions ||
+    JSON.stringify(one.processVersions) === JSON.stringify(other.processVersions))

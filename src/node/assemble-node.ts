@@ -32,9 +32,9 @@ export function assembleNode(init: NodePartsInit): NodeParts {
   const cluster = assembleCluster({
     ...common,
     loadedCode() {
-      const versions = reactions.processes().map(({ formerly, version }) => [formerly, version] as const)
+      const processVersions = reactions.loadedVersions()
       return {
-        ...(versions.length === 0 ? {} : { processVersions: Object.fromEntries(versions) }),
+        ...(processVersions === undefined ? {} : { processVersions }),
         ...(init.unloadedFiles() === 0 ? {} : { hasUnloadedFiles: true }),
       }
     },

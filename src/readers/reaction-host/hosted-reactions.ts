@@ -73,6 +73,8 @@ export interface HostedReactions {
   hasProcess(name: string): boolean
   /** Returns the loaded processes with their versions, in the order in which they were added. */
   processes(): readonly LoadedProcess[]
+  /** Returns the version of each process by its original name, or undefined if there is none. It is the same object until a reload. */
+  loadedVersions(): Readonly<Record<string, number>> | undefined
   readonly holds: ProcessHolds
   /** Returns the meter of a process, by its original name. It outlasts reloads and leaderships. */
   meterOfProcess(name: string): WorkMeter
@@ -175,6 +177,7 @@ export function createHostedReactions(init: {
   const runtime = createHandlerRuntime(environment)
   const { read } = runtime
   const sentByHandlers = createPairCounts()
+  let loadedVersions: Readonly<Record<string, number>> | undefined
   const loadedProcesses = (): readonly LoadedProcess[] =>
     [...processes.keys()].flatMap(one => findProcess(one) ?? [])
   const holds = createProcessHolds({ log: environment.log, all: loadedProcesses, find: findProcess })
@@ -237,6 +240,7 @@ export function createHostedReactions(init: {
       found.delete(`process ${known.name}`)
       index('process', { name, formerly }, processKeys(formerly).in)
       actionFields.forget(formerly)
+      loadedVersions = { ...loadedVersions, [formerly]: versionOf(hosted.definition) }
       return 'known'
     }
     checkProcess(hosted.definition)
@@ -253,6 +257,7 @@ export function createHostedReactions(init: {
       onNewerInstance: version => activeVersions.foundStored(formerly, version),
     })
     aggregates.set(aggregate.type, aggregate)
+    loadedVersions = { ...loadedVersions, [formerly]: versionOf(hosted.definition) }
     return 'new'
   }
 
@@ -365,6 +370,7 @@ export function createHostedReactions(init: {
     addProcess,
     hasProcess: name => processes.has(name),
     processes: loadedProcesses,
+    loadedVersions: () => loadedVersions,
     holds,
     meterOfProcess: name => meterOf('process', name),
     isLaterName: process =>

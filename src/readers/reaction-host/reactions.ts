@@ -63,6 +63,7 @@ export interface Reactions
       | 'activityInstancesOf'
       | 'activityProcesses'
       | 'processes'
+      | 'loadedVersions'
       | 'holds'
     >,
     LeadershipEvents {
@@ -223,6 +224,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     activityInstancesOf: hosted.activityInstancesOf,
     activityProcesses: hosted.activityProcesses,
     processes: hosted.processes,
+    loadedVersions: hosted.loadedVersions,
     holds: hosted.holds,
     activeVersionsChanged: oncePerTurn(clock, reviewHolds),
     serveReads: hosted.runtime.serveReads,
