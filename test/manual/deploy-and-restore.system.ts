@@ -72,7 +72,7 @@ async function followDeploying(t: Test, cluster: Cluster): Promise<void> {
     await checkHealthy(t, first)
     await deploy([first])
     await waitForStatus(first, ({ notes }) => notes.some(note => note.includes('different code')))
-    const output = `…${blockWith(page, 'note:').text}…`
+    const output = `…${blockWith(page, 'different code').text}…`
     await check(t, first, 'npx glyn-node status', { output, masks: [/\b[\da-f]{8}\b/g] })
     await deploy([second, third])
     await checkHealthy(t, first)
