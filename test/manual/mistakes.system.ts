@@ -118,6 +118,14 @@ t.test('docs/check.md', async t => {
     },
   })
 
+  // A report with a failure exits with 1.
+  async function followRecipe(section: string): Promise<void> {
+    for (const step of stepsOf(page, section)) {
+      const isStopped = 'output' in step && step.output?.includes('✗') === true
+      await follow(t, project, [step], { '': { exitCode: Number(isStopped) } })
+    }
+  }
+  await followRecipe('Running process instances')
   await follow(t, project, stepsOf(page, 'States in between'), {
     'rm -r new': {
       before: () => check(t, project, 'npx glyn-node state order o-1', { output: /confirmed/ }),
@@ -125,9 +133,6 @@ t.test('docs/check.md', async t => {
     'glyn-node check': { exitCode: 1 },
   })
   await check(t, project, quotedIn(page, 'npx glyn-node events order o-1'), { output: /OrderPaid/ })
-  for (const section of ['Call answers with examples', 'Keep running clients working'])
-    for (const step of stepsOf(page, section)) {
-      const isStopped = 'output' in step && step.output?.includes('✗') === true
-      await follow(t, project, [step], { '': { exitCode: Number(isStopped) } })
-    }
+  await followRecipe('Call answers with examples')
+  await followRecipe('Keep running clients working')
 })

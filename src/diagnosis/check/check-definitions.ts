@@ -5,9 +5,10 @@ import { nonJsonSchemasOfAggregate, nonJsonSchemasOfQuery } from '../../core/non
 import { inEnglish } from '../../core/upcast-chains.ts'
 import { findFilterNameIssues } from '../filter-names.ts'
 import type { CheckContext } from './context.ts'
-import { finding, type ReleaseFinding, risk, type Subject } from './finding.ts'
+import { finding, plural, type ReleaseFinding, risk, type Subject } from './finding.ts'
 import { clientRecipes } from './recipes.ts'
 import { definitionsOf, hasUnloaded, type Reader, type Release, readersOf } from './release.ts'
+import { visitStoredInstances } from './stored-instances.ts'
 
 export function checkFiles(next: Release, old: Release | null): readonly ReleaseFinding[] {
   const failures = next.unloaded.map(({ file, message }) =>
@@ -89,31 +90,51 @@ const losses: Readonly<Record<Reader['kind'], string>> = {
 }
 
 /** Finds readers that exist now and are missing from the new code. */
-export function checkRemovedReaders({ next, old, history }: CheckContext): readonly ReleaseFinding[] {
+export async function checkRemovedReaders(context: CheckContext): Promise<readonly ReleaseFinding[]> {
+  const { next, old, history } = context
   const labelOf = ({ kind, storedName }: Reader): string => `${kind} ${storedName}`
   const existing = old === null ? history.checkpoints.owners() : new Set(readersOf(old).map(labelOf))
   const readers = readersOf(next)
-  return [...existing].flatMap(label => {
+  const findings: ReleaseFinding[] = []
+  for (const label of existing) {
     const [kind, name] = label.split(' ') as [Reader['kind'], string]
-    if (hasUnloaded(next, kind) || readers.some(reader => labelOf(reader) === label)) return []
-    const subject: Subject = { kind, name }
+    if (hasUnloaded(next, kind) || readers.some(reader => labelOf(reader) === label)) continue
     const added = readers
       .filter(reader => reader.kind === kind && !existing.has(labelOf(reader)))
       .map(reader => reader.name)
-    const text = `the new code does not define it, so ${losses[kind]}`
-    if (added.length > 0)
-      return [
-        finding(
-          'failed',
-          'removed',
-          subject,
-          text,
-          `If it was renamed to ${added.join(' or ')}, add \`formerly: '${name}'\` there.`,
-        ),
-      ]
-    if (kind === 'query')
-      return [risk('removed', subject, text, `Keep the query until no client asks it. See ${clientRecipes}.`)]
-    const remedy = 'After the rollout, hand its state over or drop it with `glyn-node left-behind`.'
-    return [finding('warning', 'removed', subject, text, remedy)]
-  })
+    findings.push(await describeRemoval(context, { kind, name }, added))
+  }
+  return findings
+}
+
+/** `added` names the new readers of the same kind. */
+async function describeRemoval(
+  context: CheckContext,
+  subject: Pick<Reader, 'kind' | 'name'>,
+  added: readonly string[],
+): Promise<ReleaseFinding> {
+  const { kind, name } = subject
+  const text = `the new code does not define it, so ${losses[kind]}`
+  if (added.length > 0) {
+    const remedy = `If it was renamed to ${added.join(' or ')}, add \`formerly: '${name}'\` there.`
+    return finding('failed', 'removed', subject, text, remedy)
+  }
+  if (kind === 'query')
+    return risk('removed', subject, text, `Keep the query until no client asks it. See ${clientRecipes}.`)
+  let timers = 0
+  if (kind === 'process')
+    await visitStoredInstances(context, name, {
+      onInstance(_id, instance) {
+        timers += Object.keys(instance.timers).length
+      },
+    })
+  const handOver = 'hand its state over or drop it with `glyn-node left-behind`'
+  return timers === 0
+    ? finding('warning', 'removed', subject, text, `After the rollout, ${handOver}.`)
+    : risk(
+        'removed',
+        subject,
+        `${text}; it has ${plural(timers, 'waiting timer')}`,
+        `Keep it until no timer waits, or ${handOver} after the rollout.`,
+      )
 }

@@ -1,18 +1,23 @@
-// Checks what the new code of a process manager decides: that it does not throw, and that both releases accept its commands.
+// Runs the checks of one process manager. This file checks what its new code decides: that it does not throw, and that both
+// releases accept its commands.
 import { reportUnknownFields } from '../../api/unknown-fields.ts'
 import { createSeenFields, type UnknownField } from '../../core/unknown-fields.ts'
 import { findActionFields } from '../../readers/process/action-fields.ts'
 import type { ProcessAction } from '../../readers/process/actions.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
-import type { Reacted } from '../../readers/process/process-aggregate.ts'
 import { unknownField } from './check-definitions.ts'
+import { checkInstances, observeReplay } from './check-instances.ts'
 import { checkFeatures, type Feature, featureOfAction } from './check-level.ts'
+import { checkVersion } from './check-migrations.ts'
 import { commandRollback, namedNewCommands } from './check-rollback.ts'
+import { checkWaiting } from './check-waiting.ts'
 import { refusalOf } from './command-refusal.ts'
-import type { CheckContext } from './context.ts'
+import { type CheckContext, hasChangedUpcasts } from './context.ts'
 import { finding, plural, type ReleaseFinding } from './finding.ts'
 import type { Definition, Release } from './release.ts'
-import { runProcess } from './run-process.ts'
+import { type RunObserver, runProcess } from './run-process.ts'
+import { RunningInstances } from './running-instances.ts'
+import { unlessStalled } from './user-code.ts'
 
 /** What one version of a process manager did with the history. The maps of commands are keyed by `<aggregate type> <command type>`. */
 interface Run {
@@ -39,7 +44,12 @@ function watchActions(process: AnyProcess, inspect: (actions: readonly ProcessAc
   return Object.create(process, { react: { value: react } }) as AnyProcess
 }
 
-async function run(context: CheckContext, release: Release, process: AnyProcess): Promise<Run> {
+async function run(
+  context: CheckContext,
+  release: Release,
+  process: AnyProcess,
+  observer?: RunObserver,
+): Promise<Run> {
   const { old, redaction } = context
   const [refused, refusedByOld] = [new Map<string, string>(), new Map<string, string>()]
   const features = new Map<string, Feature>()
@@ -49,7 +59,8 @@ async function run(context: CheckContext, release: Release, process: AnyProcess)
     for (const feature of actions.map(featureOfAction))
       if (feature !== null) features.set(feature.name, feature)
   })
-  const failures = await runProcess(context, release, watched, (step: Reacted, event) => {
+  const onStep: RunObserver['onStep'] = (step, event) => {
+    observer?.onStep(step, event)
     for (const sent of [step, ...(step.timers ?? [])].flatMap(({ sends = [] }) => sends)) {
       const key = `${sent.aggregate.type} ${sent.command.type}`
       if (refused.has(key)) continue
@@ -61,7 +72,8 @@ async function run(context: CheckContext, release: Release, process: AnyProcess)
         if (oldRefusal !== null) refusedByOld.set(key, `${sent.command.type}, ${oldRefusal}`)
       }
     }
-  })
+  }
+  const failures = await runProcess(context, release, watched, { ...observer, onStep })
   return {
     failures,
     refused,
@@ -75,9 +87,45 @@ export async function checkProcess(
   context: CheckContext,
   process: Definition<AnyProcess>,
 ): Promise<readonly ReleaseFinding[]> {
+  const { old, facts } = context
+  const guarded = (check: () => Promise<readonly ReleaseFinding[]>) =>
+    unlessStalled('process', process, check)
+  if (facts.cluster.store === 'shared') {
+    const text =
+      'its waiting timers, pending commands and running instances, which a cluster on a shared store does not export'
+    return [
+      finding('skipped', 'commands', process, text),
+      ...checkVersion(context, process),
+      ...(await guarded(() => checkDecisions(context, process))),
+    ]
+  }
+  const before = old?.processes.get(process.storedName)
+  const isChanged = before?.hash !== process.hash || hasChangedUpcasts(context, process.definition.filter)
+  const running = new RunningInstances()
+  try {
+    const stored = await guarded(() =>
+      checkWaiting(context, process, before !== undefined && isChanged ? running : undefined),
+    )
+    if (old === null || before === undefined || running.count === 0)
+      return [...stored, ...(await guarded(() => checkDecisions(context, process)))]
+    const replayed = await guarded(async () => {
+      const decisions = await checkDecisions(context, process, observeReplay(running, 'next'))
+      return [...decisions, ...(await checkInstances(context, process, { old, before, running }))]
+    })
+    return [...stored, ...replayed]
+  } finally {
+    running.close()
+  }
+}
+
+async function checkDecisions(
+  context: CheckContext,
+  process: Definition<AnyProcess>,
+  observer?: RunObserver,
+): Promise<readonly ReleaseFinding[]> {
   const { next, old, redaction, facts } = context
   const before = old?.processes.get(process.storedName)
-  const now = await run(context, next, process.definition)
+  const now = await run(context, next, process.definition, observer)
   const hasDoubts =
     now.failures.size + now.refused.size > 0 || now.features.some(({ level }) => level > (facts.level ?? 0))
   // The run differs from what happened in the cluster, so a fault counts only if the old code does not show it too.

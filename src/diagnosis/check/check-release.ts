@@ -8,7 +8,6 @@ import { checkProcess } from './check-processes.ts'
 import { checkQuery } from './check-queries.ts'
 import { checkResults } from './check-results.ts'
 import { checkNewEvents, commandRollback, namedNewCommands } from './check-rollback.ts'
-import { checkWaiting } from './check-waiting.ts'
 import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding, type Subject, wholeHistory } from './finding.ts'
 import { definitionsOf, loadRelease, type Release } from './release.ts'
@@ -87,19 +86,7 @@ async function runChecks(context: CheckContext): Promise<readonly ReleaseFinding
     await add('query', query, () => checkQuery(context, query, { callsAnswers: true }))
     findings.push(...checkQueryFeatures(context, query))
   }
-  for (const process of next.processes.values()) {
-    if (facts.cluster.store === 'shared')
-      findings.push(
-        finding(
-          'skipped',
-          'commands',
-          process,
-          'its waiting timers and pending commands, which a cluster on a shared store does not export',
-        ),
-      )
-    else await add('process', process, () => checkWaiting(context, process))
-    await add('process', process, () => checkProcess(context, process))
-  }
+  for (const process of next.processes.values()) findings.push(...(await checkProcess(context, process)))
   for (const handler of next.handlers.values()) {
     findings.push(
       ...checkHandlerFeatures(context, handler),
@@ -111,7 +98,7 @@ async function runChecks(context: CheckContext): Promise<readonly ReleaseFinding
       findings.push(finding('skipped', 'commands', handler, text))
     } else await add('commands', handler, () => checkResults(context, handler))
   }
-  findings.push(...checkFilters(context), ...checkRemovedReaders(context), ...checkClients(context))
+  findings.push(...checkFilters(context), ...(await checkRemovedReaders(context)), ...checkClients(context))
   if (old === null) {
     const text = 'whether states change, which queries are rebuilt, and whether a rollback is safe'
     findings.push(

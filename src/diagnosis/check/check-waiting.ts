@@ -1,29 +1,30 @@
 // Checks what process managers have already decided, but not yet done: their waiting timers and their unsent commands.
-import { eventIdOf, type StoredEvent } from '../../core/record.ts'
-import { removedEventType } from '../../core/system-types.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
+import type { InstanceTimer } from '../../readers/process/instance-timers.ts'
 import {
-  applyStep,
   type InstanceState,
-  instanceType,
   processAggregate,
   type Reacted,
-  reactedType,
 } from '../../readers/process/process-aggregate.ts'
-import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { nameWhenSet } from '../../readers/process/timer-names.ts'
+import { createMigrationCheck } from './check-migrations.ts'
 import { refusalOf, type SentCommand } from './command-refusal.ts'
-import { type CheckContext, deliveredBy, withProgress } from './context.ts'
+import { type CheckContext, eventAt } from './context.ts'
 import { finding, plural, type ReleaseFinding, Tally } from './finding.ts'
 import type { Definition } from './release.ts'
+import type { RunningInstances } from './running-instances.ts'
+import { visitStoredInstances } from './stored-instances.ts'
 
 type Waiting = 'waiting timer' | 'pending command'
 
+/** Timers are checked as the migrations leave them. `running` receives the instances that have not ended. */
 export async function checkWaiting(
   context: CheckContext,
   process: Definition<AnyProcess>,
+  running?: RunningInstances,
 ): Promise<readonly ReleaseFinding[]> {
   const { next, old, history, redaction } = context
-  const type = instanceType(process.storedName)
+  const migrations = createMigrationCheck(context, process)
   const sentThrough = history.checkpoints.sentThrough(process.storedName)
   const aggregate = processAggregate(process.definition)
   const counts: Record<Waiting, number> = { 'waiting timer': 0, 'pending command': 0 }
@@ -34,9 +35,13 @@ export async function checkWaiting(
   const throwing = new Tally()
   /** Changed aggregates that have no command schemas. */
   const unverifiable = new Set<string>()
-  let current: { readonly id: string; instance: InstanceState } | undefined
 
-  function checkSends(what: Waiting, id: string, sends: readonly SentCommand[]): void {
+  function checkSends(
+    what: Waiting,
+    id: string,
+    sends: readonly SentCommand[],
+    { isFromMigration = false } = {},
+  ): void {
     for (const sent of sends) {
       const target = next.aggregates.get(sent.aggregate.type)
       if (
@@ -47,7 +52,7 @@ export async function checkWaiting(
         unverifiable.add(target.name)
       const refusal = refusalOf(next, sent, redaction)
       if (refusal === null) continue
-      const isNew = old === null || refusalOf(old, sent, redaction) === null
+      const isNew = old === null || isFromMigration || refusalOf(old, sent, redaction) === null
       const key = JSON.stringify([what, sent.aggregate.type, sent.command.type, isNew])
       const group = refused.get(key) ?? {
         what,
@@ -61,15 +66,17 @@ export async function checkWaiting(
   }
 
   /** A timer with `again()` stores no commands. The new code decides them from the stored state. */
-  function fire(id: string, instance: InstanceState, name: string): readonly SentCommand[] {
-    const { setBy, again } = instance.timers[name] ?? {}
-    if (again === undefined) return []
-    const rows = [...history.ofAggregate(again.aggregate, again.sequence, again.sequence)].flat()
-    const row = rows.flatMap(one => deliveredBy(next, {}, one))[(again.part ?? 1) - 1]
-    // The event is removed, or is not in the checked part of the history.
-    if (row === undefined) return []
+  function fire(
+    id: string,
+    instance: InstanceState,
+    name: string,
+    timer: InstanceTimer,
+  ): readonly SentCommand[] {
+    const { setBy, again } = timer
+    const event = again && eventAt(context, next, again)
+    if (event === undefined) return []
     try {
-      const command = { type: 'Fire', data: { name, setBy, event: toEventEnvelope(row) } }
+      const command = { type: 'Fire', data: { name: nameWhenSet(timer, name, setBy), setBy, event } }
       const { data } = aggregate.handle(structuredClone(instance), command) as { readonly data?: Reacted }
       return data?.sends ?? []
     } catch (error) {
@@ -78,42 +85,25 @@ export async function checkWaiting(
     }
   }
 
-  function conclude(): void {
-    if (current === undefined) return
-    const { id, instance } = current
-    for (const [name, timer] of Object.entries(instance.timers)) {
-      counts['waiting timer'] += 1
-      checkSends('waiting timer', id, [...timer.sends, ...fire(id, instance, name)])
-    }
-  }
-
-  function add(step: StoredEvent): undefined {
-    if (current?.id !== step.aggregateId || step.type === removedEventType) {
-      if (current?.id !== step.aggregateId) conclude()
-      current = {
-        id: step.aggregateId,
-        instance: { state: process.definition.emptyState, sequence: 0, timers: {}, ended: false },
+  await visitStoredInstances(context, process.storedName, {
+    onStep(step, { aggregateId, partition, index }) {
+      running?.noteStoredStep(step)
+      if (step.sends === undefined || index <= (sentThrough.get(partition) ?? 0)) return
+      counts['pending command'] += step.sends.length
+      checkSends('pending command', aggregateId, step.sends)
+    },
+    onInstance(id, stored) {
+      const instance = migrations.load(id, stored)
+      if (instance === null || instance.ended) return
+      running?.add(id, stored)
+      const storedSends = new Set(Object.values(stored.timers).map(({ sends }) => sends))
+      for (const [name, timer] of Object.entries(instance.timers)) {
+        counts['waiting timer'] += 1
+        checkSends('waiting timer', id, timer.sends, { isFromMigration: !storedSends.has(timer.sends) })
+        checkSends('waiting timer', id, fire(id, instance, name, timer))
       }
-    }
-    if (step.type !== reactedType) return
-    const data = JSON.parse(step.data) as Reacted
-    current.instance = applyStep(
-      { ...current.instance, sequence: step.sequence - 1 },
-      { type: step.type, data },
-    )
-    if (data.sends === undefined || step.index <= (sentThrough.get(step.partition) ?? 0)) return
-    counts['pending command'] += data.sends.length
-    checkSends('pending command', current.id, data.sends)
-  }
-
-  const pages = withProgress(
-    context,
-    `reading the timers of ${process.name}`,
-    history.count([type]),
-    history.byAggregate(type),
-  )
-  await context.code.each(pages, eventIdOf, add)
-  context.code.run(conclude)
+    },
+  })
 
   const findings = [...refused.values()].map(({ what, text, isNew, tally: { count, example } }) => {
     const verb = what === 'pending command' ? ['is', 'are'] : ['sends', 'send']
@@ -150,7 +140,7 @@ export async function checkWaiting(
         `Declare \`commands\` in ${target}.`,
       ),
     )
-  if (findings.length > 0) return findings
+  if (findings.length > 0) return [...migrations.findings(), ...findings]
   const checked = Object.entries(counts).map(([what, count]) => plural(count, what))
-  return [finding('ok', 'commands', process, `checked ${checked.join(' and ')}`)]
+  return [...migrations.findings(), finding('ok', 'commands', process, `checked ${checked.join(' and ')}`)]
 }

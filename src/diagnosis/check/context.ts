@@ -1,7 +1,10 @@
 // What all parts of the check work with.
+
+import type { EventEnvelope } from '../../core/event.ts'
 import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
-import type { StoredEvent } from '../../core/record.ts'
+import type { EventLocator, StoredEvent } from '../../core/record.ts'
 import { upcastRow } from '../../core/upcast.ts'
+import { toEventEnvelope } from '../../store/event-envelope.ts'
 import type { HistoryFacts } from './read-history.ts'
 import type { Redaction } from './redaction.ts'
 import type { Release } from './release.ts'
@@ -35,6 +38,17 @@ export function deliveredBy(release: Release, filter: EventFilter, row: StoredEv
     // A node delivers such an event as it is stored. The replay of the aggregate reports the error.
   }
   return rows.filter(one => passesSinceRenamed(filter, one, release.renamed))
+}
+
+/** Returns the event that a timer refers to, or undefined if it is removed or not in the checked part of the history. */
+export function eventAt(
+  { history }: CheckContext,
+  release: Release,
+  { aggregate, sequence, part = 1 }: EventLocator,
+): EventEnvelope | undefined {
+  const rows = [...history.ofAggregate(aggregate, sequence, sequence)].flat()
+  const row = rows.flatMap(one => deliveredBy(release, {}, one))[part - 1]
+  return row && toEventEnvelope(row)
 }
 
 /** A reader receives upcast events, so an aggregate can change its results even if the reader does not import that aggregate. */

@@ -13,6 +13,10 @@ export const acceptableChecks = [
   'level',
   'clients',
   'answer',
+  'migration',
+  'instances',
+  'timers',
+  'correlate',
 ] as const
 
 export type AcceptableCheck = (typeof acceptableChecks)[number]
@@ -26,6 +30,7 @@ export type CheckName =
   | 'init'
   | 'query'
   | 'rebuild'
+  | 'activation'
   | 'accept'
 
 export interface Subject {

@@ -5,6 +5,7 @@ import type { NodeApi } from '../../api/node-api.ts'
 import type { ClusterSettings } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
+import { activeVersionOf } from '../../cluster/process-versions.ts'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { formatIds } from '../../core/format.ts'
@@ -27,6 +28,8 @@ export interface HistoryFacts {
   readonly cluster: Pick<ClusterSettings, 'clusterId' | 'cuts' | 'groupedTypes' | 'store'>
   /** The cluster's format version, or null if the source does not record it. */
   readonly level: number | null
+  /** Returns the active version of a process manager, or undefined if the source does not show it. */
+  readonly activeVersion?: (storedName: string) => number | undefined
   /** One finding for each reason why events are missing. */
   readonly gaps: readonly ReleaseFinding[]
   /** Yields the events of these aggregate types again, decrypted. Only a running node can do that. */
@@ -105,6 +108,10 @@ export const fromNode =
         throw error
       })
     const level = status?.cluster.level ?? null
+    const activeVersion = (storedName: string): number | undefined =>
+      status?.reactions.find(
+        ({ kind, name, formerly = name }) => kind === 'process' && formerly === storedName,
+      )?.activeVersion
     const until = await node.heads({ signal: reading.signal })
     try {
       const facts = await fromBackup(name, signal => node.backup({ signal }))(reading)
@@ -119,13 +126,18 @@ export const fromNode =
           signal,
         })
       }
-      return { ...facts, level, decrypted }
+      return { ...facts, level, activeVersion, decrypted }
     } catch (error) {
       // Only a cluster on a shared store refuses to make a backup.
       if (!hasCode(error, 'INVALID_ARGUMENT')) throw error
     }
     await readSubscription(node, until, reading)
-    return { cluster: { clusterId: status?.cluster.id ?? '', store: 'shared' }, level, gaps: [] }
+    return {
+      cluster: { clusterId: status?.cluster.id ?? '', store: 'shared' },
+      level,
+      activeVersion,
+      gaps: [],
+    }
   }
 
 async function readSubscription(
@@ -204,7 +216,7 @@ export const fromDataDirectory =
         ...(absent.length === 0 ? [] : [`this node has no replica of partition ${formatIds(absent)}`]),
         ...(offloaded === 0 ? [] : [`${offloaded} log entries are only in the archive`]),
       ].map(text => finding('skipped', 'history', wholeHistory, text, remedy))
-      return { cluster, level: state.level, gaps }
+      return { cluster, level: state.level, activeVersion: name => activeVersionOf(state, name), gaps }
     } finally {
       store.close()
     }

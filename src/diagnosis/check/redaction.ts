@@ -12,20 +12,23 @@ const standardWords = `a access actions allowed already an and are argument arra
   null number numbers object of on once only operator or own parameter parameters primary promise properties property provided
   reaction read reading real returned search set setting size sqlite3 stack state store string strings structure such supplied
   synchronous syntax table text the time to token too transaction type undefined unexpected unique upcast use valid value values
-  were what which with answer model wrote`
+  were what which with answer model wrote after cancel code fit instance migration new nothing sends stateschema stored
+  timer timers version match`
 
 export interface Redaction {
   /** The message of an error from application code, with its source location. */
   error(error: unknown): string
   /** A field path such as `lines.0.price`. A key that is data, such as an email address, becomes `*`. */
   path(path: readonly PropertyKey[]): string
+  /** A name that the code may have built from data, such as `seat-12`. Such parts become `*`. */
+  name(name: string): string
   /** Returns the detail only if values were requested. */
   detail(text: () => string): string
   /** Whether the source code contains this word, which makes it a field name instead of data. */
   isInCode(word: string): boolean
 }
 
-const wordsOf = (text: string): readonly string[] => text.match(/[\p{L}_$][\p{L}\p{N}_$]*/gu) ?? []
+export const wordsOf = (text: string): readonly string[] => text.match(/[\p{L}_$][\p{L}\p{N}_$]*/gu) ?? []
 const messageCharactersMax = 300
 
 export function createRedaction(
@@ -52,6 +55,8 @@ export function createRedaction(
       path
         .map(key => (showsValues || typeof key === 'number' || inCode.has(String(key)) ? String(key) : '*'))
         .join('.'),
+    name: name =>
+      showsValues ? name : name.replaceAll(/[\p{L}\p{N}_$]+/gu, part => (inCode.has(part) ? part : '*')),
     detail: text => (showsValues ? ` (${text()})` : ''),
     isInCode: word => inCode.has(word),
   }

@@ -17,14 +17,24 @@ import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { failuresMax } from './build-read-model.ts'
 import { type CheckContext, deliveredBy, withProgress } from './context.ts'
 import type { Release } from './release.ts'
+import { kindOf } from './running-instances.ts'
 import { openScratchDatabase, pagesOf } from './scratch-database.ts'
 
-/** Calls `onStep` for each decision. Returns the first errors of `correlate` and `react`, by event id. */
+export interface RunObserver {
+  /** Called for each event that has an instance. If it returns false, the event is not delivered. */
+  onInput?(id: string, row: StoredEvent): boolean
+  /** Called for each decision. */
+  onStep(step: Reacted, event: EventEnvelope): void
+  /** Called after an instance's last event. It is null if the code threw. `kinds` counts its events. */
+  onInstance?(id: string, instance: InstanceState | null, kinds: ReadonlyMap<string, number>): void
+}
+
+/** Returns the first errors of `correlate` and `react`, by event id. */
 export async function runProcess(
   context: CheckContext,
   release: Release,
   process: AnyProcess,
-  onStep: (step: Reacted, event: EventEnvelope) => void,
+  observer: RunObserver,
 ): Promise<ReadonlyMap<string, unknown>> {
   const { history, code } = context
   const { filter = {}, name } = process
@@ -46,7 +56,8 @@ export async function runProcess(
         } catch (error) {
           fail(event.id, error)
         }
-        if (instance !== null) inputs += insert.run(instance, JSON.stringify(event)).changes
+        if (instance !== null && observer.onInput?.(instance, row) !== false)
+          inputs += insert.run(instance, JSON.stringify(event)).changes
       }
     }
     const { aggregateTypes } = filter
@@ -62,10 +73,17 @@ export async function runProcess(
     )
 
     const aggregate = processAggregate(process)
-    let current: { readonly id: string; instance: InstanceState | null } | undefined
+    let current:
+      | { readonly id: string; instance: InstanceState | null; readonly kinds: Map<string, number> }
+      | undefined
+    const conclude = (): void => current && observer.onInstance?.(current.id, current.instance, current.kinds)
     const react = ({ id, event }: { readonly id: string; readonly event: EventEnvelope }): undefined => {
-      if (current?.id !== id)
-        current = { id, instance: copyState(aggregate.emptyState, true) as InstanceState }
+      if (current?.id !== id) {
+        conclude()
+        current = { id, instance: copyState(aggregate.emptyState, true) as InstanceState, kinds: new Map() }
+      }
+      const kind = kindOf(event)
+      current.kinds.set(kind, (current.kinds.get(kind) ?? 0) + 1)
       // A node parks the failed event, and the later ones wait behind it.
       if (current.instance === null) return
       let step: { readonly type: string; readonly data?: Reacted }
@@ -84,7 +102,7 @@ export async function runProcess(
       }
       const data = step.data as Reacted
       current.instance = applyStep(current.instance, { type: step.type, data })
-      onStep(data, event)
+      observer.onStep(data, event)
     }
     const sorted = pagesOf(
       db.prepare('select instance, event from inputs order by instance, rowid'),
@@ -95,6 +113,7 @@ export async function runProcess(
       }),
     )
     await code.each(withProgress(context, `running ${name}`, inputs, sorted), ({ event }) => event.id, react)
+    conclude()
     return failures
   } finally {
     db.close()

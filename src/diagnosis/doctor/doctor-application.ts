@@ -66,9 +66,11 @@ async function runChecks(context: CheckContext): Promise<readonly DoctorCheck[]>
       checks.push(toDoctorCheck('read models', isExcused ? { ...one, state: 'warning' } : one))
     }
   }
+  // `status` reports a version that waits for its activation.
   for (const process of next.processes.values())
     for (const one of await unlessStalled('process', process, () => checkWaiting(context, process)))
-      checks.push(toDoctorCheck('timers', one))
+      if (one.check !== 'activation' && one.check !== 'level')
+        checks.push(toDoctorCheck(one.check === 'migration' ? 'migrations' : 'timers', one))
   return checks
 }
 

@@ -2,7 +2,7 @@
 import type { Test } from 'tap'
 import { checkRelease } from '../../../src/diagnosis/check/check-release.ts'
 import { fromBackup } from '../../../src/diagnosis/check/read-history.ts'
-import { type Files, type Report, runShop } from './shop.ts'
+import { edited, type Files, type Report, runShop } from './shop.ts'
 
 export const billing: Files = {
   'aggregates/plan.js': `import { defineAggregate, reject } from 'glyn-node'
@@ -39,6 +39,10 @@ export const billing: Files = {
       } })`,
 }
 
+/** Raises the process manager to version 2. */
+export const versioned = (files: Files, migration: string): Files =>
+  edited(files, ['processes', "name: 'billing',", `name: 'billing', version: 2, migrations: [${migration}],`])
+
 /** What each plan has done. `late` has been reminded by a timer, which no replay shows. */
 const plans = {
   late: ['Start'],
@@ -51,6 +55,7 @@ const data = { Start: { tier: 'pro' }, Use: { units: 500 } }
 export interface CheckFlags {
   readonly accept?: readonly string[]
   readonly stallMs?: number
+  readonly level?: number
   readonly against?: Files | null
 }
 
@@ -71,7 +76,7 @@ export async function runBilling(
   const deployed = write(files)
   const checkBackup = (
     next: Files,
-    { against, ...flags }: CheckFlags = {},
+    { against, level = 6, ...flags }: CheckFlags = {},
   ): Promise<Pick<Report, 'findings'>> =>
     checkRelease({
       config: write(next),
@@ -80,7 +85,7 @@ export async function runBilling(
         ...(await fromBackup('backup', async function* () {
           yield* backup
         })(reading)),
-        level: 6,
+        level,
       }),
       failsOnRisk: true,
       signal: new AbortController().signal,

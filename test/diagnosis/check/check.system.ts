@@ -525,4 +525,14 @@ t.test('doctor --deep runs queries, event schemas and waiting timers through the
     1,
     /^timers: hold: 3 waiting timers send the command Expire/,
   ])
+  const migrating = (migration: string): Files =>
+    edited(shop, ['processes', 'emptyState', `version: 2, migrations: [${migration}], emptyState`])
+  t.same(await doctor(migrating('{ to: 2 }')), [0])
+  t.match(await doctor(migrating('{ to: 2, timer: ({ due }) => due.at }')), [
+    1,
+    /^migrations: hold: 3 running instances cannot be migrated/,
+  ])
+  const pending = ['--config', write(migrating('{ to: 2 }')), '--against', write(migrating('{ to: 2 }'))]
+  const { out } = await runCli(folder, ['check', ...pending, '--data-dir', 'data'])
+  t.match(out, /version 2 becomes active/, 'a data directory shows which version is active')
 })

@@ -1,0 +1,73 @@
+// Decides whether the new code still cancels and recognises the timers that wait in a running instance.
+import type { InstanceFault, Outcome, Trial, TrialSetting, WaitingTimer } from './instance-trial.ts'
+import { type Effect, isSameEffect } from './probes.ts'
+
+/** Returns the most certain fault of an instance, or null. */
+export function judgeTimers(setting: TrialSetting, trial: Trial): InstanceFault | null {
+  const faults = trial.timers.flatMap(timer => judgeTimer(setting, trial, timer) ?? [])
+  return faults.find(({ isCertain }) => isCertain) ?? faults[0] ?? null
+}
+
+function judgeTimer(
+  { context, running, changes }: TrialSetting,
+  { views, outcomes, timers }: Trial,
+  { names, firing }: WaitingTimer,
+): InstanceFault | null {
+  const fault = (what: string, isCertain: boolean, where = ''): InstanceFault => ({
+    check: 'timers',
+    what: `would keep a timer that the new code ${what}`,
+    isCertain,
+    detail: () => ` with the timer ${context.redaction.name(names.next)}${where}`,
+  })
+  // A probe is the event of another instance, so a name that is built from its data matches only as a pattern.
+  const contains = (list: readonly string[], name: string): boolean =>
+    list.some(other => other === name || changes.patternOf(other) === changes.patternOf(name))
+  /** Whether the effect cancels or replaces the timer by its name. */
+  const removes = (effect: Effect, name: string): boolean =>
+    effect.type === 'acted' && (contains(effect.cancels, name) || contains(effect.sets, name))
+  const isReplayedBefore =
+    running.timerNames.old.has(names.old) || Object.hasOwn(views.replayOld?.timers ?? {}, names.old)
+  const isQuoted = changes.quotes('next', names.next)
+  const isStillSet =
+    running.timerNames.next.has(names.next) ||
+    Object.hasOwn(views.replayNew?.timers ?? {}, names.next) ||
+    (!isReplayedBefore && (isQuoted || !changes.quotes('old', names.old)))
+  const isForgotten = !isStillSet && !isQuoted
+
+  // An event that no longer reaches the instance is a fault of `correlate`.
+  const delivered = outcomes.filter(({ probe }) => probe.isUncorrelated !== true)
+  // The firing of another timer may cancel this one.
+  const all = [...delivered, ...timers.flatMap(other => (other.names === names ? [] : (other.firing ?? [])))]
+  const isRemovedNow = ({ storedNew }: Outcome): boolean =>
+    storedNew.type === 'threw' || storedNew.ends || removes(storedNew, names.next)
+  const removing = all.filter(({ storedOld }) => removes(storedOld, names.old))
+  const lost = removing.filter(outcome => !isRemovedNow(outcome))
+  /** Whether the new code names a timer in its place, which the instance does not have. */
+  const namesAnother = ({ storedOld, storedNew }: Outcome): boolean =>
+    storedNew.type === 'acted' &&
+    [...storedNew.cancels, ...storedNew.sets].some(
+      name => !removes(storedOld, name) && !contains(Object.keys(views.storedNew.timers), name),
+    )
+  const isCancelledBefore = ({ storedOld }: Outcome): boolean =>
+    storedOld.type === 'acted' && contains(storedOld.cancels, names.old)
+
+  const orphaning = isStillSet
+    ? undefined
+    : lost.find(outcome => isCancelledBefore(outcome) || namesAnother(outcome))
+  if (orphaning !== undefined) return fault('no longer cancels', true, `, at ${orphaning.probe.label}`)
+  if (
+    isForgotten &&
+    firing?.storedOld.type === 'acted' &&
+    firing.storedNew.type === 'acted' &&
+    !isSameEffect(firing.storedOld, firing.storedNew)
+  )
+    return fault('does not recognise when it fires', true)
+  // The new code still sets this timer, so it may mean to let it run.
+  const uncancelled = lost.find(isCancelledBefore)
+  if (uncancelled !== undefined && removing.length === lost.length)
+    return fault('may no longer cancel', false, `, at ${uncancelled.probe.label}`)
+  // No probe reaches the branch that cancels it.
+  if (removing.length === 0 && isForgotten && changes.mayHaveCancelled(names.old))
+    return fault('does not name', false)
+  return null
+}

@@ -1,0 +1,159 @@
+// `check` migrates every stored instance of a process manager, compares versions, and tries the new code on the instances.
+import t from 'tap'
+import { billing, failuresOf, runBilling, versioned } from './billing.ts'
+import { edited, type Files, textsOf } from './shop.ts'
+
+const version2 = versioned(billing, '{ to: 2 }')
+const withSchema = (files: Files, fields: string): Files =>
+  edited(files, ['processes', 'emptyState', `stateSchema: z.object({ ${fields} }), emptyState`])
+
+const broken: Record<string, readonly [Files, ...RegExp[]]> = {
+  'a migration throws for one instance': [
+    versioned(billing, '{ to: 2, state: old => old.reminded ? old.address.city : old }'),
+    /^evidence migration:billing: 1 running instance cannot be migrated from version 1, for example late: Cannot read properties of undefined \(reading 'city'\) \(billing.js:4\)/,
+  ],
+  'a migration has been deleted': [
+    edited(billing, ['processes', 'filter:', 'version: 3, migrations: [{ to: 3 }], filter:']),
+    /^evidence migration:billing: 4 running instances .* the migration to version 2 is missing/,
+  ],
+  'a stored state does not match the schema': [
+    withSchema(billing, 'reminded: z.string().optional()'),
+    /^evidence migration:billing: 1 running instance would not match stateSchema, for example late in the field reminded \| Raise `version`/,
+    /^evidence process:billing: react throws for 1 waiting timer.* does not match stateSchema/,
+  ],
+  'a migrated state does not match the schema': [
+    withSchema(versioned(billing, "{ to: 2, state: () => ({ paid: 'no' }) }"), 'paid: z.boolean()'),
+    /^evidence migration:billing: 4 running instances would not match stateSchema after the migration.* \| Correct the migration/,
+  ],
+  'a migration gives a timer a command that is refused': [
+    versioned(
+      billing,
+      "{ to: 2, timer: ({ name }, { id }) => name === 'bill' ? { sends: note(id, 1) } : undefined }",
+    ),
+    /^evidence commands:billing: 3 waiting timers send the command Note, in which plan refuses the field text/,
+  ],
+  'a migration forgets the renamed timer': [
+    versioned(edited(billing, ['processes', "'bill'", "'monthly'"]), '{ to: 2 }'),
+    /^evidence timers:billing: 3 running instances .* no longer cancels/,
+  ],
+  'a migration misspells the new name of a timer': [
+    versioned(
+      edited(billing, ['processes', "'bill'", "'monthly'"]),
+      "{ to: 2, timer: ({ name }) => name === 'bill' ? { name: 'montly' } : undefined }",
+    ),
+    /^evidence timers:billing: 3 running instances .* no longer cancels, .* with the timer montly/,
+  ],
+  'a migration loses a field': [
+    versioned(billing, '{ to: 2, state: old => ({ ...old, paid: false }) }'),
+    /^evidence instances:billing: 1 running instance would take other actions .* paid, at the event Closed/,
+  ],
+}
+
+t.test('every stored instance is migrated', async t => {
+  const { checkBackup } = await runBilling(t)
+  for (const [what, [files, ...expected]] of Object.entries(broken)) {
+    const failures = failuresOf(await checkBackup(files))
+    t.equal(failures.length, expected.length, what, { failures })
+    t.match(failures, expected)
+  }
+
+  const report = await checkBackup(version2)
+  t.match(textsOf(report, 'ok').join('\n'), /migrated 4 running instances to version 2/)
+  t.match(textsOf(report, 'warning'), [/version 2 becomes active .* cannot roll back to version 1$/])
+  t.match(failuresOf(await checkBackup(version2, { level: 5 })), [
+    /^evidence level:billing: `version` needs cluster level 6, and the cluster is at level 5/,
+  ])
+
+  const leaking = versioned(billing, '{ to: 2, state: () => { throw new Error(String(4700 + 11)) } }')
+  t.notMatch(JSON.stringify(await checkBackup(leaking)), /4711/, 'the error of a migration is redacted')
+  t.match(
+    failuresOf(await checkBackup(leaking, { against: null })),
+    [/^evidence migration:billing: 4 running instances/],
+    'migrations are run without --against too',
+  )
+})
+
+t.test('an active version cannot be rolled back', async t => {
+  const { checkBackup } = await runBilling(t, version2)
+  t.match(failuresOf(await checkBackup(billing)), [
+    /^evidence migration:billing: it has version 1, but version 2 is active.* Deploy the old behaviour as version 3/,
+  ])
+  const withoutMigration = edited(version2, ['processes', '{ to: 2 }', ''])
+  const report = await checkBackup(withoutMigration)
+  t.same([failuresOf(report), textsOf(report, 'warning')], [[], []], 'an unused migration can be deleted')
+})
+
+t.test('a running node names the active version, even if no instance has it', async t => {
+  const { check } = await runBilling(t, version2, {})
+  t.match(textsOf(await check(billing), 'failed'), [/it has version 1, but version 2 is active/])
+})
+
+t.test('a change passes if no running instance is affected', async t => {
+  const ending = edited(billing, ['processes', "[cancel('bill')]", '[end()]'])
+  const { checkBackup } = await runBilling(t, ending, { done: ['Start', 'Pay', 'Cancel'] })
+  const changed = edited(
+    ending,
+    ['processes', "'remind'", "'nudge'"],
+    ['processes', /\bpaid\b/g, 'isPaid'],
+    ['processes', '=> event.aggregate.id', "=> 'plan-' + event.aggregate.id"],
+  )
+  t.same(failuresOf(await checkBackup(changed)), [])
+})
+
+t.test('a rare instance is found behind many ordinary ones', async t => {
+  const ordinary = Array.from({ length: 520 }, (_, number) => [`a-${number}`, ['Start']])
+  const { checkBackup } = await runBilling(t, billing, {
+    ...Object.fromEntries(ordinary),
+    rare: ['Start', 'Pay'],
+  })
+  t.match(failuresOf(await checkBackup(edited(billing, ['processes', /\bpaid\b/g, 'isPaid']))), [
+    /^evidence instances:billing: at least 1 running instance would take other actions .* example rare/,
+  ])
+})
+
+t.test('what only a rejection has left behind is checked too', async t => {
+  const rejecting = edited(
+    billing,
+    ['processes', "'receipt'", "'no'"],
+    [
+      'processes',
+      "[cancel('bill')]",
+      "[cancel('bill'), cancel('retry'), ...(state.isRefused ? [note(id, 'sorry')] : [])]",
+    ],
+    [
+      'processes',
+      'emptyState',
+      `rejected: (state, { aggregate }) =>
+        ({ state: { ...state, isRefused: true }, do: [after('1d', note(aggregate.id, 'again'), { name: 'retry' })] }), emptyState`,
+    ],
+  )
+  const { checkBackup } = await runBilling(t, rejecting, {
+    refused: ['Start', 'Pay', 'Close'],
+    fresh: ['Start'],
+  })
+  const failuresAfter = async (from: string, to: string) =>
+    failuresOf(await checkBackup(edited(rejecting, ['processes', from, to])))
+  t.same(await failuresAfter('sorry', 'pardon'), [], 'a stored state may differ from the replay')
+  t.match(await failuresAfter('isRefused', 'hasFailed'), [
+    /^evidence instances:billing: 1 .* refused, whose state has isRefused/,
+  ])
+  t.match(await failuresAfter("'retry'", "'second-try'"), [
+    /^evidence timers:billing: 1 .* refused with the timer retry/,
+  ])
+})
+
+t.test('the name of a timer may be built from data, which the report hides', async t => {
+  const named = edited(billing, ['processes', "'bill'", "'bill-' + id"])
+  const { checkBackup } = await runBilling(t, named, {
+    p1: ['Start'],
+    p2: ['Start'],
+    p3: ['Start', 'Cancel'],
+  })
+  t.same(failuresOf(await checkBackup(edited(named, ['processes', '30d', '31d']))), [])
+  const renamed = edited(named, ['processes', "'bill-'", "'monthly-'"])
+  const migration = "{ to: 2, timer: ({ name }) => ({ name: name.replace('bill', 'monthly') }) }"
+  t.same(failuresOf(await checkBackup(versioned(renamed, migration))), [])
+  t.match(failuresOf(await checkBackup(renamed)), [
+    /^evidence timers:billing: 2 running instances .* with the timer bill-\*/,
+  ])
+})
