@@ -298,6 +298,7 @@ export type {
   MessageCounts,
   QueryAnswers,
   QueryBuild,
+  QueryCopiesStatus,
   QueryDatabase,
   QueryDefinition,
   QueryFunction,

@@ -78,6 +78,23 @@ export const queryStatus = schemaOf<QueryStatus>()(
     positions: z.record(z.string(), count()).describe('The last processed index, by partition.'),
     file: z.string().nullable(),
     lastError,
+    copies: z
+      .object({
+        wanted: count().describe('The value of `copies` in the definition.'),
+        nodes: z
+          .array(z.string())
+          .describe('The nodes that the query is placed on. Empty while it runs on every node.'),
+        retiring: z.array(z.string()).describe('The nodes that keep their copy until those have caught up.'),
+        answeredBy: z
+          .string()
+          .nullable()
+          .exactOptional()
+          .describe(
+            'If this node has no copy: the node whose copy the status describes, or null if none answered.',
+          ),
+      })
+      .exactOptional()
+      .describe('Present in the list of queries for a query that runs on some nodes only.'),
     messages: messageCounts.exactOptional().describe('Absent for a query without `onMessage`.'),
     failedAnswers: z
       .array(

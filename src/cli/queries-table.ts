@@ -17,7 +17,25 @@ export function formatQueries(io: Io, queries: readonly QueryStatus[]): string {
   if (queries.length === 0) return 'no queries; add a file to the queries folder of the config directory\n'
   const rows = queries.flatMap(query => [ownRow(io, query), ...buildRow(io, query)])
   const head = ['query', 'version', 'state', 'behind', 'seconds', 'events/s', 'busy', 'parked', 'last error']
-  return `${formatTable(io, head, rows)}${formatFailedAnswers(queries)}`
+  return `${formatTable(io, head, rows)}${formatCopies(queries)}${formatFailedAnswers(queries)}`
+}
+
+function formatCopies(queries: readonly QueryStatus[]): string {
+  const lines = queries.flatMap(({ name, copies }) =>
+    copies === undefined ? [] : `${name}: ${describeCopies(copies)}`,
+  )
+  return lines.length === 0 ? '' : `\n${formatLines(lines)}`
+}
+
+function describeCopies({ wanted, nodes, retiring, answeredBy }: NonNullable<QueryStatus['copies']>): string {
+  if (nodes.length === 0)
+    return 'not placed yet, so every node runs it; placing needs all members on this release'
+  return [
+    `${nodes.length === wanted ? '' : `${nodes.length} of `}${wanted} ${wanted === 1 ? 'copy' : 'copies'}, on ${nodes.join(', ')}`,
+    ...(retiring.length === 0 ? [] : [`moving from ${retiring.join(', ')}`]),
+    ...(typeof answeredBy === 'string' ? [`the row above shows the copy on ${answeredBy}`] : []),
+    ...(answeredBy === null ? ['no copy can be reached'] : []),
+  ].join('; ')
 }
 
 function formatFailedAnswers(queries: readonly QueryStatus[]): string {

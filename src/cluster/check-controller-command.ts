@@ -44,6 +44,10 @@ const schemas: Readonly<Record<ControllerCommand['type'], z.ZodType>> = {
   'drain-node': z.looseObject({ peerId: name, isDraining: z.boolean() }),
   'raise-level': z.looseObject({ level: count }),
   'activate-process': z.looseObject({ process: name, version: count }),
+  'place-query': z.looseObject({
+    query: name,
+    placement: z.looseObject({ name, copies: count, holders: peers.min(1), retiring: peers }).nullable(),
+  }),
   'change-settings': z.looseObject({
     settings: z.looseObject({ replicas: count.optional(), replaceAfterMs: z.int().min(0).optional() }),
   }),

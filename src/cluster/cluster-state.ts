@@ -93,6 +93,17 @@ export type WantedCluster = Pick<ClusterSettings, 'topic' | 'scope'> & {
   readonly store?: 'shared' | undefined
 }
 
+/** Where the copies of a query with `copies` belong. Nodes are named by their peer ids. */
+export interface QueryPlacement {
+  /** The current name of the query. */
+  readonly name: string
+  readonly copies: number
+  /** The nodes that must have a copy. There is at least one, and fewer than `copies` if too few nodes have the query. */
+  readonly holders: readonly string[]
+  /** The nodes that keep their copy until the holders have caught up. */
+  readonly retiring: readonly string[]
+}
+
 export const replaceAfterMsDefault = 600_000
 
 /** The JSON commands of the controller's log. Unknown types are ignored, because a newer node may write them. */
@@ -143,6 +154,8 @@ export type ControllerCommand =
   | { readonly type: 'settle-erasures'; readonly recovery: string; readonly outcome: 'applied' | 'skipped' }
   /** Lets this version of a process manager, by its original name, do work. It has no effect if a newer one is active. */
   | { readonly type: 'activate-process'; readonly process: string; readonly version: number }
+  /** Replaces the placement of a query, by its original name. Without one, the query runs on every node that has it. */
+  | { readonly type: 'place-query'; readonly query: string; readonly placement: QueryPlacement | null }
   /**
    * Allows the features of this level to be written. It has no effect while any member understands only a lower level.
    */
@@ -153,6 +166,9 @@ export const levelForCuts = 4
 
 /** Earlier releases would run any version of a process manager, and would misread migrated instances. */
 export const levelForProcessVersions = 6
+
+/** Earlier releases run every query, and neither forward questions nor answer forwarded ones. */
+export const levelForPlacedQueries = 6
 
 /**
  * The cluster level that each command needs. Below it, some member would ignore the command and diverge from the
@@ -179,6 +195,7 @@ export const commandLevels: Readonly<Record<ControllerCommand['type'], number>> 
   'revoke-token': 3,
   'begin-cuts': levelForCuts,
   'activate-process': levelForProcessVersions,
+  'place-query': levelForPlacedQueries,
 }
 
 /**
@@ -238,6 +255,8 @@ export interface ClusterState {
   readonly pendingErasures: PendingErasures | null
   /** The active version of each process manager, by its original name. It never decreases. Read it with `activeVersionOf`. */
   readonly processVersions: ReadonlyMap<string, number>
+  /** The placements of queries, by their original names. */
+  readonly queryPlacements: ReadonlyMap<string, QueryPlacement>
   /** The feature level that every member understands, and that may therefore be written. It never decreases. */
   readonly level: number
 }
@@ -251,6 +270,7 @@ export const emptyClusterState: ClusterState = {
   locations: {},
   pendingErasures: null,
   processVersions: new Map(),
+  queryPlacements: new Map(),
   level: firstLevel,
 }
 
@@ -355,6 +375,12 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
       if (version <= (state.processVersions.get(process) ?? 1)) return state
       return { ...state, processVersions: new Map(state.processVersions).set(process, version) }
     }
+    case 'place-query': {
+      const queryPlacements = new Map(state.queryPlacements)
+      if (command.placement === null) queryPlacements.delete(command.query)
+      else queryPlacements.set(command.query, command.placement)
+      return { ...state, queryPlacements }
+    }
     case 'raise-level': {
       const isUnderstood = members(state).every(node => levelOf(node) >= command.level)
       return isUnderstood && command.level > state.level ? { ...state, level: command.level } : state
@@ -399,6 +425,12 @@ export const isReplaced = (state: ClusterState, { peerId, isMissing }: ClusterNo
 /** Whether the node is draining or replaced. Such a node is removed once it holds no replicas. */
 export const isLeaving = (state: ClusterState, node: ClusterNode): boolean =>
   node.state === 'draining' || isReplaced(state, node)
+
+/** Returns the names of the placed queries of which this node has a copy that is still needed. */
+export const queriesPlacedOn = ({ queryPlacements }: ClusterState, peerId: string): readonly string[] =>
+  [...queryPlacements.values()]
+    .filter(({ holders, retiring }) => holders.includes(peerId) || retiring.includes(peerId))
+    .map(({ name }) => name)
 
 /** Whether the node is a replacement that must wait until the original member is marked as missing or comes back. */
 function isWaiting(state: ClusterState, { replaces }: ClusterNode): boolean {

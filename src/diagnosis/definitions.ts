@@ -6,7 +6,7 @@ import type { QueryHost } from '../readers/query/query-host.ts'
 
 export function describeDefinitions(
   aggregates: ReadonlyMap<string, AggregateBinding>,
-  queries: Pick<QueryHost, 'status' | 'reads'>,
+  queries: Pick<QueryHost, 'names' | 'reads'>,
 ): ReturnType<NodeApi['definitions']> {
   const commands = [...aggregates].map(([type, { definition }]) => [type, definition.commands] as const)
   return {
@@ -16,7 +16,7 @@ export function describeDefinitions(
     commands: new Map(
       commands.flatMap(([type, schemas]) => (schemas === undefined ? [] : [[type, schemas]])),
     ),
-    queries: queries.status().map(({ name }) => name),
+    queries: queries.names(),
     questions: new Map(queries.reads().map(({ name, questions }) => [name, questions])),
     eventIssues(type, event) {
       const definition = aggregates.get(type)?.definition

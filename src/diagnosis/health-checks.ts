@@ -16,6 +16,7 @@ import { claimedOnceCheck } from '../features/claims/index.ts'
 import { consumersCheck } from '../features/consumers/index.ts'
 import { processCommandsCheck } from '../features/dead-letters/index.ts'
 import { causesCheck } from '../features/ordering/index.ts'
+import { queryCopiesCheck } from '../features/placed-queries/index.ts'
 import { queriesCheck, questionsCheck } from '../features/queries/index.ts'
 import { endsAllowedCheck, endsCheck } from '../features/retention/index.ts'
 import { sharedStoreCheck } from '../features/shared-store/index.ts'
@@ -58,6 +59,7 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   placementCheck,
   replicasCheck,
   queriesCheck,
+  queryCopiesCheck,
   questionsCheck,
   reactionsCheck,
   causesCheck,

@@ -44,6 +44,7 @@ const query: FieldNames<QueryDefinition> = {
   filter: true,
   handlesRemoved: true,
   order: true,
+  copies: true,
   needsEnded: true,
   init: true,
   handle: true,

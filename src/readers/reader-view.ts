@@ -17,7 +17,7 @@ import type { LastEvent, Reader } from './reader.ts'
 /** How long `hasParked` waits for the thread of a query. */
 const parkedTimeoutMs = 2000
 
-/** A query of this node, as it was when it was listed. Every node runs its own copy of a query, over all partitions. */
+/** A query of this node, as it was when it was listed. Each copy of a query reads all partitions. */
 export interface QueryReader extends Reader {
   readonly kind: 'query'
   /** Passes what the serving version or the version being built reads. It passes everything until the query has loaded. */
@@ -71,6 +71,8 @@ export interface ConsumerReader extends LeaderReader {
 export interface ReaderView {
   /** Returns the queries of this node, sorted by name, including those that have not loaded. */
   queries(): readonly QueryReader[]
+  /** Returns what the queries read that are defined on this node, but placed on others. */
+  standbyQueries(): readonly (QueryReads & { readonly name: string })[]
   /** Returns the handlers and process managers that have loaded on this node. */
   reactions(): readonly ReactionReader[]
   /**
@@ -125,6 +127,12 @@ export function createReaderView(sources: ReaderSources): ReaderView {
         ...queryReader(queries, status, reads.get(status.name)),
         failing: () => failing.get(status.name) ?? [],
       }))
+    },
+    standbyQueries() {
+      const running = new Set(queries.status().map(({ name }) => name))
+      return queries
+        .reads()
+        .flatMap(({ name, next, ...reads }) => (running.has(name) ? [] : { ...(next ?? reads), name }))
     },
     reactions: () => reactions.reads().map(reaction => reactionReader(reactions, reaction)),
     async consumers(list) {

@@ -45,6 +45,15 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
     },
   },
   queries: { queries: [query({ state: 'failed' })] },
+  'query-copies': {
+    gone: 'b',
+    state: {
+      ...sources().state,
+      queryPlacements: new Map([
+        ['q', { name: 'q', copies: 2, holders: ['peer-a', 'peer-b'], retiring: [] }],
+      ]),
+    },
+  },
   questions: {
     queries: [
       query({

@@ -6,7 +6,7 @@ import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import { repeat } from '../../time/waiting.ts'
-import { type ClusterNode, type ClusterState, isLeaving, members } from '../cluster-state.ts'
+import { type ClusterNode, type ClusterState, isLeaving, members, queriesPlacedOn } from '../cluster-state.ts'
 import type { ControllerLog } from '../controller-log.ts'
 import type { GroupConfigurations, ReplicaSurvey } from '../replica-survey.ts'
 
@@ -62,12 +62,12 @@ export function createDepartures(init: {
 }
 
 /**
- * Whether every group's leader confirms, from a committed configuration, that the node has no replica. Returns false in
- * any doubt.
+ * Whether every group's leader confirms, from a committed configuration, that the node has no replica, and no query
+ * needs its copy. Returns false in any doubt.
  */
 function hasLeft(state: ClusterState, table: GroupConfigurations, peerId: string): boolean {
   const partitions = state.settings?.partitions
-  if (partitions === undefined) return false
+  if (partitions === undefined || queriesPlacedOn(state, peerId).length > 0) return false
   for (let partition = controllerPartition; partition <= partitions; partition += 1) {
     const committed = table.get(partition)?.find(({ isSure }) => isSure)
     if (committed === undefined) return false

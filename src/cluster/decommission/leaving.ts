@@ -6,7 +6,7 @@ import { controllerPartition } from '../../core/partition-of.ts'
 import { oddAtMost } from '../../core/placement.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import { pause } from '../../time/waiting.ts'
-import { type ClusterNode, type ClusterState, placeableNodes } from '../cluster-state.ts'
+import { type ClusterNode, type ClusterState, placeableNodes, queriesPlacedOn } from '../cluster-state.ts'
 import type { ControllerLog } from '../controller-log.ts'
 import type { GroupConfigurations, ReplicaSurvey } from '../replica-survey.ts'
 
@@ -182,6 +182,9 @@ function progressOf(
       `node ${state.nodes.get(peerId)?.name ?? ''} (${peerId}) cannot be reached, but is needed to take over replicas`,
   )
   if (leaderless.length > 0) waitsFor.push(`partition ${leaderless.join(', ')} has no leader`)
+  const queries = queriesPlacedOn(state, self)
+  if (from.hasLasted('queries', replicas === 0 && queries.length > 0))
+    waitsFor.push(`query ${queries.join(', ')} must first catch up on another node (glyn-node queries)`)
   const { controllerTrouble } = from
   if (from.hasLasted('controller', controllerTrouble !== null) && controllerTrouble !== null)
     waitsFor.push(controllerTrouble)

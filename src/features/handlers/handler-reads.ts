@@ -3,30 +3,59 @@ import { callTimeoutMs } from '../../api/glyn-node.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
+import { decodeJson, encodeJson } from '../../core/json.ts'
+import { parseToken } from '../../core/token.ts'
 import type { Read } from '../../readers/handler/read-context.ts'
+import type { QueryHost } from '../../readers/query/query-host.ts'
 import { sharingNext, withDeadline } from '../../time/waiting.ts'
+import type { PlacedQueries } from '../placed-queries/index.ts'
 
 export interface HandlerReadsNeeds {
   readonly clock: Clock
+  readonly queries: {
+    readonly host: Pick<QueryHost, 'ask'>
+    readonly placed: Pick<PlacedQueries, 'method' | 'isPlaced'>
+  }
   readonly node: Pick<NodeApi, 'loadAggregate' | 'query' | 'heads'> & {
     readonly queries: Pick<NodeApi['queries'], 'parked'>
   }
 }
 
-export function createHandlerReads({ clock, node }: HandlerReadsNeeds): Read {
+interface Question {
+  readonly question: string
+  readonly parameters: Readonly<Record<string, unknown>>
+  readonly after: string
+}
+
+export function createHandlerReads({ clock, node, queries }: HandlerReadsNeeds): Read {
   // Concurrent calls share one request to the leaders.
   const heads = sharingNext(() => withDeadline(clock, callTimeoutMs, signal => node.heads({ signal })))
 
-  return async request => {
-    if (request.type === 'load') return await node.loadAggregate(request.aggregate.type, request.aggregate.id)
-    const { name, question, parameters } = request
-    const answer = await node.query(name, question, parameters, { after: await heads() })
-    // The check follows the answer, because the query may park an entry while it catches up.
+  /** The check follows the answer, because the query may park an entry while it catches up. */
+  async function unlessParked(name: string, answer: unknown): Promise<unknown> {
     const { entries } = await node.queries.parked(name, { limit: 1 })
     if (entries.length === 0) return answer
     throw new GlynError(
       'QUERY_FAILED',
       `query ${name} has parked entries, so its answer may be incomplete; see glyn-node queries parked ${name}, then retry or drop them`,
     )
+  }
+
+  // Each copy parks entries on its own, so the answer and the check must come from the same one.
+  const askCopy = queries.placed.method<Question>(
+    'queries.ask-unless-parked',
+    async (name, { question, parameters, after }, call) => {
+      const answer = await queries.host.ask(name, question, parameters, { ...call, after: parseToken(after) })
+      return encodeJson(await unlessParked(name, answer))
+    },
+  )
+
+  return async request => {
+    if (request.type === 'load') return await node.loadAggregate(request.aggregate.type, request.aggregate.id)
+    const { name, question, parameters = {} } = request
+    const after = await heads()
+    if (queries.placed.isPlaced(name))
+      return decodeJson(await askCopy(name, { question, parameters, after }, { timeoutMs: callTimeoutMs }))
+    return await unlessParked(name, await node.query(name, question, parameters, { after }))
   }
 }

@@ -65,7 +65,7 @@ export function createQueriesApi(needs: QueriesApiNeeds): RunningQueriesApi {
         return await subscribers.list({ timeoutMs: checkPositive('timeoutMs', timeoutMs) })
       },
     },
-    control: { ...queries.api, ...createSqlApi(queries.host, resolveAfter) },
+    control: { ...queries.api, ...createSqlApi(queries, resolveAfter) },
     timings: questions,
     resolveAfter,
   }

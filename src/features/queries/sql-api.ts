@@ -1,39 +1,76 @@
-// Runs read-only SQL on the read models of this node.
+// Runs read-only SQL on a read model: that of this node, or a copy of a placed query.
 
 import { checkPositive } from '../../api/check-arguments.ts'
 import { checkPartial, type SqlApi } from '../../api/queries-api.ts'
 import { GlynError } from '../../core/errors.ts'
+import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { createSqlRunner } from '../../readers/query/sql/run-sql.ts'
-import { sqlLimits } from '../../readers/query/sql/sql-limits.ts'
+import { type SqlAnswer, sqlLimits } from '../../readers/query/sql/sql-limits.ts'
+import type { CopyCall, PlacedQueries } from '../placed-queries/index.ts'
 import type { ResolveAfter } from './resolve-after.ts'
 
+interface Statement {
+  readonly text: string
+  readonly parameters: Readonly<Record<string, unknown>>
+  readonly rows: number
+  readonly after: string | undefined
+  readonly partial: boolean
+}
+
 export function createSqlApi(
-  host: Pick<QueryHost, 'ask' | 'catchUp' | 'readModelOf' | 'mayBeIncomplete'>,
+  {
+    host,
+    placed,
+  }: {
+    readonly host: Pick<QueryHost, 'ask' | 'catchUp' | 'readModelOf' | 'mayBeIncomplete'>
+    readonly placed: Pick<PlacedQueries, 'method' | 'isPlaced'>
+  },
   resolveAfter: ResolveAfter,
 ): SqlApi {
   const run = createSqlRunner()
+
+  async function runHere(
+    name: string,
+    { after, partial, ...statement }: Statement,
+    call: CopyCall,
+  ): Promise<SqlAnswer> {
+    const { timeoutMs, leftMs = timeoutMs, signal } = call
+    const path = host.readModelOf(name)
+    if (path === null) {
+      const why = `query ${name} keeps its read model in memory, where SQL cannot reach it`
+      throw new GlynError('INVALID_ARGUMENT', `${why}; give the node a data directory`)
+    }
+    // The wait for the position token and for a complete read model counts against the deadline.
+    const until = performance.now() + leftMs
+    await host.catchUp(name)
+    if (after !== undefined || (!partial && host.mayBeIncomplete(name))) {
+      const wait = after === undefined ? { leftMs } : await resolveAfter(after, { timeoutMs: leftMs, signal })
+      await host.ask(name, 'seen', {}, { kind: 'seen', ...wait, timeoutMs, signal, partial })
+    }
+    return await run({
+      ...statement,
+      name,
+      path,
+      timeoutMs,
+      leftMs: Math.max(1, Math.ceil(until - performance.now())),
+      signal,
+    })
+  }
+
+  const runOnCopy = placed.method<Statement>('queries.sql', async (...request) =>
+    encodeJson(await runHere(...request)),
+  )
+
   return {
     async sql(name, text, parameters = {}, options = {}) {
       const { limit: rows = sqlLimits.rowsDefault, signal, after } = options
-      const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? sqlLimits.timeoutMs)
-      const partial = checkPartial(options.partial)
+      const call = { timeoutMs: checkPositive('timeoutMs', options.timeoutMs ?? sqlLimits.timeoutMs), signal }
+      const statement = { text, parameters, rows, after, partial: checkPartial(options.partial) }
       if (typeof text !== 'string')
         throw new GlynError('INVALID_ARGUMENT', 'sql: the statement is not a string')
-      const path = host.readModelOf(name)
-      if (path === null) {
-        const why = `query ${name} keeps its read model in memory, where SQL cannot reach it`
-        throw new GlynError('INVALID_ARGUMENT', `${why}; give the node a data directory`)
-      }
-      // The wait for the position token and for a complete read model counts against the deadline.
-      const until = performance.now() + timeoutMs
-      await host.catchUp(name)
-      if (after !== undefined || (!partial && host.mayBeIncomplete(name))) {
-        const wait = after === undefined ? {} : await resolveAfter(after, { timeoutMs, signal })
-        await host.ask(name, 'seen', {}, { kind: 'seen', ...wait, timeoutMs, signal, partial })
-      }
-      const leftMs = Math.max(1, Math.ceil(until - performance.now()))
-      return await run({ name, path, text, parameters, rows, timeoutMs, leftMs, signal })
+      if (!placed.isPlaced(name)) return await runHere(name, statement, call)
+      return decodeJson(await runOnCopy(name, statement, call))
     },
   }
 }

@@ -17,6 +17,12 @@ import type { QueryStatus } from '../../readers/query/query.ts'
 import { createQueryHost, type QueryHost } from '../../readers/query/query-host.ts'
 import type { ConnectReadModel } from '../../readers/query/thread/read-model.ts'
 import { watchQueries } from '../../readers/query/watch-queries.ts'
+import {
+  namesOf,
+  type PlacedQueries,
+  type PlacedQueriesNeeds,
+  startPlacedQueries,
+} from '../placed-queries/index.ts'
 import { type CurrentHeadsNeeds, createCurrentHeads } from './current-heads.ts'
 import { type EventSourceNeeds, eventSource } from './event-source.ts'
 import { createLargeAnswers } from './large-answers.ts'
@@ -25,6 +31,7 @@ const askTimeoutMs = 10_000
 
 export interface NodeQueries {
   names(): readonly string[]
+  /** The queries that run on this node. */
   status(): readonly QueryStatus[]
   deliver(message: QueryMessage): void
   /** Returns one line per problem in the folder of queries. */
@@ -47,10 +54,11 @@ export interface NodeQueries {
   /** The number of questions that have no answer yet. */
   waiting(): number
   readonly host: QueryHost
+  readonly placed: Pick<PlacedQueries, 'method' | 'isPlaced'>
   close(): Promise<void>
 }
 
-export interface QueriesNeeds extends EventSourceNeeds, Omit<CurrentHeadsNeeds, 'feed'> {
+export interface QueriesNeeds extends EventSourceNeeds, PlacedQueriesNeeds, Omit<CurrentHeadsNeeds, 'feed'> {
   readonly clock: Clock
   readonly log: Log
   readonly options: {
@@ -64,7 +72,13 @@ export interface QueriesNeeds extends EventSourceNeeds, Omit<CurrentHeadsNeeds, 
   readonly startThread: StartThread
   readonly unsent: UnsentBytes
   /** Opens the read models of queries that are passed in code. By default they are files in the data directory. */
-  readonly readModels: { readonly directory: string; readonly connect: ConnectReadModel } | undefined
+  readonly readModels:
+    | {
+        readonly directory: string
+        readonly connect: ConnectReadModel
+        readonly remove?: (path: string) => void
+      }
+    | undefined
 }
 
 export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
@@ -73,10 +87,11 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
   const queryDirectory = configDirectory === null ? null : join(configDirectory, 'queries')
   const folder = queryDirectory === null ? undefined : await loadQueries(queryDirectory)
   const closing = new AbortController()
-  const host = createQueryHost({
+  const local = createQueryHost({
     queries: [...(folder?.queries ?? []), ...(options.queries ?? [])],
     dataDirectory: readModels?.directory ?? directory.path,
-    ...(readModels === undefined ? {} : { connect: readModels.connect }),
+    ...(readModels === undefined ? {} : { connect: readModels.connect, remove: readModels.remove }),
+    holdersOf: name => namesOf(needs.state(), needs.state().queryPlacements.get(name)?.holders ?? []),
     source: {
       ...eventSource(needs, directory.databasePath),
       currentHeads: createCurrentHeads(needs, closing.signal),
@@ -90,7 +105,14 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
       : { limits: { answerBytesMax: checkPositive('answerMbMax', answerMbMax) * 1024 ** 2 } }),
     tracing: { isOn: isTracing, batch: traceBatch },
   })
-  await host.start()
+  const placed = startPlacedQueries(needs, local, closing.signal)
+  const { host } = placed
+  try {
+    await host.start()
+  } catch (error) {
+    closing.abort(error)
+    throw error
+  }
   const watch =
     queryDirectory === null || folder === undefined
       ? undefined
@@ -99,12 +121,12 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
   const askInTurn = createLargeAnswers({ host, clock, unsent: needs.unsent, closed: closing.signal })
   let waiting = 0
   return {
-    names: () => host.status().map(({ name }) => name),
+    names: host.names,
     status: () => host.status(),
     deliver: message => host.deliver(message),
     problems: () => watch?.problems() ?? [],
     api: {
-      list: () => Promise.resolve(host.status()),
+      list: placed.list,
       rebuild: async name => host.rebuild(name),
       pause: name => host.pause(name),
       resume: async name => host.resume(name),
@@ -132,6 +154,7 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
     },
     waiting: () => waiting,
     host,
+    placed,
     async close() {
       closing.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping'))
       await watch?.close()

@@ -39,6 +39,8 @@ export interface QueryRemovalProgress extends Pick<QueryReads, 'form' | 'filter'
   readonly parked: readonly AggregateKey[]
   /** The stored event types that can pass its filter, after renames on its node. Absent if any type can. */
   readonly storedTypes?: readonly string[] | undefined
+  /** The member has the query's definition, but no read model, because the query is placed on other nodes. */
+  readonly isStandby?: true
 }
 
 /** What a leader wants to remove. Releases up to 0.4.0 neither send nor read these fields. */
@@ -78,7 +80,7 @@ export interface MemberReports {
 export interface MemberReportsNeeds {
   readonly members: MemberCalls
   readonly state: () => ClusterState
-  readonly readers: Pick<ReaderView, 'queries' | 'unclaimedReadModels'>
+  readonly readers: Pick<ReaderView, 'queries' | 'standbyQueries' | 'unclaimedReadModels'>
   readonly upcaster: Pick<EventUpcaster, 'renamed'>
   readonly copies: Pick<RunningCopies, 'list'>
   /** Returns null if this node has no archive. */
@@ -124,12 +126,29 @@ export function createMemberReports(needs: MemberReportsNeeds): MemberReports {
 
 /** Returns the progress of this node's queries. Only a query that reads a wanted aggregate is asked for its parked events. */
 export async function progressOfQueries(
-  readers: Pick<ReaderView, 'queries'>,
+  readers: Pick<ReaderView, 'queries' | 'standbyQueries'>,
   partition: number,
   request: RemovalRequest = {},
 ): Promise<readonly QueryRemovalProgress[]> {
-  return await Promise.all(readers.queries().map(query => progressOfQuery(query, partition, request)))
+  const standby = readers.standbyQueries().map(progressOfStandby)
+  return [
+    ...standby,
+    ...(await Promise.all(readers.queries().map(query => progressOfQuery(query, partition, request)))),
+  ]
 }
+
+/** The query has nothing to handle here. Its needs still count, because its last copy may be lost and await a rebuild. */
+const progressOfStandby = (query: QueryReads & { readonly name: string }): QueryRemovalProgress => ({
+  name: query.name,
+  form: query.form,
+  filter: query.filter,
+  needsEnded: query.needsEnded !== false,
+  handlesRemoved: query.handlesRemoved,
+  index: Number.MAX_SAFE_INTEGER,
+  standing: 'it runs on other nodes',
+  parked: [],
+  isStandby: true,
+})
 
 async function progressOfQuery(
   query: QueryReader,

@@ -28,7 +28,7 @@ export function withStoreLine(notReached: readonly NotReached[]): readonly NotRe
 export function remainingDataOf(aggregate: AggregateKey, answers: MemberAnswers): readonly NotReached[] {
   const readModels = answers.flatMap(({ node, answer }) =>
     (typeof answer === 'string' ? [] : answer.queries)
-      .filter(({ filter }) => readsType(filter, aggregate))
+      .filter(({ filter, isStandby }) => isStandby !== true && readsType(filter, aggregate))
       .map(query => ({ node, text: describeReadModel(query) })),
   )
   const stores = answers.map(({ node, answer }) => {

@@ -135,7 +135,9 @@ export function checkQuery(value: unknown): asserts value is AnyQuery {
   if (version !== undefined && !(Number.isSafeInteger(version) && (version as number) > 0)) {
     throw invalid('version', version, 'a positive integer')
   }
-  const { rebuildOn, handlesRemoved } = value as Record<string, unknown>
+  const { rebuildOn, handlesRemoved, copies } = value as Record<string, unknown>
+  if (copies !== undefined && !(Number.isSafeInteger(copies) && (copies as number) > 0))
+    throw invalid('copies', copies, 'a positive integer, or nothing to run the query on every node')
   if (rebuildOn !== undefined && rebuildOn !== 'code' && rebuildOn !== 'version')
     throw invalid('rebuildOn', rebuildOn, 'code, version')
   if (order !== undefined && order !== 'cluster') throw invalid('order', order, "'cluster', or nothing")
@@ -174,6 +176,7 @@ export interface QueryReads {
   readonly order?: 'cluster' | undefined
   readonly needsEnded?: boolean | undefined
   readonly handlesRemoved?: boolean | undefined
+  readonly copies?: number | undefined
   readonly questions: readonly QueryQuestion[]
   /** Only the query's thread sees the definition, so it finds these for `status`. */
   readonly unknownFields?: readonly UnknownField[]

@@ -37,10 +37,16 @@ import { openCodeStore } from './host/stored-code.ts'
 import type { BatchTracing } from './host/supervisor-types.ts'
 import type { QueryPlugin } from './load-queries.ts'
 import type { EventSource, QueryStatus } from './query.ts'
+import { createQueryCopies, type QueryCopies } from './query-copies.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
 import { hashFunctions } from './rebuild-rule.ts'
 import { type ConnectReadModel, removeFiles } from './thread/read-model.ts'
-import { inspectReadModel, listReadModels, readModelPaths } from './thread/read-model-files.ts'
+import {
+  inspectReadModel,
+  listReadModels,
+  readModelPaths,
+  removeReadModels,
+} from './thread/read-model-files.ts'
 import { nearestFirst } from './unknown-question.ts'
 
 /**
@@ -64,10 +70,18 @@ export interface QueryHostInit {
   readonly startThread?: StartThread
   /** Opens the read models of definitions passed in code. Defaults to files. The simulator overrides it. */
   readonly connect?: ConnectReadModel
+  /** Deletes a read model that `connect` has opened. */
+  readonly remove?: ((path: string) => void) | undefined
+  /** Names the nodes that run a query, by its original name, for errors. */
+  readonly holdersOf?: (name: string) => readonly string[]
   readonly tracing?: BatchTracing
 }
 
+/** A query on standby counts only for `names`, `code`, `reads` and `parts`. Calls that name it throw INVALID_ARGUMENT. */
 export interface QueryHost {
+  readonly copies: QueryCopies
+  /** Sorted. */
+  names(): readonly string[]
   /**
    * Resolves when every query has loaded or failed to load, or after `startMsMax`. Throws INVALID_ARGUMENT for an
    * invalid definition.
@@ -150,6 +164,8 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const names = new NameClaims()
   /** The hashes of the queries that were passed in code. Unlike their content hashes, these cover the answers too. */
   const inlineHashes = new WeakMap<QueryLifecycle, string>()
+  /** What a query on standby starts from again. */
+  const sources = new WeakMap<QueryLifecycle, HostedQuery>()
   /** The queries that the host started with. Null once all of them have loaded or failed to load. */
   let starting: ReadonlySet<QueryLifecycle> | null = new Set()
   let notifyLoaded = (): void => {}
@@ -167,6 +183,35 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     claimed: () => names.storedNames(),
     isEveryNameKnown: () => [...lifecycles].every(lifecycle => names.of(lifecycle) !== undefined),
   })
+
+  const copies = createQueryCopies({
+    running: lifecycles,
+    findRunning: name => findRunning(name),
+    serialize: change => serialize(change),
+    stop(lifecycle) {
+      lifecycles.delete(lifecycle)
+      lastFound.clear()
+      return lifecycle.close('its copy on this node was dropped').then(() => notifyChanged())
+    },
+    deleteData(lifecycle) {
+      if (realFolder === null) init.remove?.(pathsOf(lifecycle).path)
+      else removeReadModels(readModelPaths(realFolder, lifecycle.formerly))
+      notes.setPaused(lifecycle.formerly, false)
+      deleteUnusedCode()
+    },
+    restart(lifecycle) {
+      names.release(lifecycle)
+      if (closing === undefined) void begin(sources.get(lifecycle) ?? missingPlan(), lifecycle.name).start()
+    },
+  })
+  const all = (): readonly QueryLifecycle[] => [...lifecycles, ...copies.standbys]
+
+  function serialize(change: () => Promise<void> | void): Promise<void> {
+    if (closing !== undefined) return closing
+    const applied = changes.then(() => (closing === undefined ? change() : undefined))
+    changes = applied.catch(() => undefined)
+    return applied
+  }
 
   /** Files always keep the original name of the query. */
   const pathsOf = ({ formerly }: QueryNames): ClaimedPaths => {
@@ -190,10 +235,11 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     if (!names.storedNames().has(old.formerly)) sweeper.retire(old.formerly)
   }
 
-  const begin = (hosted: HostedQuery): QueryLifecycle => {
+  /** `knownName` replaces the name of the file until the query has loaded. */
+  const begin = (hosted: HostedQuery, knownName?: string): QueryLifecycle => {
     const plugin = typeof hosted === 'object' && 'file' in hosted ? hosted : null
     const inline = plugin === null ? inlinePlan(hosted as AnyQuery | AnyQueryFunction) : null
-    const name = inline?.name ?? plugin?.name ?? ''
+    const name = knownName ?? inline?.name ?? plugin?.name ?? ''
     const lifecycle: QueryLifecycle = createQueryLifecycle({
       name,
       file: plugin?.file ?? null,
@@ -202,9 +248,11 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       createVersion: (version, options) =>
         createQuerySupervisor({
           ...(version === null ? (inline ?? missingPlan()) : planOf(version)),
+          ...(knownName === undefined ? {} : { name: knownName }),
           ...options,
           onChange() {
             options.onChange()
+            if (lifecycles.has(lifecycle)) copies.changed(lifecycle)
             notifyChanged()
           },
           history,
@@ -234,6 +282,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       limits,
     })
     lifecycles.add(lifecycle)
+    sources.set(lifecycle, hosted)
     if (plugin === null) inlineHashes.set(lifecycle, hashOfDefinition(hosted))
     return lifecycle
   }
@@ -260,6 +309,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     const own = names.of(lifecycle)
     const { name } = own ?? lifecycle
     lifecycles.delete(lifecycle)
+    const hasReadModel = !copies.standbys.delete(lifecycle)
     lastFound.clear()
     notifyChanged()
     names.stopWaiting(lifecycle)
@@ -268,7 +318,9 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     deleteUnusedCode()
     const file = lifecycle.file === null ? '' : basename(lifecycle.file)
     const kept =
-      own === undefined ? '' : `; its read model is kept for ${Math.round(limits.graceMs / 3_600_000)} h`
+      own === undefined || !hasReadModel
+        ? ''
+        : `; its read model is kept for ${Math.round(limits.graceMs / 3_600_000)} h`
     log.info(
       { query: name, file: lifecycle.file },
       `query ${name}: ${file} was deleted, so the query stops${kept}`,
@@ -278,15 +330,16 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
 
   const applyFiles = async (files: readonly QueryPlugin[], disk: Disk): Promise<void> => {
     const byFile = new Map(files.map(plugin => [plugin.file, plugin]))
-    const gone = [...lifecycles].filter(
-      ({ file }) => file !== null && !byFile.has(file) && !disk.unreadable.has(file),
-    )
+    const gone = all().filter(({ file }) => file !== null && !byFile.has(file) && !disk.unreadable.has(file))
     await Promise.all(gone.map(end))
     if (closing !== undefined) return
     for (const plugin of files) {
-      const lifecycle = [...lifecycles].find(({ file }) => file === plugin.file)
+      const lifecycle = all().find(({ file }) => file === plugin.file)
       if (lifecycle !== undefined) {
-        lifecycle.update(plugin, disk)
+        sources.set(lifecycle, plugin)
+        if (!copies.standbys.has(lifecycle)) lifecycle.update(plugin, disk)
+        // Only loading the new code shows whether the query is still placed.
+        else if (!lifecycle.isOnDisk(plugin, disk)) await copies.reload(lifecycle)
         continue
       }
       log.info(
@@ -298,7 +351,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   }
 
   /** Also matches the original name, which clients may still use, and a new name whose version is still being built. */
-  const search = (name: string): QueryLifecycle => {
+  const search = (name: string): QueryLifecycle | undefined => {
     const own = [...lifecycles].filter(lifecycle => lifecycle.name === name)
     const found =
       own.length > 0
@@ -306,22 +359,32 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
         : [...lifecycles].filter(lifecycle =>
             haveCommonName({ name, formerly: name }, names.of(lifecycle) ?? lifecycle),
           )
-    const [first] = found
-    if (first !== undefined) return found.find(lifecycle => lifecycle.isEstablished()) ?? first
-    const allowed = nearestFirst(name, [...new Set([...lifecycles].map(lifecycle => lifecycle.name))])
+    return found.find(lifecycle => lifecycle.isEstablished()) ?? found[0]
+  }
+
+  /** Every question looks up its query, so the lookup must not depend on the number of queries. */
+  const findRunning = (name: string): QueryLifecycle | undefined => {
+    const known = lastFound.get(name)
+    if (known?.name === name && known.isEstablished()) return known
+    const found = search(name)
+    if (found !== undefined) lastFound.set(name, found)
+    return found
+  }
+
+  const find = (name: string): QueryLifecycle => {
+    const found = findRunning(name)
+    if (found !== undefined) return found
+    const standby = copies.findStandby(name)
+    if (standby !== undefined) {
+      const nodes = init.holdersOf?.(standby.formerly) ?? []
+      const text = `query ${name} has no copy on this node, and this call concerns a single copy. Send it to a node that runs the query: ${nodes.join(', ')}`
+      throw new GlynError('INVALID_ARGUMENT', text, { details: { nodes } })
+    }
+    const allowed = nearestFirst(name, [...new Set(all().map(lifecycle => lifecycle.name))])
     const text = allowed.length === 0 ? 'no query is loaded' : `allowed: ${allowed.join(', ')}`
     throw new GlynError('UNKNOWN_QUERY', `there is no query ${JSON.stringify(name)}; ${text}`, {
       details: { allowed },
     })
-  }
-
-  /** Every question looks up its query, so the lookup must not depend on the number of queries. */
-  const find = (name: string): QueryLifecycle => {
-    const known = lastFound.get(name)
-    if (known?.name === name && known.isEstablished()) return known
-    const found = search(name)
-    lastFound.set(name, found)
-    return found
   }
 
   const askJson: QueryHost['askJson'] = async (name, question, parameters, options) => {
@@ -332,8 +395,13 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   }
 
   return {
+    copies,
+    names: () =>
+      all()
+        .map(({ name }) => name)
+        .sort(),
     async start() {
-      const begun = init.queries.map(begin)
+      const begun = init.queries.map(hosted => begin(hosted))
       starting = new Set(begun)
       deleteUnusedCode()
       unsubscribes.push(source.onAdvance(() => headHistory.advance()))
@@ -359,7 +427,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       for (const lifecycle of lifecycles) lifecycle.deliver(message)
     },
     code: () =>
-      [...lifecycles].map(lifecycle => ({
+      all().map(lifecycle => ({
         kind: 'query',
         name: lifecycle.formerly,
         hash: inlineHashes.get(lifecycle) ?? lifecycle.codeHash(),
@@ -367,7 +435,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     status: () =>
       [...lifecycles].map(lifecycle => lifecycle.status()).sort((a, b) => (a.name < b.name ? -1 : 1)),
     reads: () =>
-      [...lifecycles]
+      all()
         .flatMap(lifecycle => {
           const reads = lifecycle.reads()
           const next = lifecycle.nextReads()
@@ -420,22 +488,17 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       lifecycle.resume()
       return lifecycle.status()
     },
-    setFiles(files, disk) {
-      if (closing !== undefined) return closing
-      const applied = changes.then(() => (closing === undefined ? applyFiles(files, disk) : undefined))
-      changes = applied.catch(() => undefined)
-      return applied
-    },
+    setFiles: (files, disk) => serialize(() => applyFiles(files, disk)),
     onLoaded(listener) {
       notifyLoaded = listener
     },
-    parts: () => [...new Set([...lifecycles].flatMap(lifecycle => lifecycle.parts()))],
+    parts: () => [...new Set(all().flatMap(lifecycle => lifecycle.parts()))],
     close() {
       closing ??= (async () => {
         for (const stop of unsubscribes) stop()
         sweeper.close()
         await changes
-        await Promise.all([...lifecycles].map(lifecycle => lifecycle.close()))
+        await Promise.all([copies.whenStopped(), ...[...lifecycles].map(lifecycle => lifecycle.close())])
       })()
       return closing
     },

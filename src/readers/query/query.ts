@@ -64,6 +64,11 @@ export interface QueryDefinition<
    */
   readonly order?: 'cluster'
   /**
+   * Runs the query on this many nodes, which the cluster chooses across zones. The other nodes forward its questions and
+   * watches. If omitted, every node runs it. Changing the number rebuilds no existing copy.
+   */
+  readonly copies?: number
+  /**
    * `false` means that the query can be rebuilt without the events that an aggregate's `ends` and `carry` remove
    * (retention), and that it deletes its data from them when it receives `glyn.Removed`. If omitted, no events of the
    * types that the query reads are removed.
@@ -220,6 +225,21 @@ export interface FailedAnswer {
   readonly lastError: NonNullable<QueryStatus['lastError']>
 }
 
+/** Where a query with `copies` runs. Nodes are listed by name. */
+export interface QueryCopiesStatus {
+  /** The value of `copies`. */
+  readonly wanted: number
+  /** The nodes that the query is placed on. While it is empty, the query runs on every node. */
+  readonly nodes: readonly string[]
+  /** The nodes that keep their copy until those have caught up. */
+  readonly retiring: readonly string[]
+  /**
+   * Present if the node that was asked has no copy. The status then describes the copy on this node. Null if no copy
+   * could be reached.
+   */
+  readonly answeredBy?: string | null
+}
+
 /**
  * The state and progress of a query on the node that was asked. Its cost covers `handle`, the transactions, the answers
  * and the messages of all its versions.
@@ -254,6 +274,8 @@ export interface QueryStatus extends Partial<ReaderCost> {
     readonly stack: string | null
     readonly time: string
   } | null
+  /** Present in `queries.list` for a query with `copies`. */
+  readonly copies?: QueryCopiesStatus
   /** Omitted for a query without `onMessage`. */
   readonly messages?: MessageCounts
   /** Omitted if no answer has failed since the node started. */

@@ -35,7 +35,9 @@ export function whyRebuilt(built: QueryFingerprint, next: QueryFingerprint): str
 export function fingerprintOf(query: NormalQuery, parts: readonly PluginPart[] | null): QueryFingerprint {
   const { version, rebuildOn, definition } = query
   const hashes =
-    parts === null ? { contentHash: hashFunctions(query), linkedHash: '' } : hashFiles(parts, query)
+    parts === null
+      ? { contentHash: hashFunctions(query), linkedHash: '' }
+      : hashFiles(parts, query, definition?.copies)
   return { version, ...hashes, selection: selectionOf(definition ?? {}), rebuildOn }
 }
 
@@ -45,12 +47,13 @@ export function selectionOf({ filter = {}, order }: Partial<Pick<QueryReads, 'fi
   return JSON.stringify([sorted(filter.aggregateTypes), sorted(filter.eventTypes), order])
 }
 
-/** Hashes the files of a query. Renaming the query or declaring `rebuildOn` does not change the result. */
+/** Hashes the files of a query. Renaming the query, declaring `rebuildOn` or changing `copies` does not change the result. */
 export function hashFiles(
   parts: readonly PluginPart[],
   names: QueryNames,
+  copies?: number,
 ): { readonly contentHash: string; readonly linkedHash: string } {
-  const contentHash = hashParts(withoutRebuildOn(underFirstName({ parts }, names)))
+  const contentHash = hashParts(withoutCopies(withoutRebuildOn(underFirstName({ parts }, names)), copies))
   return { contentHash, linkedHash: hashLinked(parts) }
 }
 
@@ -87,6 +90,12 @@ export function underFirstName(
 
 const withoutRebuildOn = (parts: readonly PluginPart[]): readonly PluginPart[] =>
   editOwnPart(parts, text => text.replace(/\s*\brebuildOn\s*:\s*(['"`])(?:version|code)\1(?:\s*,)?/, ''))
+
+/** The word may also occur in the code of a query that is not placed, whose hash must not change. */
+const withoutCopies = (parts: readonly PluginPart[], copies: number | undefined): readonly PluginPart[] =>
+  copies === undefined
+    ? parts
+    : editOwnPart(parts, text => text.replace(new RegExp(`\\s*\\bcopies\\s*:\\s*${copies}\\b(?:\\s*,)?`), ''))
 
 function editOwnPart(parts: readonly PluginPart[], edit: (text: string) => string): readonly PluginPart[] {
   const [own, ...others] = parts

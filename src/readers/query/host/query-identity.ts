@@ -43,8 +43,11 @@ export interface QueryIdentity extends QueryNames {
   fingerprint(): QueryFingerprint
   /** Records what a thread has loaded. `code` is null for a definition passed in code. */
   learn(loaded: LoadedQuery): void
-  /** Adopts the names and files of another version that has the same code. */
-  follow(other: Pick<QueryIdentity, 'name' | 'formerly' | 'kept' | 'parts'>): void
+  /** Adopts the names, the files and the number of copies of another version that has the same code. */
+  follow(
+    other: Pick<QueryIdentity, 'name' | 'formerly' | 'kept' | 'parts'> &
+      Partial<Pick<QueryIdentity, 'reads'>>,
+  ): void
   learnParts(parts: CodeParts): void
   /** Records that the code has opened its read model, so that `forgetUntrusted` keeps it. */
   trustCode(): void
@@ -119,7 +122,7 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
       kept = loaded.code
       if (loaded.code === null) return
       learnParts(loaded.code.parts)
-      const hashes = hashFiles(loaded.code.parts, loaded)
+      const hashes = hashFiles(loaded.code.parts, loaded, loaded.reads.copies)
       contentHash = hashes.contentHash
       linkedHash = hashes.linkedHash
     },
@@ -127,6 +130,7 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
       name = other.name
       formerly = other.formerly
       if (other.kept !== null) kept = other.kept
+      if (reads !== null && other.reads) reads = { ...reads, copies: other.reads.copies }
       learnParts(other.parts)
     },
     learnParts,

@@ -8,6 +8,7 @@ import type { QueryMessage } from '../../../core/query-message.ts'
 import type { ErrorText } from '../../../plugin/error-text.ts'
 import { within } from '../../../time/waiting.ts'
 import { WorkMeter } from '../../../time/work-meter.ts'
+import type { CopyState } from '../copy-state.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryStatus } from '../query.ts'
@@ -74,6 +75,10 @@ export interface QueryLifecycle extends QueryNames {
   /** See {@link QuerySupervisor.catchUp}. */
   catchUp(): Promise<void> | undefined
   status(): QueryStatus
+  /** Classifies the serving version. It is much cheaper than `status`. */
+  copyState(): Exclude<CopyState, 'none'>
+  /** Whether the newest version was loaded from the current files. It also works after `close`. */
+  isOnDisk(plugin: QueryPlugin, disk: Disk): boolean
   /** The revision of the serving version. */
   revision(): symbol
   /** Identifies the newest code, even if it is still being built. Null while that code is loading. */
@@ -123,6 +128,7 @@ class Lifecycle implements QueryLifecycle {
   #latest: { readonly plugin: QueryPlugin; readonly disk: Disk } | undefined
   #hasResumed = false
   #hasExplained = false
+  #hasCaughtUp = false
   /** Serializes slow operations, so that one version has closed before the next one opens the same file. */
   #work: Promise<void> = Promise.resolve()
   readonly #versionSwap
@@ -198,6 +204,21 @@ class Lifecycle implements QueryLifecycle {
       building,
       ...(failedAnswers.length === 0 ? {} : { failedAnswers }),
     }
+  }
+
+  copyState(): Exclude<CopyState, 'none'> {
+    const { supervisor } = this.#serving
+    if (!supervisor.isOpen())
+      return ['failed', 'stopped'].includes(supervisor.status().state) ? 'failed' : 'opening'
+    if (supervisor.completion.isBuilding) return 'building'
+    this.#hasCaughtUp ||= supervisor.isCaughtUp()
+    return this.#hasCaughtUp && !this.#init.isPaused(this) && supervisor.failing().length === 0
+      ? 'ready'
+      : 'stalled'
+  }
+
+  isOnDisk(plugin: QueryPlugin, disk: Disk): boolean {
+    return isOnDisk(this.#building ?? this.#serving, { plugin, disk })
   }
 
   revision(): symbol {

@@ -84,6 +84,7 @@ export function startQueryRunner(init: RunnerInit): void {
         filter,
         order,
         needsEnded,
+        copies: loaded.definition?.copies,
         handlesRemoved: loaded.definition?.handlesRemoved === true,
         nonJsonSchemas: nonJsonSchemasOfQuery(loaded.definition),
         questions: describeQuestions(loaded),

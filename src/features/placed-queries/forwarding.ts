@@ -1,0 +1,233 @@
+// Runs a request on a copy of a placed query: on this node if its copy is ready, and otherwise on the best copy elsewhere.
+// The requests only read, so one that fails on the way is repeated on the next copy.
+import type { ClusterState, QueryPlacement } from '../../cluster/cluster-state.ts'
+import { isUnsupportedMethod, type MemberCalls, type MemberMethod } from '../../cluster/member-calls.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
+import { hash32 } from '../../core/hash.ts'
+import { decodeJson, encodeJson } from '../../core/json.ts'
+import type { CopyState } from '../../readers/query/copy-state.ts'
+import type { QueryCopies } from '../../readers/query/query-copies.ts'
+import { pause } from '../../time/waiting.ts'
+import type { CopyRevisions } from './copy-revisions.ts'
+import type { HolderProbes } from './holder-probes.ts'
+
+const retryDelayMs = 100
+/** A call outlasts the deadline by this time, so that the holder's error, which says more than a timeout, can arrive. */
+const replyMs = 250
+/** The copies that get a request if none is ready, the best first. They make it wait or fail, as on a single node. */
+const fallbacks: readonly CopyState[] = ['stalled', 'building', 'opening', 'failed']
+
+export interface ForwardingNeeds {
+  readonly clock: Clock
+  readonly members: MemberCalls
+  readonly state: () => ClusterState
+}
+
+export interface CopyCall {
+  /** The caller's timeout, which messages quote. */
+  readonly timeoutMs: number
+  /** The part of the timeout that is left. Defaults to all of it. */
+  readonly leftMs?: number | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+/** A request to one copy of a query. `Input` must be JSON. */
+export type CopyRequest<Input> = (name: string, input: Input, call: CopyCall) => Promise<Uint8Array>
+
+export interface Forwarding {
+  /** Returns the original name of the query if it has a placement, or asks for one. */
+  placedAs(name: string): string | undefined
+  /** Whether requests for this query go through the forwarding, because this node has no copy that is ready. */
+  isRemote(name: string): boolean
+  /**
+   * Serves `handle` to the other members, and returns a function that runs it wherever the query has a copy. That function
+   * throws what `handle` throws, or UNAVAILABLE if no copy can be reached before the deadline.
+   */
+  method<Input>(method: string, handle: CopyRequest<Input>): CopyRequest<Input>
+}
+
+interface Request<Input> extends Omit<CopyCall, 'signal'> {
+  readonly query: string
+  readonly input: Input
+  /** Whether a copy that is not ready should take the request, too. */
+  readonly isLastResort: boolean
+}
+
+/** `body` is null if the copy has declined. */
+interface Reply {
+  readonly state: CopyState
+  readonly revision: string
+  readonly body: Uint8Array | null
+}
+
+export function createForwarding(
+  { clock, members, state }: ForwardingNeeds,
+  parts: {
+    readonly copies: Pick<QueryCopies, 'stateOf' | 'find'>
+    readonly revisions: Pick<CopyRevisions, 'ownRevision' | 'observe'>
+    readonly probes: HolderProbes
+    readonly closed: AbortSignal
+  },
+): Forwarding {
+  const { copies, revisions, probes, closed } = parts
+  const { self } = members
+
+  function placedAs(name: string): string | undefined {
+    const { queryPlacements } = state()
+    const own = copies.find(name)
+    if (own !== undefined && (own.copies !== undefined || queryPlacements.has(own.formerly)))
+      return own.formerly
+    // This node may lack the query's file, or fail to load it.
+    if (own !== undefined && (queryPlacements.size === 0 || copies.stateOf(name) !== 'failed'))
+      return undefined
+    return queryPlacements
+      .entries()
+      .find(([formerly, placement]) => name === formerly || name === placement.name)?.[0]
+  }
+
+  function isRemote(name: string): boolean {
+    const query = placedAs(name)
+    return query !== undefined && copies.stateOf(query) !== 'ready'
+  }
+
+  /** The order is stable, so that consecutive answers come from one copy. It differs between nodes, which spreads the load. */
+  function candidatesOf(query: string, placement: QueryPlacement | undefined): readonly string[] {
+    const { nodes } = state()
+    const zone = nodes.get(self)?.zone
+    const others = [...(placement?.holders ?? []), ...(placement?.retiring ?? [])].filter(
+      peerId => peerId !== self,
+    )
+    const costOf = (peerId: string): number =>
+      (probes.isSuspect(peerId) ? 4 : 0) +
+      (zone !== undefined && nodes.get(peerId)?.zone !== zone ? 2 : 0) +
+      hash32(`${self}\u0000${query}\u0000${peerId}`) / 2 ** 32
+    others.sort((a, b) => costOf(a) - costOf(b))
+    return copies.stateOf(query) === 'none' ? others : [self, ...others]
+  }
+
+  async function forward<Input>(
+    { method, name, remote }: { method: string; name: string; remote: MemberMethod<Request<Input>, Reply> },
+    { query, input }: Pick<Request<Input>, 'query' | 'input'>,
+    { timeoutMs, leftMs = timeoutMs, signal }: CopyCall,
+  ): Promise<Uint8Array> {
+    const deadlineMs = clock.now() + leftMs
+    const failures = new Map<string, string>()
+
+    async function attempt(peerId: string, isLastResort: boolean): Promise<Reply | undefined> {
+      const restMs = Math.max(1, Math.ceil(deadlineMs - clock.now()))
+      const request = { query, input, timeoutMs, leftMs: restMs, isLastResort }
+      try {
+        const reply = await probes.whileAlive(peerId, signal, alive =>
+          remote.on(peerId, request, { timeoutMs: restMs + replyMs, signal: alive }),
+        )
+        if (reply.body === null) failures.delete(peerId)
+        else revisions.observe(query, { peerId, revision: reply.revision })
+        return reply
+      } catch (error) {
+        signal?.throwIfAborted()
+        const isLost = isUnsupportedMethod(error, method) || isLostOnTheWay(error)
+        if (isLost || hasCode(error, 'TIMEOUT', 'QUERY_LAGGING')) probes.suspect(peerId)
+        if (!isLost) throw error
+        failures.set(peerId, messageOf(error))
+        return undefined
+      }
+    }
+
+    do {
+      signal?.throwIfAborted()
+      closed.throwIfAborted()
+      const declined = new Map<CopyState, string>()
+      for (const peerId of candidatesOf(query, state().queryPlacements.get(query))) {
+        const reply = await attempt(peerId, false)
+        if (reply?.body) return reply.body
+        if (reply !== undefined && !declined.has(reply.state)) declined.set(reply.state, peerId)
+      }
+      const [fallback] = fallbacks.flatMap(copyState => declined.get(copyState) ?? [])
+      const reply = fallback === undefined ? undefined : await attempt(fallback, true)
+      if (reply?.body) return reply.body
+      await pause(clock, Math.max(0, Math.min(retryDelayMs, deadlineMs - clock.now())), signal)
+    } while (clock.now() < deadlineMs)
+    signal?.throwIfAborted()
+    const holders = state().queryPlacements.get(query)?.holders ?? []
+    const reasons = holders.map(
+      peerId =>
+        `${state().nodes.get(peerId)?.name ?? peerId}: ${failures.get(peerId) ?? 'it has no copy yet'}`,
+    )
+    throw new GlynError(
+      'UNAVAILABLE',
+      `no copy of query ${name} answered within ${timeoutMs} ms (${reasons.join('; ')}). Retry, and see glyn-node status`,
+    )
+  }
+
+  function method<Input>(methodName: string, handle: CopyRequest<Input>): CopyRequest<Input> {
+    const remote = members.method<Request<Input>, Reply>(
+      methodName,
+      async ({ query, input, isLastResort, ...call }) => {
+        const copyState = copies.stateOf(query)
+        const takesIt = copyState === 'ready' || (isLastResort && copyState !== 'none')
+        const body = takesIt ? await unlessDropped(query, handle(query, input, call)) : null
+        return {
+          state: takesIt && body === null ? 'none' : copyState,
+          revision: revisions.ownRevision(query),
+          body,
+        }
+      },
+      { codec: { encode: encodeReply, decode: decodeReply } },
+    )
+    return async (name, input, call) => {
+      const startedMs = clock.now()
+      if (!isRemote(name)) {
+        try {
+          return await handle(name, input, call)
+        } catch (error) {
+          // The copy may have been dropped while the request was waiting.
+          const query = placedAs(name)
+          if (query === undefined || copies.stateOf(query) !== 'none') throw error
+        }
+      }
+      const query = placedAs(name) ?? name
+      const leftMs = (call.leftMs ?? call.timeoutMs) - (clock.now() - startedMs)
+      return await forward(
+        { method: methodName, name, remote },
+        { query, input: checkJson(input) },
+        { ...call, leftMs },
+      )
+    }
+  }
+
+  async function unlessDropped(query: string, answer: Promise<Uint8Array>): Promise<Uint8Array | null> {
+    try {
+      return await answer
+    } catch (error) {
+      if (copies.stateOf(query) === 'none') return null
+      throw error
+    }
+  }
+
+  return { placedAs, isRemote, method }
+}
+
+const isLostOnTheWay = (error: unknown): boolean =>
+  hasCode(error, 'PEER_UNREACHABLE', 'OUTCOME_UNKNOWN', 'SHUTTING_DOWN', 'UNAVAILABLE')
+
+function checkJson<Input>(input: Input): Input {
+  try {
+    JSON.stringify(input)
+    return input
+  } catch (cause) {
+    throw new GlynError('INVALID_ARGUMENT', `parameters are not JSON: ${messageOf(cause)}`, { cause })
+  }
+}
+
+const newline = 0x0a
+
+/** A line of JSON precedes the body, which is passed on unparsed. */
+const encodeReply = ({ body, ...head }: Reply): Uint8Array =>
+  Buffer.concat(body === null ? [encodeJson(head)] : [encodeJson(head), Uint8Array.of(newline), body])
+
+function decodeReply(bytes: Uint8Array): Reply {
+  const end = bytes.indexOf(newline)
+  const head = decodeJson<Omit<Reply, 'body'>>(end === -1 ? bytes : bytes.subarray(0, end))
+  return { ...head, body: end === -1 ? null : bytes.subarray(end + 1) }
+}

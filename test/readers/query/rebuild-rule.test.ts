@@ -1,0 +1,18 @@
+// Which edits of a query's file count as changed code.
+import t from 'tap'
+import { hashBytes } from '../../../src/plugin/plugin-parts.ts'
+import { hashFiles } from '../../../src/readers/query/rebuild-rule.ts'
+
+function hashOf(text: string, copies?: number): string {
+  const source = Buffer.from(text)
+  const parts = [{ file: '/queries/books.ts', source, hash: hashBytes(source) }]
+  return hashFiles(parts, { name: 'books', formerly: 'books' }, copies).contentHash
+}
+
+t.test('the number of copies is not part of the code, but the same word elsewhere is', async t => {
+  const plain = hashOf("{ name: 'books', handle }")
+  t.equal(hashOf("{ name: 'books', copies: 2, handle }", 2), plain)
+  t.equal(hashOf("{ name: 'books', copies: 12, handle }", 12), plain)
+  t.not(hashOf('insert({ copies: 1 })'), hashOf('insert({ copies: 2 })'))
+  t.not(hashOf('insert({ copies: 1 }); { copies: 3 }', 3), hashOf('insert({ copies: 2 }); { copies: 3 }', 3))
+})
