@@ -67,6 +67,15 @@ export const migrationBugs: readonly PlantedBug[] = [
     },
     { file: 'src/cluster/activate-processes.ts', find: 'nodes.every(node =>', replace: 'nodes.some(node =>' },
   ),
+  bug(
+    'leaves-idle-instances',
+    'the command that migrates an idle instance succeeds without migrating it',
+    inProcess(
+      'process-aggregate.ts',
+      "if (command.type === 'Migrate') return true",
+      "if (command.type === 'Migrate') return false",
+    ),
+  ),
   bug('before-activation', 'a node takes its own version for the active one', {
     file: 'src/readers/reaction-host/hosted-reactions.ts',
     find: 'const { environment, activeVersions } = init',

@@ -47,6 +47,7 @@ import { startProber } from './prober.ts'
 import { RaftWatch } from './raft-watch.ts'
 import { ReactionWatch } from './reaction-watch.ts'
 import { runRecovery } from './recovery.ts'
+import { createIdleMigrations } from './releases/idle-instances.ts'
 import { createMigrationWatch } from './releases/migration-watch.ts'
 import { createRollouts } from './releases/rollouts.ts'
 import { runRemovalPhases } from './removal-phases.ts'
@@ -181,6 +182,11 @@ export async function runSimulation(
     nodes: () => ready(),
     phases: () => phases,
   }
+  const idleMigrations = createIdleMigrations({
+    ...outside,
+    dice: dice.apart('idle instances'),
+    processes: releases.length === 1 ? [] : init.processes,
+  })
   const consumers: SimulatedConsumers = createSimulatedConsumers({
     ...outside,
     plan,
@@ -506,6 +512,7 @@ export async function runSimulation(
       })
     nemesis.start()
     rollouts.start(plan.faultsMs)
+    idleMigrations.start(() => isEnding)
     erasure.start(() => isEnding)
     const endMs = time.now() + plan.faultsMs
     await phases.runUntil(() => time.now() >= endMs)
@@ -524,6 +531,7 @@ export async function runSimulation(
     )
     await consumers.fixWorkers()
     await erasure.finish()
+    await idleMigrations.finish()
     await phases.fireLateTimers()
     if (!isViolated()) await phases.handleParked()
     if (plan.watches && !isViolated())
