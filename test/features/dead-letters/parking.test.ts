@@ -259,7 +259,7 @@ t.test('an instance is put aside when all members know of it, and not before', a
     async send({ command: { type } }: CommandEnvelope) {
       sent.push(type)
       if (type === 'React') throw new GlynError('AGGREGATE_FAILED', 'react threw')
-      return { type: 'accepted', events: [{ data: {} }] }
+      return { type: 'accepted', events: [{ data: { input: { type: 'event' } } }] }
     },
   } as unknown as ReactionEnvironment
   const process = defineProcess({
