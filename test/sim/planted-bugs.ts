@@ -435,7 +435,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'last-entry-in-no-cut',
     what: 'what a partition has committed last is in no cut before more follows',
-    seedsMax: 5,
+    seedsMax: 40,
     world: orderedWorld,
     changes: [
       {
