@@ -49,7 +49,7 @@ export const parts: readonly Part[] = [
   { name: 'streams', summary: 'replays and followers of the event stream' },
   { name: 'stalled-watchers', summary: 'memory with stalled watchers and large answers' },
   { name: 'timers', summary: 'start time and memory with many timers' },
-  { name: 'joining', summary: 'latency while two nodes join' },
+  { name: 'joining', summary: 'latency and memory while two nodes join' },
   { name: 'restore-points', summary: 'latency while restore points are made' },
   { name: 'large-clusters', summary: 'how fast simulated clusters form' },
   { name: 'threads', summary: 'an experiment with partitions on their own threads' },

@@ -6,7 +6,7 @@ import { executable } from '../test/support/executable.ts'
 import { fillNode } from './fill-store.ts'
 import { type ChildNode, clientOf, settled, startChildNode } from './nodes.ts'
 import { balancesQuery, writeQuery } from './query-files.ts'
-import { formatCount, inSeconds, plain, type Row, row } from './report/figures.ts'
+import { atMost, formatCount, inSeconds, plain, type Row, row } from './report/figures.ts'
 import { runPart } from './run-part.ts'
 
 const timeoutMs = 300_000
@@ -16,10 +16,12 @@ const runCommand = (...args: readonly string[]) =>
 
 await runPart(async ({ folder, accounts, restoreEvents: events }, cleanUp) => {
   const rows: Row[] = []
+  const times: number[] = []
   async function step<Result>(label: string, work: () => Promise<Result>): Promise<Result> {
     const startedMs = performance.now()
     const result = await work()
     const seconds = (performance.now() - startedMs) / 1000
+    times.push(seconds)
     rows.push(
       row('restore', label, {
         [`time for ${formatCount(events)} events`]: inSeconds(seconds),
@@ -56,5 +58,7 @@ await runPart(async ({ folder, accounts, restoreEvents: events }, cleanUp) => {
     await settled(first, 3)
     await Promise.all(others.map(untilReadModelIsComplete))
   })
-  return rows
+  const [restoreSeconds = 0, , joinSeconds = 0] = times
+  const value = { ...atMost(0.5, plain(joinSeconds / restoreSeconds)), required: { max: 1.2 } }
+  return [...rows, row('ratios', 'time for two nodes to join ÷ time of `restore`', { value })]
 })

@@ -42,6 +42,14 @@ export interface MemberStatus {
    * directory. Null if the member is unreachable, starting or runs a release before 0.5.0. Those releases leave it out.
    */
   readonly codeVersion?: string | null | undefined
+  /**
+   * Set while the member copies the history of new replicas. `done` and `total` count log entries. `leftMs` is an estimate,
+   * and null until the copy has advanced. Null if the member copies nothing or is unreachable. Releases before 0.6.0 leave it out.
+   */
+  readonly copying?:
+    | { readonly done: number; readonly total: number; readonly leftMs: number | null }
+    | null
+    | undefined
   /** The highest level that its release understands, see `cluster.level` of {@link NodeStatus}. */
   readonly level: number
   /** How far its clock is ahead of this node's clock. Null if unknown, and for members of older releases. */

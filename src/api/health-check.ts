@@ -2,7 +2,7 @@
 
 import type { ClusterState } from '../cluster/cluster-state.ts'
 import type { ArchiveState } from './archive-status.ts'
-import type { ProblemKind } from './node-api.ts'
+import type { MemberStatus, ProblemKind } from './node-api.ts'
 
 /** The interval at which a node runs its health checks, even without a `status` call. */
 export const healthCheckIntervalMs = 5000
@@ -85,6 +85,8 @@ export interface MemberWorkload {
   readonly archive?: ArchiveState | null
   /** Null until the member's files have loaded. Releases before 0.5.0 omit this field. */
   readonly code?: MemberCode | null
+  /** Releases before 0.6.0 omit this field. */
+  readonly copying?: MemberStatus['copying']
 }
 
 /** The application code of a member. */

@@ -227,6 +227,11 @@ export const nodeStatus = schemaOf<NodeStatus>()(
           .nullable()
           .optional()
           .describe('A short hash of the application code that it runs. Null if that is not known.'),
+        copying: z
+          .object({ done: count(), total: count(), leftMs: count().nullable() })
+          .nullable()
+          .optional()
+          .describe('The log entries that it has copied for its new replicas, and the estimated time left.'),
         level: count().describe('The highest level that its release understands.'),
         clockOffsetMs: z
           .number()

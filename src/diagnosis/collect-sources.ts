@@ -32,6 +32,7 @@ import type { RaftEngine } from '../replication/raft-engine.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { CallCounts } from './call-counts.ts'
+import type { CopyProgress } from './copy-progress.ts'
 import { createDiskWatch, savedBytes } from './disk.ts'
 import { type FilterReader, findFilterNameIssues } from './filter-names.ts'
 import type { MemberReports } from './member-poller.ts'
@@ -80,6 +81,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly archive: () => ArchiveState | null
   readonly archiveHealth: () => Pick<StatusSources, 'missingLocations' | 'unappliedErasures'>
   readonly ownCode: () => MemberCode | null
+  readonly ownCopy: () => CopyProgress | null
   /** Problems with the files that were loaded at startup. */
   readonly pluginProblems: readonly string[]
   /** Returns the unknown options that the application has passed to `createNode` and to the node's calls. */
@@ -194,14 +196,14 @@ export function createSourceCollector(
 
 /** Describes the code, the reactions and the archive of this node, which members compare with their own. */
 export function ownWorkload(
-  { reactions, archive, ownCode }: SourceNeeds,
+  { reactions, archive, ownCode, ownCopy }: SourceNeeds,
   all: readonly OwnReactionStatus[] = reactions.status(),
 ): Omit<MemberWorkload, 'peerId' | 'name'> {
   // The name in a file that has not loaded is unknown.
   const isIncomplete = all.some(({ state }) => state === 'loading' || state === 'failed')
   // During a rolling rename, members run the same reaction under both names, so the original name identifies it.
   const runs = isIncomplete ? null : all.map(({ kind, name, formerly = name }) => `${kind} ${formerly}`)
-  return { runs, archive: archive(), code: ownCode() }
+  return { runs, archive: archive(), code: ownCode(), copying: ownCopy() }
 }
 
 function slowDiskOf({ slowDisks, clock }: SourceNeeds): StatusSources['slowDisk'] {

@@ -6,6 +6,7 @@ import type { Timings } from '../core/timings.ts'
 import type { Reactions } from '../readers/reaction-host/reactions.ts'
 import { createActivity } from './activity.ts'
 import { type CodeVersionNeeds, trackCodeVersion } from './code-version.ts'
+import { type CopyProgressNeeds, trackCopyProgress } from './copy-progress.ts'
 import { describeDefinitions } from './definitions.ts'
 import { createFlow } from './flow.ts'
 import { consumersTimeoutMs } from './health-monitor.ts'
@@ -19,7 +20,8 @@ export { createCallCounts } from './call-counts.ts'
 export { coverageProblems, uncoveredKinds } from './history-coverage.ts'
 export { watchReadiness } from './readiness.ts'
 
-export type DiagnosisNeeds = Omit<StatusNeeds, 'ownCode'> &
+export type DiagnosisNeeds = Omit<StatusNeeds, 'ownCode' | 'ownCopy'> &
+  CopyProgressNeeds &
   CodeVersionNeeds &
   NodeInspectionNeeds &
   SharedInspectionNeeds &
@@ -37,7 +39,11 @@ export type DiagnosisApi = StatusApi &
 export function startDiagnosis(needs: DiagnosisNeeds): DiagnosisApi {
   const { store, gate, host, reactions, aggregates, counts } = needs
   const queries = needs.queries.host
-  const status = createStatusApi({ ...needs, ownCode: trackCodeVersion(needs) })
+  const status = createStatusApi({
+    ...needs,
+    ownCode: trackCodeVersion(needs),
+    ownCopy: trackCopyProgress(needs),
+  })
   const timings = { command: host.timings, query: needs.questionTimings, handler: reactions.timings }
   const { speed, traffic } = createSpeed({
     ...needs,

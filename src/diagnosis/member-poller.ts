@@ -38,7 +38,7 @@ export interface MemberReport extends MemberWorkload {
   readonly problems: readonly ReportedProblem[]
 }
 
-type Answer = Pick<MemberReport, 'problems' | 'runs' | 'archive' | 'code'>
+type Answer = Pick<MemberReport, 'problems' | 'runs' | 'archive' | 'code' | 'copying'>
 
 export interface MemberReports {
   readonly reports: readonly MemberReport[]
@@ -63,7 +63,7 @@ export interface MemberPollerInit {
   /** Returns this node's own report. */
   readonly here: () => { readonly problems: readonly TrackedProblem[] } & Pick<
     MemberWorkload,
-    'runs' | 'archive' | 'code'
+    'runs' | 'archive' | 'code' | 'copying'
   >
 }
 

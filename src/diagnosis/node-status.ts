@@ -45,9 +45,10 @@ export const memberStatuses = memoize((sources: StatusSources): readonly MemberS
       link.includes(peerId) ? link.filter(other => other !== peerId) : [],
     )
     const is = { peerId, name, state, role, addresses, ...seen, noContactWith }
-    const codeVersion = sources.running.find(member => member.peerId === peerId)?.code?.version ?? null
+    const { code, copying = null } = sources.running.find(member => member.peerId === peerId) ?? {}
+    const codeVersion = code?.version ?? null
     const oldEvents = oldEventsOf(node, sources)
-    return { ...is, zone, isMissing, oldEvents, codeVersion, level, clockOffsetMs, leads }
+    return { ...is, zone, isMissing, oldEvents, codeVersion, copying, level, clockOffsetMs, leads }
   })
 })
 

@@ -183,6 +183,8 @@ export function createBulkCopies(init: {
     const answer = await ask(copy, peer, calls.entries(peer, { partition, afterIndex, size }))
     if (answer === undefined || answer.sent.length === 0) return 'skip'
     senderRatio = answer.pauseRatio
+    // The leader's appends cost both nodes more, so they bring only what arrives during the last chunk.
+    const isLast = answer.entriesLeft === 0 || Math.max(copy.entriesLeft, answer.entriesLeft) <= nearMax
     copy.isFallingBehind = answer.entriesLeft >= copy.entriesLeft
     copy.entriesLeft = answer.entriesLeft
     const outcome = await take(copy, peer, {
@@ -190,7 +192,7 @@ export function createBulkCopies(init: {
       // An append of the leader has arrived since the request.
       isOvertaken: () => raft.lastIndex !== afterIndex,
     })
-    return outcome === 'more' && answer.entriesLeft <= nearMax ? 'skip' : outcome
+    return outcome === 'more' && isLast ? 'skip' : outcome
   }
 
   /** Copies one chunk from the first member that has one. Returns false if the copy has ended. */

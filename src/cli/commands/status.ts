@@ -62,6 +62,7 @@ function formatStatus(io: Io, status: NodeStatus): string {
         ? 'all have a leader\n'
         : `${paint('red', `without a leader: ${leaderless.map(({ id }) => id).join(' ')}`)}\n`),
     formatZones(status),
+    ...formatCopies(status),
   ]
   const parts = [
     formatLines(summary.filter(line => line !== '').map(line => line.trimEnd())),
@@ -156,6 +157,16 @@ function formatKeyCopy({ archive }: NodeStatus): string {
       ? 'not copied yet'
       : `copied ${formatDuration(Math.max(0, Date.now() - Date.parse(copiedAt)))} ago`
   return `keys       ${location}: ${age}${problem === null ? '' : `; ${problem}`}\n`
+}
+
+export function formatCopies({ members }: NodeStatus): readonly string[] {
+  return members.flatMap(({ name, copying }) => {
+    if (copying === undefined || copying === null) return []
+    const { done, total, leftMs } = copying
+    const left = leftMs === null ? '' : `, about ${formatDuration(leftMs)} left`
+    const percent = Math.floor((100 * done) / total)
+    return `copying    ${name} has ${percent} % of the history of its new replicas (${done} of ${total} entries)${left}\n`
+  })
 }
 
 /** A node of an earlier release does not report zones. */

@@ -22,6 +22,50 @@ export interface EntryRow {
   readonly payload: Buffer | null
 }
 
+/**
+ * The columns of {@link RawEntryRow}. The driver takes twice as long to build an object as an array, and a Buffer of its
+ * own for each hash costs more than decoding its hexadecimal text.
+ */
+export const rawEntryColumns =
+  'idx, offset, term, kind, aggregate_type, aggregate_id, sequence, event_type, event_version, data, metadata, ' +
+  'command_id, time_ms, hex(hash), payload'
+
+export type RawEntryRow = [
+  idx: number,
+  offset: number,
+  term: number,
+  kind: EntryKind,
+  aggregateType: string | null,
+  aggregateId: string | null,
+  sequence: number | null,
+  eventType: string | null,
+  eventVersion: number | null,
+  data: string | null,
+  metadata: string | null,
+  commandId: string | null,
+  timeMs: number | null,
+  hash: string,
+  payload: Buffer | null,
+]
+
+export const toEntryRow = (raw: RawEntryRow): EntryRow => ({
+  idx: raw[0],
+  offset: raw[1],
+  term: raw[2],
+  kind: raw[3],
+  aggregate_type: raw[4],
+  aggregate_id: raw[5],
+  sequence: raw[6],
+  event_type: raw[7],
+  event_version: raw[8],
+  data: raw[9],
+  metadata: raw[10],
+  command_id: raw[11],
+  time_ms: raw[12],
+  hash: raw[13] === '' ? null : Buffer.from(raw[13], 'hex'),
+  payload: raw[14],
+})
+
 /** Throws STORE_CORRUPT if the rows do not form valid entries. */
 export function* entriesOfRows(rows: Iterable<EntryRow>, source: LogSource): Generator<Entry, void, void> {
   let ofOne: EntryRow[] = []

@@ -2,7 +2,7 @@
 import type { Database, Statement } from 'better-sqlite3'
 import type { AggregateKey } from '../../core/command.ts'
 import type { Snapshot } from '../store.ts'
-import type { EntryRow } from './log-entries.ts'
+import { type EntryRow, type RawEntryRow, rawEntryColumns } from './log-entries.ts'
 import { rowsBetween } from './row-id.ts'
 import { type EventRow, eventColumns } from './sqlite-log-reader.ts'
 import { rowColumnNames } from './sqlite-schema.ts'
@@ -26,7 +26,7 @@ export interface ReaderStatements {
     { readonly partition: number; readonly index: number; readonly payload: Buffer }
   >
   readonly readConfigurations: Statement<[number], { readonly index: number; readonly payload: Buffer }>
-  readonly readEntries: Statement<[number, number, number, number], EntryRow>
+  readonly readEntries: Statement<[number, number, number, number], RawEntryRow>
   readonly readTailEntry: Statement<[number], EntryRow>
   readonly readAggregate: Statement<unknown[], EventRow>
   readonly findCommandById: Statement<[FindCommand], FoundCommand>
@@ -94,9 +94,9 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
       `select idx as "index", payload from log indexed by log_configurations
        where partition = ? and kind = 'config' order by idx`,
     ),
-    readEntries: database.prepare<[number, number, number, number], EntryRow>(
-      `select ${rowColumnNames} from log where ${rowsBetween} order by id`,
-    ),
+    readEntries: database
+      .prepare<unknown[], RawEntryRow>(`select ${rawEntryColumns} from log where ${rowsBetween} order by id`)
+      .raw() as Statement<[number, number, number, number], RawEntryRow>,
     readTailEntry: database.prepare<[number], EntryRow>(`select ${rowColumnNames} from tail where id = ?`),
     readAggregate: events(
       `select ${eventColumns} from log indexed by log_by_aggregate

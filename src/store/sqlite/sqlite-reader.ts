@@ -22,6 +22,7 @@ import {
   entriesOfRows,
   plainBytes,
   takeEntries,
+  toEntryRow,
 } from './log-entries.ts'
 import { type AggregateRow, type FindCommand, prepareReaderStatements } from './reader-statements.ts'
 import { readRemovals } from './removals.ts'
@@ -85,7 +86,8 @@ export function createSqliteReader(
   function* entryRows(partition: number, from: number, to: number): Iterable<EntryRow> {
     const throughIndex = boundedIndex(to)
     let afterIndex = boundedIndex(from - 1)
-    for (const row of statements.readEntries.iterate(partition, afterIndex, partition, throughIndex)) {
+    for (const raw of statements.readEntries.iterate(partition, afterIndex, partition, throughIndex)) {
+      const row = toEntryRow(raw)
       afterIndex = row.idx
       yield row
     }
