@@ -49,8 +49,11 @@ t.test('a copy shows its progress, and continues after a crash of the new node',
     await world.start('b', options)
     await world.until(async () => (await a.status()).partitionCounts.moving === 0, 'the copy has ended')
     await world.until(async () => (await copyOfB()) === null, 'no copy is shown')
-    const logOf = (name: string) => world.diskOf(name).store.log(1).entries(1, events, 1e9)
-    t.ok(JSON.stringify(logOf('b')) === JSON.stringify(logOf('a')), 'the logs are the same')
+    const logOf = (name: string) => {
+      const entries = world.diskOf(name).store.log(1).entries(1, events, 1e9)
+      return Buffer.concat(entries.flatMap(({ payload, hash }) => [payload, hash]))
+    }
+    t.ok(logOf('b').equals(logOf('a')), 'the logs are the same')
     t.equal(new Set(written).size, written.length, 'nothing was copied twice')
     t.match(world.logs.join('\n'), 'copied history in bulk')
   }),

@@ -1,28 +1,27 @@
 // Replicas fall far behind and copy history in bulk, while senders and receivers fail and events are removed or erased.
-import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import { planOf, type SimulateOptions } from '../../src/testing/simulate.ts'
 import { createDice } from '../../src/testing/simulator/seeded-random.ts'
 
-export function copiesWorld(seed: number): SimulateOptions {
+/** A lag of a few entries starts a bulk copy only under some seeds, so each seed of this world stands for one of those. */
+export function copiesWorld(number: number): SimulateOptions {
+  let seed = 100 * number
+  while (planOf({ seed }).caughtUpEntriesMax > 3) seed += 1
   const dice = createDice(seed).apart('world')
+  const nodes = dice.pick([3, 5])
   return {
     seed,
-    nodes: dice.pick([3, 3, 4]),
-    replicas: 3,
-    partitions: 1,
+    nodes,
+    replicas: nodes,
+    partitions: 2,
     clients: 8,
-    seconds: 5,
+    seconds: 6,
     expect: null,
     reacts: false,
     claims: false,
     ordered: false,
-    ends: dice.chance(0.3),
-    forgets: dice.chance(0.3),
+    ends: dice.chance(0.2),
+    forgets: dice.chance(0.2),
     restores: false,
-    faults: [
-      'left-behind',
-      'lost-disk',
-      'join',
-      dice.pick(['crash', 'partition', 'one-way', 'slow-disk'] as const),
-    ],
+    faults: ['partition', 'left-behind', dice.pick(['crash', 'join', 'lost-disk', 'slow-disk'] as const)],
   }
 }

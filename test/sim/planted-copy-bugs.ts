@@ -1,7 +1,7 @@
 // Planted bugs in the bulk copy of entries.
 import type { PlantedBug } from './planted-bugs.ts'
 
-const common = { seedsMax: 60, inWorld: 'copies' } as const
+const common = { seedsMax: 20, inWorld: 'copies' } as const
 
 export const copyBugs: readonly PlantedBug[] = [
   {
@@ -35,9 +35,15 @@ export const copyBugs: readonly PlantedBug[] = [
   },
   {
     ...common,
-    name: 'copies-without-members',
-    what: 'a replica ignores the configurations among the entries that it copies in bulk',
-    changes: [{ file: 'src/store/sent-entries.ts', find: "if (kind === 'config')", replace: 'if (false)' }],
+    name: 'copy-keeps-writes-suspended',
+    what: 'a replica does not resume its own writes after a chunk that did not continue its log',
+    changes: [
+      {
+        file: 'src/replication/bulk-copies.ts',
+        find: 'guard(() => raft.tookCommitted(end))',
+        replace: 'if (end !== null) guard(() => raft.tookCommitted(end))',
+      },
+    ],
   },
   {
     ...common,
