@@ -14,6 +14,7 @@ export const entryPoints = [
   'readers/query/sql/sql-memory',
   'readers/handler/handler-worker',
   'features/queries/log-reader',
+  'features/seeding/snapshot-thread',
   'diagnosis/history-sql/history-sql-child',
   'store/sqlite/checkpoint-thread',
   'store/sqlite/lock-keeper-process',

@@ -75,6 +75,8 @@ interface Start {
   readonly unsent: UnsentBytes
   /** Undefined until the node belongs to a cluster. */
   settings: ClusterSettings | undefined
+  /** True once this process has joined an existing cluster with an empty data directory. */
+  isNewMember?: boolean
 }
 
 interface Storage {
@@ -284,6 +286,7 @@ async function enterCluster(
   if (start.settings === undefined) {
     if (waitsForOthers(options)) {
       start.settings = await joinCluster(parts, entry, store)
+      start.isNewMember = start.settings !== undefined
       await sharing.connect(start.settings ?? options)
     }
     start.settings ??= await formCluster(parts, sharing.claim, entry)
@@ -309,7 +312,7 @@ async function enterCluster(
 
 /** Starts the queries, which most features read, and gathers what features can ask for. */
 async function createContext(
-  { options, ports, shutdown, code, unsent }: Start,
+  { options, ports, shutdown, code, unsent, isNewMember = false }: Start,
   { directory, threads, sharing: { gate } }: Storage,
   { mesh, parts, settings }: Pick<BaseContext, 'mesh' | 'parts' | 'settings'>,
 ): Promise<BaseContext> {
@@ -324,6 +327,9 @@ async function createContext(
     clock: ports.clock,
     startThread: threads.start,
     readModels: ports.readModels,
+    store,
+    keys,
+    isNewMember,
     unsent,
   })
   shutdown.onClose(() => queries.close())

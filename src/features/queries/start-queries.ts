@@ -23,6 +23,7 @@ import {
   type PlacedQueriesNeeds,
   startPlacedQueries,
 } from '../placed-queries/index.ts'
+import { type SeedingNeeds, startSeeding } from '../seeding/index.ts'
 import { type CurrentHeadsNeeds, createCurrentHeads } from './current-heads.ts'
 import { type EventSourceNeeds, eventSource } from './event-source.ts'
 import { createLargeAnswers } from './large-answers.ts'
@@ -81,12 +82,16 @@ export interface QueriesNeeds extends EventSourceNeeds, PlacedQueriesNeeds, Omit
     | undefined
 }
 
-export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
+export async function startQueries(needs: QueriesNeeds & SeedingNeeds): Promise<NodeQueries> {
   const { options, directory, clock, log, startThread, readModels } = needs
   const { configDirectory, answerMbMax } = options
   const queryDirectory = configDirectory === null ? null : join(configDirectory, 'queries')
   const folder = queryDirectory === null ? undefined : await loadQueries(queryDirectory)
   const closing = new AbortController()
+  const seed =
+    directory.path === null || readModels !== undefined || needs.sharedFeed !== undefined
+      ? undefined
+      : await startSeeding(needs, { dataDirectory: directory.path, closed: closing.signal })
   const local = createQueryHost({
     queries: [...(folder?.queries ?? []), ...(options.queries ?? [])],
     dataDirectory: readModels?.directory ?? directory.path,
@@ -95,6 +100,7 @@ export async function startQueries(needs: QueriesNeeds): Promise<NodeQueries> {
     source: {
       ...eventSource(needs, directory.databasePath),
       currentHeads: createCurrentHeads(needs, closing.signal),
+      seed,
     },
     clock,
     log,

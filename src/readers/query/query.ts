@@ -9,6 +9,7 @@ import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import type { ReaderCost } from '../../time/work-meter.ts'
+import type { QueryFingerprint } from './rebuild-rule.ts'
 
 /**
  * The read model of a query: a SQLite database. It is a named interface so that inferred types can be emitted in
@@ -340,7 +341,20 @@ export interface EventSource {
   ): () => void
   /** The SQLite log that worker threads may read directly, read-only. Null if the store is in memory. */
   readonly localLog: LocalLog | null
+  /** Present on a node that has just joined its cluster. */
+  readonly seed?: SeedReadModel | undefined
 }
+
+/**
+ * Returns undefined if the read model at `path` exists or is not worth copying. Otherwise it returns a function that tries
+ * to copy it from a member, and never rejects. No file appears after `ended` has aborted.
+ */
+export type SeedReadModel = (wanted: {
+  readonly path: string
+  /** The original name of the query, which its files have. */
+  readonly storedName: string
+  readonly identity: QueryFingerprint & { readonly name: string; readonly history: string }
+}) => ((ended: AbortSignal) => Promise<void>) | undefined
 
 export interface LocalLog {
   readonly path: string

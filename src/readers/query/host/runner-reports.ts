@@ -5,6 +5,7 @@ import { fromErrorBody } from '../../../core/errors.ts'
 import { noOrder } from '../../../core/event-order.ts'
 import { type ErrorMemory, toErrorText } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
+import type { SeedReadModel } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
 import type { AskQueue } from './ask-queue.ts'
@@ -35,6 +36,9 @@ export interface SupervisorParts {
   /** Called when the read model has opened. */
   onOpened(): void
 }
+
+/** After this long, the copy of a read model is given up, and the next attempt to load builds it from the events. */
+const seedMsMax = 3_600_000
 
 /** The reports after which the answers of a query may differ. */
 const revisingMessages: ReadonlySet<FromRunner['type']> = new Set([
@@ -147,7 +151,7 @@ export class RunnerReports {
 
   #onLoaded(message: Extract<FromRunner, { type: 'loaded' }>): void {
     const { identity, asks, messages, thread, failures } = this.#parts
-    const { limits, source, history, mayReadLog } = this.#init
+    const { source } = this.#init
     identity.learn(message)
     if (message.reads.order === 'cluster' && source.readCuts === undefined) {
       this.#parts.fail(noOrder)
@@ -163,9 +167,42 @@ export class RunnerReports {
     failures.setPolicy(message)
     asks.setQuestions(message.name, message.questions)
     messages.setWanted(message.takesMessages)
+    const seed = this.#seed(message, paths)
+    if (seed === undefined) {
+      thread.post(this.#open(paths))
+      return
+    }
+    thread.expectOpen(seedMsMax, 'did not receive its read model from another member')
+    thread.endTurn()
+    void thread.postResult(async ended => {
+      await seed(ended)
+      return ended.aborted ? null : this.#open(paths)
+    })
+  }
+
+  /**
+   * Only a read model that depends on nothing but the events and the hashed files can come from another node. That
+   * excludes messages, the side effects of a function query, and the variables that a query given in code captures.
+   */
+  #seed(
+    { reads, takesMessages, formerly }: Extract<FromRunner, { type: 'loaded' }>,
+    { path }: ReturnType<SupervisorInit['claim']>,
+  ): ReturnType<SeedReadModel> {
+    const { identity } = this.#parts
+    const { source, history } = this.#init
+    if (!identity.isServing || identity.file === null || takesMessages || reads.form === 'function')
+      return undefined
+    const wanted = { ...identity.fingerprint(), name: identity.name, history }
+    return source.seed?.({ path, storedName: formerly, identity: wanted })
+  }
+
+  /** Sets the deadline for opening the read model, and returns the message that starts it. */
+  #open(paths: ReturnType<SupervisorInit['claim']>): ToRunner {
+    const { identity, thread, failures } = this.#parts
+    const { limits, source, history, mayReadLog } = this.#init
     thread.expectOpen(limits.openMsMax, 'did not open its read model')
     const { localLog } = source
-    thread.post({
+    return {
       type: 'open',
       ...paths,
       contentHash: identity.contentHash,
@@ -186,7 +223,7 @@ export class RunnerReports {
       cacheBytes: Math.round(
         Math.min(limits.cacheBytesPerQueryMax, limits.cacheBytesMax / this.#init.count()),
       ),
-    })
+    }
   }
 
   #onOpened({ positions, note, parked, hasNext, mark }: Extract<FromRunner, { type: 'opened' }>): void {
