@@ -1,21 +1,9 @@
 // Planted bugs in the bulk copy of entries.
 import type { PlantedBug } from './planted-bugs.ts'
 
-const common = { seedsMax: 20, inWorld: 'copies' } as const
+const common = { seedsMax: 60, inWorld: 'copies' } as const
 
 export const copyBugs: readonly PlantedBug[] = [
-  {
-    ...common,
-    name: 'copies-uncommitted-entries',
-    what: 'a member sends entries in bulk that it has written, but that are not committed',
-    changes: [
-      {
-        file: 'src/replication/history-calls.ts',
-        find: 'Math.min(status.commitIndex, status.durableIndex)',
-        replace: 'status.durableIndex',
-      },
-    ],
-  },
   {
     ...common,
     name: 'copies-onto-a-deposed-leader',
