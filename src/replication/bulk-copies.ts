@@ -30,6 +30,8 @@ const holdMs = 5
 const holdsMax = 400
 /** The delay before another copy, because a busy partition can also lag briefly. */
 const cooldownMs = 30_000
+/** A member that has not answered one copy is asked by none for this long. Each wait would block the other copies. */
+const silentMs = 10_000
 /** The limit on concurrent copies. For further partitions, the leader sends entries. */
 const copiesMax = 32
 /** Without pauses, one chunk travels while another is written. With pauses, the copies take turns. */
@@ -95,6 +97,7 @@ export function createBulkCopies(init: {
   const copies = new Map<number, Copy>()
   /** The earliest time of each partition's next copy. */
   const notBefore = new Map<number, number>()
+  const silentUntil = new Map<string, number>()
   /** The copies that wait for their turn, and the number that have one. */
   const waiting: (() => void)[] = []
   let turns = 0
@@ -111,7 +114,10 @@ export function createBulkCopies(init: {
   function senderOf({ group, leader }: Copy, skipped: ReadonlySet<string>): string | undefined {
     const { voters, learners } = group.raft.configuration
     const others = [...voters, ...learners].map(peerIdOf).filter(peer => peer !== self && peer !== leader)
-    return [...others, leader].find(peer => !skipped.has(peer) && maySpeak(peer) && init.isConnected(peer))
+    const isSilent = (peer: string): boolean => clock.now() < (silentUntil.get(peer) ?? 0)
+    return [...others, leader].find(
+      peer => !skipped.has(peer) && !isSilent(peer) && maySpeak(peer) && init.isConnected(peer),
+    )
   }
 
   /** Returns undefined if the member fails. It is then asked for nothing else. */
@@ -122,6 +128,7 @@ export function createBulkCopies(init: {
       const { partition } = copy.group
       log.debug({ partition, peer, error: String(error) }, 'raft: a member has sent no history')
       copy.skipped.entries.add(peer)
+      if (hasCode(error, 'TIMEOUT')) silentUntil.set(peer, clock.now() + silentMs)
       return undefined
     }
   }

@@ -71,7 +71,7 @@ async function setting(
       nearMax: 20,
       maySpeak: peer => peer !== 'stranger' && peer !== removed,
       isConnected: () => true,
-      groupOf: () => (peerId === 'new' ? group : sender),
+      groupOf: number => (peerId === 'new' ? groupOf(number) : sender),
       pace: { pauseRatio: () => (peerId === 'new' ? 0 : pauseRatio) },
       guard: action => action(),
       schedule: () => {},
@@ -96,7 +96,8 @@ async function setting(
       uncommittedBytesMax: 1e6,
     },
   })
-  const group = { partition, raft } as Partial<RaftGroup> as RaftGroup
+  const groups = [0, 1, 2, 3].map(number => ({ partition: number, raft }))
+  const groupOf = (number: number) => groups[number] as Partial<RaftGroup> as RaftGroup
   const transfer = create('new', change(store))
   const append = (commit: number): Append => ({
     type: 'append',
@@ -115,7 +116,7 @@ async function setting(
     store,
     raft,
     transfer,
-    isDropped: (commit: number) => transfer.replaces(group, append(commit)),
+    isDropped: (commit: number, number = partition) => transfer.replaces(groupOf(number), append(commit)),
   }
 }
 
@@ -318,4 +319,14 @@ t.test('during a long copy, the leader learns the progress', async t => {
   }
   t.ok(slow.transfer.isInProgress(partition))
   t.equal(slow.raft.status().leader, 'leader/s', 'it has stepped a dropped append')
+})
+
+t.test('a member that has not answered one copy delays no other', async t => {
+  const world = await setting({ leader: 'silent' }, uncompressed, undefined, { methods })
+  await copy(world)
+  world.isDropped(201, 2)
+  await world.clock.advance(10_000)
+  t.strictSame(world.asked, ['leader'])
+  world.isDropped(201, 3)
+  t.strictSame(world.asked, ['leader', 'leader'], 'later it is asked again')
 })

@@ -79,11 +79,17 @@ export function createSeedFetcher(needs: FetchNeeds, calls: SeedCalls): SeedRead
     }
   }
 
+  const holdersOf = (storedName: string) => needs.state().queryPlacements.get(storedName)?.holders
+
   async function seed(request: SeedRequest, path: string, signal: AbortSignal): Promise<void> {
     const query = request.identity.name
     const downloaded = join(scratch, 'received')
     const reasons: string[] = []
-    const others = members(needs.state()).filter(({ peerId }) => peerId !== needs.self)
+    const holders = holdersOf(request.storedName)
+    const isHolder = (peerId: string): number => Number(holders?.includes(peerId) === true)
+    const others = members(needs.state())
+      .filter(({ peerId }) => peerId !== needs.self)
+      .sort((a, b) => isHolder(b.peerId) - isHolder(a.peerId))
     for (const { peerId, name } of others.slice(0, membersMax)) {
       try {
         signal.throwIfAborted()
@@ -114,7 +120,9 @@ export function createSeedFetcher(needs: FetchNeeds, calls: SeedCalls): SeedRead
     )
   }
 
-  return ({ path, ...request }) => {
+  return ({ path, isPlaced, ...request }) => {
+    // The query is loaded again if this node becomes a holder.
+    if (isPlaced && holdersOf(request.storedName)?.includes(needs.self) !== true) return undefined
     const entries = feed
       .heads()
       .values()

@@ -26,5 +26,8 @@ export async function startSeeding(
     ),
   )
   const calls = serveSeeds({ ...needs, folder, scratch, closed })
-  return needs.isNewMember ? createSeedFetcher({ ...needs, scratch, closed }, calls) : undefined
+  // The members may run a release without this node's upcasters.
+  return needs.isNewMember && !needs.upcaster.isNeeded
+    ? createSeedFetcher({ ...needs, scratch, closed }, calls)
+    : undefined
 }

@@ -9,7 +9,6 @@ import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import type { ReaderCost } from '../../time/work-meter.ts'
-import type { QueryFingerprint } from './rebuild-rule.ts'
 
 /**
  * The read model of a query: a SQLite database. It is a named interface so that inferred types can be emitted in
@@ -353,7 +352,16 @@ export type SeedReadModel = (wanted: {
   readonly path: string
   /** The original name of the query, which its files have. */
   readonly storedName: string
-  readonly identity: QueryFingerprint & { readonly name: string; readonly history: string }
+  /** True if the query runs on some nodes only. */
+  readonly isPlaced: boolean
+  readonly identity: {
+    readonly name: string
+    readonly version: number
+    readonly contentHash: string
+    readonly linkedHash?: string | undefined
+    readonly selection?: string | undefined
+    readonly history: string
+  }
 }) => ((ended: AbortSignal) => Promise<void>) | undefined
 
 export interface LocalLog {

@@ -47,10 +47,18 @@ async function seed(t: Test, changes: Changes = {}): Promise<unknown> {
   const { chunk: change = bytes => bytes } = changes
   const on: SeedCalls['chunk']['on'] = async (peer, input, options) =>
     change(await served.chunk.on(peer, input, options), input.offset, ended)
-  const state = () => ({ nodes: new Map([['a', { peerId: 'a', name: 'a', state: 'active' }]]) })
+  const state = () => ({
+    nodes: new Map([['a', { peerId: 'a', name: 'a', state: 'active' }]]),
+    queryPlacements: new Map([['q', { holders: ['a'] }]]),
+  })
   const scratch = join(root, 'b/seeds')
   const fetcher = createSeedFetcher({ ...common, self: 'b', state, scratch }, { ...served, chunk: { on } })
   const path = join(root, 'b/q.db')
+  t.equal(
+    fetcher({ path, storedName: 'q', identity, isPlaced: true }),
+    undefined,
+    'a copy that it does not hold',
+  )
   await fetcher({ path, storedName: 'q', identity })?.(ended.signal)
   t.equal(fetcher({ path, storedName: 'q', identity }), undefined, 'it is tried once')
   closed.abort()

@@ -36,6 +36,7 @@ export class QueryCompletion {
   #target: { readonly heads: ReadonlyMap<number, number>; readonly atMs: number } | undefined
   #headsError: string | undefined
   #hasCaughtUp = false
+  #isSeeding = false
 
   constructor(init: QueryCompletionInit) {
     this.#init = init
@@ -52,6 +53,12 @@ export class QueryCompletion {
     if (this.#mark === null) this.#markedAtMs = this.#init.clock.now()
     this.#mark = mark
     this.#hasCaughtUp = false
+  }
+
+  /** A read model is also incomplete while it is copied from another member, so that clients fail over. */
+  setSeeding(isSeeding: boolean): void {
+    this.#isSeeding = isSeeding
+    if (isSeeding) this.#markedAtMs = this.#init.clock.now()
   }
 
   /** Starts to chase the heads. A version that is built alongside another one chases that version instead. */
@@ -108,12 +115,13 @@ export class QueryCompletion {
 
   /** Returns null if the read model is complete. */
   describe(): IncompleteReadModel | null {
-    if (this.#mark === null) return null
+    if (this.#mark === null && !this.#isSeeding) return null
     const forMs = Math.round(this.#init.clock.now() - this.#markedAtMs)
     return { progress: this.#init.progress.done(), reason: this.#reason(), forMs }
   }
 
   #reason(): string {
+    if (this.#isSeeding) return 'it is being copied from another member'
     if (this.hasTooManyParked()) return this.describeParked()
     const { done, total } = this.#init.progress.done()
     if (done < total || this.#chase === undefined) return `it has processed ${done} of ${total} entries`

@@ -174,8 +174,11 @@ export class RunnerReports {
     }
     thread.expectOpen(seedMsMax, 'did not receive its read model from another member')
     thread.endTurn()
+    const { completion } = this.#parts
+    completion.setSeeding(true)
     void thread.postResult(async ended => {
       await seed(ended)
+      completion.setSeeding(false)
       return ended.aborted ? null : this.#open(paths)
     })
   }
@@ -193,7 +196,12 @@ export class RunnerReports {
     if (!identity.isServing || identity.file === null || takesMessages || reads.form === 'function')
       return undefined
     const wanted = { ...identity.fingerprint(), name: identity.name, history }
-    return source.seed?.({ path, storedName: formerly, identity: wanted })
+    return source.seed?.({
+      path,
+      storedName: formerly,
+      isPlaced: reads.copies !== undefined,
+      identity: wanted,
+    })
   }
 
   /** Sets the deadline for opening the read model, and returns the message that starts it. */
