@@ -51,6 +51,7 @@ export const parts: readonly Part[] = [
   { name: 'timers', summary: 'start time and memory with many timers' },
   { name: 'joining', summary: 'latency and memory while two nodes join' },
   { name: 'restore-points', summary: 'latency while restore points are made' },
+  { name: 'cluster-size', summary: 'CPU time per node with three and six nodes, each query on two' },
   { name: 'large-clusters', summary: 'how fast simulated clusters form' },
   { name: 'threads', summary: 'an experiment with partitions on their own threads' },
   { name: 'costs', summary: 'costs that must not grow, at two sizes' },

@@ -16,6 +16,8 @@ export interface ReaderApp {
   readonly readers: ReaderCounts
   /** Further readers, of an aggregate type that gets no commands. */
   readonly unmatched: ReaderCounts
+  /** The number of nodes that run each query. Defaults to all. */
+  readonly copies?: number
 }
 
 export const noReaders: ReaderCounts = { queries: 0, handlers: 0, processes: 0 }
@@ -49,10 +51,10 @@ export default defineAggregate({
 })
 `
 
-const queryFile = (name: string, type: string, events: readonly number[]): string => `
+const queryFile = (name: string, type: string, events: readonly number[], copies?: number): string => `
 import { defineQuery } from 'glyn-node'
 export default defineQuery({
-  name: '${name}', ${filterOf(type, events)}
+  name: '${name}', ${filterOf(type, events)}${copies === undefined ? '' : ` copies: ${copies},`}
   init: db => void db.exec('create table if not exists counts (id text primary key, events integer)'),
   handle(id: string, events, { db }) {
     db.prepare('insert into counts values (?, ?) on conflict do update set events = events + excluded.events')
@@ -82,7 +84,7 @@ export default defineProcess({
 `
 
 /** Writes the config directory, and returns its path. */
-export function writeReaderApp({ folder, readers, unmatched }: ReaderApp): string {
+export function writeReaderApp({ folder, readers, unmatched, copies }: ReaderApp): string {
   const config = join(folder, 'config')
   const write = (kind: string, name: string, text: string): void => {
     const path = join(config, kind, `${name}.ts`)
@@ -92,7 +94,7 @@ export function writeReaderApp({ folder, readers, unmatched }: ReaderApp): strin
   const writeReaders = (counts: ReaderCounts, prefix: string, type: (reader: number) => string): void => {
     for (const index of range(counts.queries)) {
       const name = `${prefix}q${index}`
-      write('queries', name, queryFile(name, type(index), eventsOfQuery(index)))
+      write('queries', name, queryFile(name, type(index), eventsOfQuery(index), copies))
     }
     for (const index of range(counts.handlers))
       write('handlers', `${prefix}h${index}`, handlerFile(`${prefix}h${index}`, type(index), folder))

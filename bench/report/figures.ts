@@ -32,6 +32,7 @@ export const tableHeadings = {
   timers: 'waiting timers in a partition',
   joining: 'two nodes join a third',
   'restore-points': 'restore points',
+  'cluster-size': 'CPU time per command and node',
   'large-clusters': 'simulated nodes',
   threads: 'threads for partitions',
   costs: 'cost',
