@@ -62,7 +62,11 @@ export interface NodePorts {
   /** Starts the thread of a query file or a handler file. The threads of the store belong to the directory. */
   readonly startThread: StartThread
   /** Opens the read models of queries that are given in code. By default they are files in the data directory. */
-  readonly readModels?: { readonly directory: string; readonly connect: ConnectReadModel }
+  readonly readModels?: {
+    readonly directory: string
+    readonly connect: ConnectReadModel
+    readonly remove?: (path: string) => void
+  }
   /** Wraps the listener of a Raft group. The simulator uses it to see a commit before the node acts on it. */
   readonly watchGroup?: NonNullable<NodePartsInit['watch']>
   /** Called when the parts of the node exist, before any of them starts. */

@@ -1,6 +1,7 @@
 // Planted bugs in encryption, named consumers, dead letters, read models and `status`.
 import type { PlantedBug } from './planted-bugs.ts'
 import { copyBugs } from './planted-copy-bugs.ts'
+import { placingBugs } from './planted-placing-bugs.ts'
 import { routingBugs } from './planted-routing-bugs.ts'
 
 const smallWorld: PlantedBug['world'] = {
@@ -22,6 +23,7 @@ const failingWorld: PlantedBug['world'] = { ...smallWorld, reacts: true, faults:
 
 export const featureBugs: readonly PlantedBug[] = [
   ...routingBugs,
+  ...placingBugs,
   ...copyBugs,
   {
     name: 'projection-ignores-conflict',

@@ -20,6 +20,7 @@ import { activityWorld } from './activity-world.ts'
 import { archiveWorld } from './archive-world.ts'
 import { copiesWorld } from './copies-world.ts'
 import { migrationWorld } from './migration-world.ts'
+import { placingWorld } from './placing-world.ts'
 import { reactionWorld } from './reaction-world.ts'
 import { routingWorld } from './routing-world.ts'
 
@@ -31,6 +32,7 @@ export const worlds = {
   migrations: migrationWorld,
   archive: archiveWorld,
   routing: routingWorld,
+  placing: placingWorld,
   copies: copiesWorld,
   /** Global order, with every fault that could disturb it. The cluster is small, so a seed takes about a second. */
   order(seed: number): SimulateOptions {

@@ -11,6 +11,7 @@ import { peerIdOf } from '../../core/replica-id.ts'
 import type { RaftStatus } from '../../raft/raft.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { type CommitOracle, sameBytes } from './commit-oracle.ts'
+import { findMisplacedQuery } from './copy-watch.ts'
 import { dueTo, type FeedReader, handledBy, parkedBy } from './event-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import { decryptRow, decryptSnapshot } from './simulated-keys.ts'
@@ -99,7 +100,7 @@ export function findPending(
       }
     }
   }
-  const undone = init.reactions.missing()
+  const undone = findMisplacedQuery(nodes, init.queries) ?? init.reactions.missing()
   return undone === null ? null : { text: undone, about: {} }
 }
 
@@ -187,6 +188,7 @@ export function findDifference(
     if (snapshot !== null) return snapshot
     for (const query of queries) {
       const database = node.database(query.name)
+      if (database === undefined && query.copies !== undefined) continue
       if (database === undefined)
         return { text: `query ${query.name} on ${node.peerId} has no database`, about: {} }
       const handled = handledBy(database)

@@ -147,8 +147,9 @@ export function createOrderPhases(init: {
       await host.start()
     })
     await waitUntil('the nodes and a rebuild agree', () => {
-      for (const { name } of queries)
+      for (const { name, copies } of queries)
         for (const node of fleet.present()) {
+          if (copies !== undefined && node.database(name) === undefined) continue
           const [live, rebuilt] = [node.database(name), built.get(name)].map(
             one => one && contentOf(one, name),
           )

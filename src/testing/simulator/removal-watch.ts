@@ -35,6 +35,8 @@ export interface RemovalWatch {
   readonly isRemovalDisabled: boolean
   /** Wraps a query to record the events that it handles on this node. */
   watch(query: AnyQuery, on: string): AnyQuery
+  /** The node has deleted the read model of a placed query. A later one is built from the remaining events. */
+  dropped(query: string, on: string): void
   /** The rows of one command were committed. */
   committed(history: AggregateHistory, rows: readonly StoredEvent[]): void
   released(release: Release): void
@@ -124,7 +126,7 @@ export function createRemovalWatch(init: {
       init.nodes().some(({ parts }) => parts?.state().nodes.get(peerId)?.state === 'removed')
     for (const { peerId } of processOf(row.aggregateType) === undefined ? init.nodes() : [])
       for (const query of init.queries) {
-        const reader = readers.get(`${peerId} ${query.name}`)
+        const reader = readers.get(`${peerId} ${query.formerly ?? query.name}`)
         if (reader === undefined || reader.sinceMs >= sinceMs) continue
         const lacked = dueTo(query, oracle, oracle.toCurrent(row)).find(
           one => !reader.handled.has(eventIdOf(one)),
@@ -177,8 +179,9 @@ export function createRemovalWatch(init: {
     isRemovalDisabled: init.aggregates.some(
       ({ type, ends, carry }) => (ends ?? carry) !== undefined && isNeeded(type),
     ),
+    dropped: (query, on) => void readers.delete(`${on} ${query}`),
     watch(query, on) {
-      const name = `${on} ${query.name}`
+      const name = `${on} ${query.formerly ?? query.name}`
       return {
         ...query,
         init(database) {

@@ -14,9 +14,9 @@ export async function retryParked(init: {
   readonly record: (text: string) => void
 }): Promise<void> {
   const parking = init.queries.filter(({ onError }) => onError === 'park')
-  const retry = async (node: SimulatedNode, { name }: AnyQuery): Promise<void> => {
+  const retry = async (node: SimulatedNode, { name, copies }: AnyQuery): Promise<void> => {
     const { peerId, running } = node
-    if (running === undefined) return
+    if (running === undefined || (copies !== undefined && node.database(name) === undefined)) return
     try {
       const { entries } = await running.api.queries.parked(name, {
         limit: listedMax,

@@ -1,6 +1,7 @@
 // One machine of the simulation: a disk that persists, and the processes that run on it one after the other. Each process is a production node,
 // built by `startNode` on a simulated mesh, disk and clock.
 
+import { basename, resolve as resolvePath } from 'node:path'
 import type { Database } from 'better-sqlite3'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { type ClusterSettings, levelForCuts } from '../../cluster/cluster-state.ts'
@@ -22,6 +23,7 @@ import type { AnyActivity } from '../../readers/activity/define-activity.ts'
 import type { AnyHandler } from '../../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
+import { readModelPaths } from '../../readers/query/thread/read-model-files.ts'
 import type { RaftTiming } from '../../replication/raft-engine.ts'
 import type { LocalStore, StoreBatch } from '../../store/store.ts'
 import type { RaftWatch, WatchedReplica } from './raft-watch.ts'
@@ -72,6 +74,8 @@ export interface SimulatedWorld {
   readonly stored: (peerId: string, batch: StoreBatch) => void
   /** Called when a process exits, for any reason. */
   readonly ends: (parts: NodeParts) => void
+  /** Called when a node deletes the read model of a placed query, by its original name. */
+  readonly dropped?: (peerId: string, query: string, wasComplete: boolean) => void
   /** Additional options of a node. Called at each of its starts. */
   readonly optionsOf?: (peerId: string) => Partial<NodeOptions>
   /** Additional tuning of a node. Called at each of its starts. */
@@ -100,6 +104,8 @@ export interface SimulatedNode {
   readonly running: RunningNode | undefined
   /** Returns the read model of a query that runs on this node. */
   database(query: string): Database | undefined
+  /** Whether the disk holds a read model, by its original name, that has been complete. */
+  hasCompleted(query: string): boolean
   /**
    * Works like `glyn-node start`. A node with an empty disk joins through `bootstrap`, or forms a cluster alone or with
    * `expect` nodes.
@@ -219,6 +225,15 @@ export function createSimulatedNode(
     },
   })
 
+  const pathOf = (query: string): string =>
+    readModelPaths(resolvePath(`/${storageId}`, 'queries'), query).path
+
+  function removeReadModel(path: string): void {
+    for (const [name, database] of databases) if (!database.open) databases.delete(name)
+    const wasComplete = readModels.remove(path)
+    world.dropped?.(peerId, basename(path, '.db'), wasComplete)
+  }
+
   function portsOf(own: SimulatedProcess): NodePorts {
     const { clock } = own
     const seeded = createSeededPorts({
@@ -274,7 +289,7 @@ export function createSimulatedNode(
           `cannot open ${location}: this simulation has no object store`,
         )
       },
-      readModels: { directory: `/${storageId}`, connect: readModels.connect },
+      readModels: { directory: `/${storageId}`, connect: readModels.connect, remove: removeReadModel },
       watchGroup: (partition, listener) =>
         world.watch.listener(replica, partition, {
           listener,
@@ -376,6 +391,7 @@ export function createSimulatedNode(
       return running
     },
     database: query => databases.get(query),
+    hasCompleted: query => readModels.hasCompleted(pathOf(query)),
     start(bootstrap, expect) {
       if (process !== undefined || isGone) return
       incarnation += 1

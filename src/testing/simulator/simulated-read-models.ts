@@ -1,11 +1,16 @@
 // The query databases on one simulated disk, in real in-memory SQLite. A crash may roll a database back to an earlier
 // commit, because the newest transactions of a read model are not fsynced.
 import Sqlite, { type Database } from 'better-sqlite3'
+import { hasTable, readMark } from '../../readers/query/thread/building-mark.ts'
 import type { ConnectReadModel } from '../../readers/query/thread/read-model.ts'
 import type { Dice } from './seeded-random.ts'
 
 export interface SimulatedReadModels {
   readonly connect: ConnectReadModel
+  /** Deletes a closed read model. Returns whether it was complete when it was closed. */
+  remove(path: string): boolean
+  /** Whether the read model has been complete, even if a crash has rolled that back. */
+  hasCompleted(path: string): boolean
   /** Simulates the death of the process, which rolls back all open transactions. */
   crash(): void
 }
@@ -19,6 +24,10 @@ export function createSimulatedReadModels(dice: Dice): SimulatedReadModels {
   /** The content of each open database at an earlier commit. */
   const earlier = new Map<Database, Buffer>()
   const paths = new Map<Database, string>()
+  /** Holds the read models that were complete at any close. The value says whether that was so at the last one. */
+  const completed = new Map<string, boolean>()
+  const isComplete = (database: Database): boolean =>
+    database.open && hasTable(database, 'glyn_checkpoint') && readMark(database) === null
 
   /** Calls `committed` whenever a statement has run and no transaction is open. */
   function watchStatements(database: Database, committed: () => void): void {
@@ -47,6 +56,7 @@ export function createSimulatedReadModels(dice: Dice): SimulatedReadModels {
         if (database.open) {
           if (database.inTransaction) database.exec('rollback')
           saved.set(path, database.serialize())
+          if (completed.has(path) || isComplete(database)) completed.set(path, isComplete(database))
         }
         paths.delete(database)
         earlier.delete(database)
@@ -55,6 +65,14 @@ export function createSimulatedReadModels(dice: Dice): SimulatedReadModels {
       paths.set(database, path)
       return database
     },
+    remove(path) {
+      const wasComplete = completed.get(path) === true
+      saved.delete(path)
+      completed.delete(path)
+      return wasComplete
+    },
+    hasCompleted: path =>
+      completed.has(path) || [...paths].some(([database, own]) => own === path && isComplete(database)),
     crash() {
       for (const [database, path] of [...paths]) {
         const kept = earlier.get(database)

@@ -29,6 +29,7 @@ import { type ClientHandle, createClient } from './client.ts'
 import { startClockJumps } from './clock-jumps.ts'
 import { type AggregateHistory, CommitOracle } from './commit-oracle.ts'
 import { type ConvergenceInit, findDifference, findPending } from './convergence.ts'
+import { findEarlyDrop, startCopyWatch, withCountReport } from './copy-watch.ts'
 import { createCutWatch } from './cut-watch.ts'
 import { refusedCommandsOf } from './dead-letters.ts'
 import { createErasureWatch, type ErasureWatch } from './erasure-watch.ts'
@@ -83,6 +84,7 @@ export async function runSimulation(
   let pluginsThrow = 0
   let isOver = false
   let isEnding = false
+  let isRecovering = false
 
   const violated = (text: string, about: TraceSubject = {}): void => {
     if (violation !== null) return
@@ -258,6 +260,7 @@ export async function runSimulation(
     queriesOf: peerId => [
       ...init.queries
         .map(query => withGapReport(query, oracle, plan.partitions))
+        .map(withCountReport)
         .map(query => (plan.watches ? withCheckpointReport(query) : query))
         .map(query => ends.watch(watchQuery(query, { oracle, violated, mayThrow, on: peerId }), peerId)),
       ...ownQueries.map(query => withGapReport(query, oracle, plan.partitions)),
@@ -282,6 +285,14 @@ export async function runSimulation(
     entered,
     stored: erasure.stored,
     ends: causes.ends,
+    dropped(peerId, query, wasComplete) {
+      ends.dropped(query, peerId)
+      if (!wasComplete) return
+      trace.record(`${peerId} drops its complete read model of query ${query}`)
+      const early = findEarlyDrop(fleet.nodes, peerId, query)
+      // The nodes of a recovery are not part of the fleet.
+      if (early !== null && !isRecovering) violated(early)
+    },
   }
   const fleet: Fleet = createFleet({ world, dice, prefix: restored === undefined ? 'node' : 'new' })
   const { present, ready } = fleet
@@ -462,6 +473,16 @@ export async function runSimulation(
       isOver: () => isEnding,
     })
     startAnswerWatch({ time, nodes: ready, violated, isOver: () => isEnding })
+    startCopyWatch({
+      queries: init.queries,
+      partitions: plan.partitions,
+      time,
+      dice: dice.apart('copies'),
+      oracle,
+      nodes: ready,
+      violated,
+      isOver: () => isEnding,
+    })
     if (plan.reloads === true)
       startRoutingWatch({
         partitions: plan.partitions,
@@ -565,6 +586,7 @@ export async function runSimulation(
     if (plan.recovers && !isViolated()) {
       // The clients' commands of this phase come after the end that the invariants describe.
       isOver = false
+      isRecovering = true
       const client = clientOf(2 * plan.clients + visitors + 1)
       await runRecovery({
         world: {
