@@ -9,6 +9,7 @@ import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { CopyState } from '../../readers/query/copy-state.ts'
 import type { QueryCopies } from '../../readers/query/query-copies.ts'
 import { pause } from '../../time/waiting.ts'
+import type { Cancellations } from './cancellations.ts'
 import type { CopyRevisions } from './copy-revisions.ts'
 import type { HolderProbes } from './holder-probes.ts'
 
@@ -48,6 +49,8 @@ export interface Forwarding {
 }
 
 interface Request<Input> extends Omit<CopyCall, 'signal'> {
+  /** Identifies the request for its cancellation. */
+  readonly id: number
   readonly query: string
   readonly input: Input
   /** Whether a copy that is not ready should take the request, too. */
@@ -67,10 +70,11 @@ export function createForwarding(
     readonly copies: Pick<QueryCopies, 'stateOf' | 'find'>
     readonly revisions: Pick<CopyRevisions, 'ownRevision' | 'observe'>
     readonly probes: HolderProbes
+    readonly cancellations: Cancellations
     readonly closed: AbortSignal
   },
 ): Forwarding {
-  const { copies, revisions, probes, closed } = parts
+  const { copies, revisions, probes, cancellations, closed } = parts
   const { self } = members
 
   function placedAs(name: string): string | undefined {
@@ -119,7 +123,11 @@ export function createForwarding(
       const request = { query, input, timeoutMs, leftMs: restMs, isLastResort }
       try {
         const reply = await probes.whileAlive(peerId, signal, alive =>
-          remote.on(peerId, request, { timeoutMs: restMs + replyMs, signal: alive }),
+          remote.on(
+            peerId,
+            { ...request, id: cancellations.register(peerId, alive) },
+            { timeoutMs: restMs + replyMs, signal: alive },
+          ),
         )
         if (reply.body === null) failures.delete(peerId)
         else revisions.observe(query, { peerId, revision: reply.revision })
@@ -163,10 +171,11 @@ export function createForwarding(
   function method<Input>(methodName: string, handle: CopyRequest<Input>): CopyRequest<Input> {
     const remote = members.method<Request<Input>, Reply>(
       methodName,
-      async ({ query, input, isLastResort, ...call }) => {
+      async ({ id, query, input, isLastResort, ...call }, from) => {
         const copyState = copies.stateOf(query)
         const takesIt = copyState === 'ready' || (isLastResort && copyState !== 'none')
-        const body = takesIt ? await unlessDropped(query, handle(query, input, call)) : null
+        const run = (signal: AbortSignal) => unlessDropped(query, handle(query, input, { ...call, signal }))
+        const body = takesIt ? await cancellations.serve(from, id, run) : null
         return {
           state: takesIt && body === null ? 'none' : copyState,
           revision: revisions.ownRevision(query),

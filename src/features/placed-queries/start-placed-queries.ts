@@ -6,6 +6,7 @@ import type { QueryStatus } from '../../readers/query/query.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { oncePerTurn, repeat } from '../../time/waiting.ts'
+import { createCancellations } from './cancellations.ts'
 import { type CopyRevisionsNeeds, createCopyRevisions } from './copy-revisions.ts'
 import { createForwarding, type Forwarding, type ForwardingNeeds } from './forwarding.ts'
 import { createHolderProbes } from './holder-probes.ts'
@@ -50,7 +51,13 @@ export function startPlacedQueries(
   const { copies } = host
   let notifyWatches = (): void => {}
   const revisions = createCopyRevisions(needs, { host, notify: () => notifyWatches(), closed })
-  const forwarding = createForwarding(needs, { copies, revisions, probes: createHolderProbes(needs), closed })
+  const forwarding = createForwarding(needs, {
+    copies,
+    revisions,
+    probes: createHolderProbes(needs),
+    cancellations: createCancellations(needs),
+    closed,
+  })
   const { placedAs, isRemote } = forwarding
   const placer = createCopyPlacer(needs, copies)
   const keeper = createCopyKeeper(needs, host, closed)

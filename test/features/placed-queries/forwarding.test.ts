@@ -1,6 +1,7 @@
 // A node without a copy answers questions and watches through the nodes that have one.
 import t from 'tap'
 import { defineHandler } from '../../../src/index.ts'
+import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { add, record } from '../live-queries/totals.ts'
 import { placedCluster } from './placed-cluster.ts'
@@ -36,6 +37,26 @@ t.test('a forwarded question has the position tokens and the errors of a local o
     await world.advance(2000)
     await cluster.node(holders[0]).queries.resume('totals')
     t.same(await Promise.all(waiting), [5, 5])
+  }),
+)
+
+t.test('abandoned questions do not occupy the copy', t =>
+  onVirtualTime(t, async world => {
+    const cluster = placedCluster(world, { copies: 1 })
+    const { holders, others } = await cluster.startAll('a', 'b', 'c')
+    const other = cluster.node(others[0])
+    await cluster.node(holders[0]).queries.pause('totals')
+    const { token: after } = await add(other, 'c-1')
+    const controllers = Array.from({ length: queryLimits.asksMax }, () => new AbortController())
+    const waiting = Promise.allSettled(
+      controllers.map(({ signal }) => other.query('totals', 'node', {}, { after, signal })),
+    )
+    await world.advance(200)
+    await t.rejects(other.query('totals', 'node', {}), { code: 'OVERLOADED' })
+    for (const controller of controllers) controller.abort()
+    await waiting
+    await world.advance(200)
+    t.equal(await other.query('totals', 'node', {}), holders[0])
   }),
 )
 
