@@ -1,7 +1,7 @@
 // Combines the commands that a program issues in one turn of its event loop into one `POST /v1/commands`. No command
 // waits for a timer or for another command, and one without company is sent as an ordinary request. Each request is
 // complete before its answers are read, because a proxy may buffer it.
-import { type BatchRequest, commandListMax } from '../api/command-request.ts'
+import type { BatchRequest } from '../api/command-request.ts'
 import type { ExecuteOptions } from '../api/node-api.ts'
 import { readAnswerLines } from '../api/read-lines.ts'
 import { callTimeoutMs, graceMs, timeoutMsMax } from '../api/timeouts.ts'
@@ -14,6 +14,11 @@ import { nativeImmediate } from '../time/native-timers.ts'
 import { aggregatePath, sendCommand } from './aggregate-calls.ts'
 import { type HttpCalls, inBodies } from './http-calls.ts'
 
+/**
+ * With the 64 connections of a pool, this bounds the commands that a client has in flight on a node, so that one burst
+ * cannot take the node's capacity from other callers. Further requests wait for a connection.
+ */
+const batchCommandsMax = 64
 /** A longer command gains nothing from a batch, and its upload would delay the others. */
 const lineLengthMax = 32 * 1024
 /** After a node or a proxy has refused a batch, commands are sent singly for this long. */
@@ -80,7 +85,7 @@ export function combineCommands(calls: HttpCalls, clock: Pick<Clock, 'now' | 'af
   function flush(): void {
     const commands = gathered.filter(({ isSettled }) => !isSettled)
     gathered = []
-    for (const batch of inBodies(commands, commandListMax)) {
+    for (const batch of inBodies(commands, batchCommandsMax)) {
       if (batch.length === 1) batch[0]?.resolve('alone')
       else void post(batch)
     }

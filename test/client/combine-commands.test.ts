@@ -270,7 +270,7 @@ t.test('requests stay within the limits of the node and of proxies', async t => 
     await Promise.all(commands.map(command => client.execute('counter', 'a', command)))
     return sent.splice(0).map(String).sort()
   }
-  t.strictSame(await run(Array(1002).fill('')), ['1000', '2'])
+  t.strictSame(await run(Array(66).fill('')), ['2', '64'])
   t.strictSame(await run(Array(40).fill('x'.repeat(30_000))), ['33', '7'])
   t.strictSame(await run(['', 'x'.repeat(40_000), '']), ['2', 'single'])
 })
