@@ -4,7 +4,6 @@ import { createCommandId } from '../api/command-id.ts'
 import { parseBatchRequest, parseJson } from '../api/command-request.ts'
 import { toErrorBody } from '../core/errors.ts'
 import { executeCommand } from './aggregate-routes.ts'
-import { addCommandsRoute } from './commands-route.ts'
 import { addLineRoute, type LineCall, lineKeyOf } from './line-calls.ts'
 import type { ServerContext } from './server-context.ts'
 
@@ -14,7 +13,6 @@ import type { ServerContext } from './server-context.ts'
  * aggregate run in line order. With `Prefer: in-order`, a command that may not have been executed fails those after it.
  */
 export function addBatchRoute(app: FastifyInstance, context: ServerContext): void {
-  addCommandsRoute(app, context)
   addLineRoute(app, context, {
     path: '/v1/batch',
     hasCommands: true,

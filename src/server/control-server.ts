@@ -35,6 +35,7 @@ import {
 } from './call-routes.ts'
 import { createCallers } from './callers.ts'
 import { addClusterRoutes } from './cluster-routes.ts'
+import { addCommandsRoute } from './commands-route.ts'
 import { addDashboardRoute } from './dashboard/dashboard-route.ts'
 import { addEventRoutes } from './event-routes.ts'
 import { watchIdleSockets } from './idle-sockets.ts'
@@ -335,6 +336,7 @@ function createApp(
   addAggregateRoutes(app, context)
   addProgressRoutes(app, context)
   addBatchRoute(app, context)
+  addCommandsRoute(app, context)
   addAppendRoute(app, context)
   addEventRoutes(app, context)
   addBackupRoute(app, context)
