@@ -15,12 +15,14 @@ import { dueId } from './derived-id.ts'
 import { scheduledDate } from './instance-timers.ts'
 import { instanceType, processOf, type Reacted } from './process-aggregate.ts'
 import type { TimerIdentity } from './timer-names.ts'
+import { waitsForVersion } from './version-errors.ts'
 
 /** The number of timers that fire concurrently. */
 const firingMax = 32
 /**
- * Timers that their instance refuses, because its code or its migration fails or its queue is full, are retried without
- * counting towards `firingMax`. A process with this many of them fires no further ones, and other processes continue.
+ * Timers that their instance refuses, because its code or its migration fails, its queue is full or its process is held,
+ * are retried without counting towards `firingMax`. A process with this many of them fires no further ones, and other
+ * processes continue.
  */
 const refusedMax = 10_000
 
@@ -99,7 +101,7 @@ export function createTimerFiring(init: {
             { process, partition, attempt },
             text,
           )
-        const isRefused = isGlynError(error) && !error.retryable
+        const isRefused = isGlynError(error) && (!error.retryable || waitsForVersion(error))
         if (isRefused) {
           countRefused(process, 1)
           releaseSlot()

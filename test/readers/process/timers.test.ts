@@ -3,6 +3,7 @@ import t, { type Test } from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'
 import { createTimers } from '../../../src/readers/process/timers.ts'
+import { wrongVersion } from '../../../src/readers/process/version-errors.ts'
 import { type PendingTimer, timerKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { WorkMeter } from '../../../src/time/work-meter.ts'
@@ -32,6 +33,8 @@ function start(
       execute(_partition: number, { commandId }: { commandId: string }) {
         if (commandId.includes('/full-'))
           return Promise.reject(new GlynError('AGGREGATE_FAILED', 'a thousand events wait already'))
+        if (commandId.includes('/held-'))
+          return Promise.reject(new GlynError('UNAVAILABLE', wrongVersion('version 2 is active').message))
         left -= 1
         if (left >= 0) return Promise.reject(new GlynError('OVERLOADED', 'not now'))
         fired.push(commandId)
@@ -212,3 +215,11 @@ t.test(
     t.same(fired, ['glyn:due/p/1/other/i'])
   },
 )
+
+t.test('firings that began before their process was held do not block the timers of others', async t => {
+  const { manual, timers, timer, fired } = start(t)
+  for (let count = 0; count < 100; count += 1) timers.set({ ...timer(`held-${count}`, 1), process: 'broken' })
+  timers.set(timer('other', 20))
+  await manual.advance(50)
+  t.same(fired, ['glyn:due/p/1/other/i'])
+})
