@@ -57,7 +57,7 @@ export function createMigrationCheck(context: CheckContext, process: Definition<
       return {
         what: `cannot be migrated from version ${from}, because the migration to version ${from + 1} is missing`,
         detail: '',
-        remedy: `Keep the migration until \`glyn-node processes\` shows no instance at version ${from}. See ${versionsPage}.`,
+        remedy: `Add { to: ${from + 1}, … } to \`migrations\`, and keep it until \`glyn-node processes\` shows no instance at version ${from}. See ${versionsPage}.`,
       }
     const thrown: unknown[] = []
     const migrations = definition.migrations?.map(migration => recordingErrors(migration, thrown))

@@ -14,7 +14,7 @@ const broken: Record<string, readonly [Files, ...RegExp[]]> = {
   ],
   'a migration has been deleted': [
     edited(billing, ['processes', 'filter:', 'version: 3, migrations: [{ to: 3 }], filter:']),
-    /^evidence migration:billing: 4 running instances .* the migration to version 2 is missing/,
+    /^evidence migration:billing: 4 running instances .* the migration to version 2 is missing.* \| Add \{ to: 2, … \} to `migrations`/,
   ],
   'a stored state does not match the schema': [
     withSchema(billing, 'reminded: z.string().optional()'),
