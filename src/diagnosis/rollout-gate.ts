@@ -87,7 +87,7 @@ export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolea
       const obstacle = findObstacle(needs)
       if (obstacle !== null && !isNeeded && isHalf(otherVoters().length)) {
         maybeSurvey()
-        return `${obstacle.what}; see \`${obstacle.command}\``
+        return `${obstacle.what}; ${obstacle.advice}`
       }
       isOpen = true
       if (obstacle !== null && isNeeded)
@@ -103,8 +103,8 @@ export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolea
 interface Obstacle {
   /** The endpoint needs no access token, so this contains no names. */
   readonly what: string
-  /** The command that shows the details. */
-  readonly command: string
+  /** Names the command that shows the details, and what to do. */
+  readonly advice: string
   /** The details for the log. */
   readonly fields: Readonly<Record<string, unknown>>
 }
@@ -113,19 +113,23 @@ function findObstacle(needs: RolloutGateNeeds): Obstacle | null {
   const files = needs.unloadedFiles()
   if (files > 0) {
     const what = `${files} of its files ${files === 1 ? 'has' : 'have'} not loaded`
-    return { what, command: 'glyn-node status', fields: { files } }
+    const advice =
+      'if `glyn-node status` shows an error, correct the file or its environment, and restart the node. See docs/deploying.md#a-node-that-cannot-load-its-code'
+    return { what, advice, fields: { files } }
   }
   const processes = needs.outdatedProcesses()
   if (processes.length > 0) {
     const what = `${processes.length} of its process managers ${processes.length === 1 ? 'is' : 'are'} older than the active version`
-    return { what, command: 'glyn-node status', fields: { processes } }
+    const advice =
+      'deploy the version that `glyn-node status` names, or a newer one. See docs/deploying.md#deploy-a-new-version-of-a-process-manager'
+    return { what, advice, fields: { processes } }
   }
   const queries = needs.undeployedQueries()
   if (queries.length === 0) return null
   const state = queries.length === 1 ? 'is being built or does not load' : 'are being built or do not load'
   return {
     what: `${queries.length} of its queries ${state}`,
-    command: 'glyn-node queries',
+    advice: 'see `glyn-node queries`',
     fields: { queries },
   }
 }

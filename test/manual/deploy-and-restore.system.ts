@@ -84,7 +84,7 @@ async function followDeploying(t: Test, cluster: Cluster): Promise<void> {
     first.save(query, changed.replace('amount + ? where id = ?', 'amount + ? where id = ? and currency = 1'))
     await first.start(first.command)
     await waitForProblem(second, /no such column/)
-    const output = `…${blockWith(page, 'problem:').text}…`
+    const output = `…${blockWith(page, 'no such column').text}…`
     await check(t, second, 'npx glyn-node status', { output, masks: [/(?<=column: currency).*/g] })
     const readiness = `curl --silent --write-out ' %{http_code}' http://127.0.0.1:8080/readyz`
     await check(t, first, readiness, { output: /queries.* 503$/, poll: true })

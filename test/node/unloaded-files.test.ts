@@ -51,9 +51,10 @@ for (const folder of folders)
       await world.stop('c')
       const c = await brokenIn(world, folder)('c')
       await world.advance(15_000)
-      t.same(c.readiness(), {
+      t.match(c.readiness(), {
         isReady: false,
-        reason: '1 of its files has not loaded; see `glyn-node status`',
+        reason:
+          /^1 of its files has not loaded; .* correct the file or its environment, and restart the node/,
       })
       t.same(await leadersOf(c), new Set(['a', 'b']))
       await world.stop('c')

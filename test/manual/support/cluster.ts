@@ -17,7 +17,7 @@ export interface Machine extends Project {
 export type Cluster = readonly [Machine, Machine, Machine]
 
 const production = 'docs/production.md'
-const readiness = stepsIn([blockWith('docs/deploying.md', '/readyz')])
+const readiness = stepsIn([blockWith('docs/deploying.md', '--retry-all-errors')])
 
 /** Each machine has the bank example and its own ports. They share `/mnt`, and reach each other by name. */
 export async function createMachines(t: Test): Promise<Cluster> {

@@ -184,7 +184,7 @@ t.test('a node that is rolled back after the activation is not ready, and leads 
     await world.advance(65_000)
     t.match(a.readiness(), {
       isReady: false,
-      reason: /1 of its process managers is older than the active version/,
+      reason: /1 of its process managers is older than the active version; deploy the version/,
     })
     t.same(await leadersOf(a), new Set(['b', 'c']))
     t.match((await nodeOf(world, 'b').status()).problems, [
