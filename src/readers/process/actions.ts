@@ -171,7 +171,10 @@ export interface ScheduleOptions extends TimerOptions {
    * occurrences are skipped.
    */
   readonly catchUp?: boolean
-  /** Counts the first occurrence from when this event happened, instead of from when the process receives it. */
+  /**
+   * Counts the first occurrence from when this event happened, instead of from when the process receives it. If a firing
+   * replaces a running schedule, only occurrences after that firing count.
+   */
   readonly since?: Pick<EventEnvelope, 'time'>
 }
 

@@ -72,12 +72,16 @@ const clocksApartMsMax = 3_600_000
 
 export const storedSend = ({ aggregate, command }: Send): StoredSend => ({ aggregate, command })
 
-/** Returns the timer fields of a step at `timeMs`. `event` is the step's input event. */
+/**
+ * Returns the timer fields of a step at `timeMs`. `event` is the step's input event. If a timer has delivered that event
+ * again, `firedMs` is the timer's scheduled date.
+ */
 export function setTimers(
   instance: { readonly sequence: number; readonly timers: InstanceTimers },
   actions: Actions,
   timeMs: number,
   event: EventLocator | undefined,
+  firedMs?: number,
 ): TimerChanges {
   const isOver = ({ moment }: After): boolean => moment !== undefined && moment.atMs + moment.lateMs < timeMs
   const timers = actions.timers.flatMap((action, ordinal) => {
@@ -85,8 +89,9 @@ export function setTimers(
     // User-defined names cannot have this form, so there are no collisions.
     const name = action.name ?? `#${instance.sequence + 1}.${ordinal}`
     const isKept = action.keep === true && !actions.cancelled.includes(name)
-    const kept = isKept ? timerNamed(instance.timers, name)?.every : undefined
-    return { name, ...dueOf(action, timeMs, kept), ...bodyOf(action, timeMs, event) }
+    const running = timerNamed(instance.timers, name)?.every
+    const due = dueOf(action, timeMs, isKept ? running : undefined, running && firedMs)
+    return { name, ...due, ...bodyOf(action, timeMs, event) }
   })
   const dropped = actions.timers.filter(isOver)
   // A new date replaces the earlier timer, even if the date has passed.
@@ -107,7 +112,7 @@ export function setTimers(
 type Due = Pick<StoredTimer, 'delayMs' | 'dated' | 'pastMs' | 'every'>
 
 /** Every timer is stored with a delay, because earlier releases support only delays. */
-function dueOf(action: After, timeMs: number, kept: Repeated | undefined): Due {
+function dueOf(action: After, timeMs: number, kept: Repeated | undefined, firedMs: number | undefined): Due {
   const { delayMs, moment, every: schedule, catchUp, sinceMs = timeMs } = action
   if (schedule === undefined) return moment === undefined ? { delayMs } : dueAt(moment.atMs, timeMs)
   const isKept =
@@ -115,8 +120,17 @@ function dueOf(action: After, timeMs: number, kept: Repeated | undefined): Due {
     isSameSchedule(kept.schedule, schedule) &&
     // An occurrence that was set by a clock far ahead must not stall the schedule.
     kept.turnMs - nextOccurrence(schedule, timeMs, timeMs) <= clocksApartMsMax
-  const turnMs = isKept ? kept.turnMs : nextOccurrence(schedule, sinceMs, sinceMs)
+  const turnMs = isKept ? kept.turnMs : nextOccurrence(schedule, startOf(action, timeMs, firedMs), sinceMs)
   return occurrence({ schedule, turnMs, ...(catchUp === undefined ? {} : { catchUp }) }, timeMs)
+}
+
+/**
+ * Returns the time after which a schedule first occurs. `firedMs` is set if a firing replaces a running schedule. The
+ * event of a firing is old, so counting from `since` would repeat every occurrence that has fired since that event.
+ */
+function startOf({ sinceMs, catchUp }: After, timeMs: number, firedMs: number | undefined): number {
+  if (sinceMs === undefined || firedMs === undefined) return sinceMs ?? timeMs
+  return Math.max(sinceMs, firedMs, catchUp === true ? firedMs : timeMs)
 }
 
 const dueAt = (atMs: number, timeMs: number): Due =>

@@ -271,6 +271,7 @@ export function processAggregate(
       reaction,
       timeMs,
       about,
+      Date.parse(scheduledFor),
     )
     return decidesOn(asked, name) ? asked : withTimer(asked, next)
   }
@@ -299,6 +300,7 @@ export function processAggregate(
     reaction: ProcessReaction<unknown>,
     timeMs: number,
     event?: EventLocator,
+    firedMs?: number,
   ): Step {
     const { state, actions } = normalizeReaction(reaction)
     if (state !== undefined) checkNewState(process, state)
@@ -309,7 +311,7 @@ export function processAggregate(
       input,
       ...(state === undefined ? {} : withVersion(process, state)),
       ...(actions.sends.length === 0 ? {} : { sends: actions.sends.map(storedSend) }),
-      ...setTimers(instance, actions, timeMs, event),
+      ...setTimers(instance, actions, timeMs, event, firedMs),
       ...(actions.ends ? { ended: true as const } : {}),
     }
     checkStepSize(data, actions)

@@ -92,6 +92,51 @@ t.test('since counts from the event, not from its delivery', async t => {
   t.throws(() => every('1h', again(), { name: 'a', catchUp: 1 as never }), /every: catchUp: found 1/)
 })
 
+t.test('a firing that sets its schedule again does not go back to the event in since', async t => {
+  const given = (first: ScheduleOptions, later: ScheduleOptions, when = '08:00') =>
+    givenProcess(
+      defineProcess({
+        name: 'billing',
+        correlate: () => 'ann',
+        emptyState: { bills: 0 },
+        react({ bills }, since, _timer, firing) {
+          if (firing === undefined) return [every(when, again(), { ...first, since })]
+          // The schedule is set again with the third invoice.
+          const schedule = bills === 2 ? [every(when, again(), { ...later, since })] : []
+          return { state: { bills: bills + 1 }, do: [bill(firing.scheduledFor), ...schedule] }
+        },
+      }),
+      eventsOf(counter, 'ann', [{ type: 'Added', data: { by: 1 }, time: '2025-12-31T08:00:00Z' }]),
+    )
+  const name = 'billing'
+  const monthly = (day: number) => ({ name, on: [day], catchUp: true })
+  t.doesNotThrow(
+    () =>
+      given(monthly(10), monthly(5))
+        .afterDowntime('130d')
+        .then(billsOn('2026-01-10', '2026-02-10', '2026-03-10', '2026-04-05', '2026-05-05')),
+    'another day applies from this firing, and still catches up',
+  )
+  t.doesNotThrow(
+    () =>
+      given({ name }, { name }, '1d')
+        .after('4d')
+        .then(billsOn('2026-01-01', '2026-01-02', '2026-01-03', '2026-01-04')),
+    'the same schedule without keep repeats no occurrence',
+  )
+  t.doesNotThrow(
+    () =>
+      given({ name }, { name }, '1d')
+        .after('2d')
+        .then(billsOn('2026-01-01', '2026-01-02'))
+        .afterDowntime('3d')
+        .then(billsOn('2026-01-03'))
+        .after('1d')
+        .then(billsOn('2026-01-06')),
+    'without catchUp, it fires once after downtime, and keeps its rhythm',
+  )
+})
+
 /** Returns the options of a node whose process answers the events of counters named `input…` with these actions. */
 const optionsWith = (actions: (event: EventEnvelope) => readonly ProcessAction[]) => ({
   partitions: 1,
