@@ -161,9 +161,18 @@ tests:
       - { series: 'glyn_query_answer_failing{instance="a",query="portal",question="always"}', values: 1x20 }
       - { series: 'glyn_query_answer_failing{instance="a",query="portal",question="few"}', values: 0x20 }
       - { series: 'glyn_query_answer_failing{instance="a",query="portal",question="once"}', values: 0x20 }
-      - { series: 'glyn_query_answer_errors_total{instance="a",query="portal",question="always"}', values: 0+60x20 }
-      - { series: 'glyn_query_answer_errors_total{instance="a",query="portal",question="few"}', values: 0+2x20 }
-      - { series: 'glyn_query_answer_errors_total{instance="a",query="portal",question="once"}', values: 1x20 }
+      - {
+          series: 'glyn_query_answer_errors_total{instance="a",query="portal",question="always"}',
+          values: 0+60x20,
+        }
+      - {
+          series: 'glyn_query_answer_errors_total{instance="a",query="portal",question="few"}',
+          values: 0+2x20,
+        }
+      - {
+          series: 'glyn_query_answer_errors_total{instance="a",query="portal",question="once"}',
+          values: 1x20,
+        }
     promql_expr_test:
       - eval_time: 15m
         expr: 'count by (alertname, question) (ALERTS{alertstate="firing"})'
