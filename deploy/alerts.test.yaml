@@ -158,6 +158,7 @@ tests:
   - name: one answer always fails, one fails for a few callers, and one has failed once
     interval: 1m
     input_series:
+      - { series: 'up{job="glyn-node",instance="a"}', values: 1x20 }
       - { series: 'glyn_query_answer_failing{instance="a",query="portal",question="always"}', values: 1x20 }
       - { series: 'glyn_query_answer_failing{instance="a",query="portal",question="few"}', values: 0x20 }
       - { series: 'glyn_query_answer_failing{instance="a",query="portal",question="once"}', values: 0x20 }
