@@ -338,6 +338,10 @@ class Replica implements Raft {
     return this.#state.log.entries(from, to, bytesMax)
   }
 
+  dropCache(): void {
+    this.#state.log.dropCache()
+  }
+
   get configuration(): Configuration {
     return this.#state.membership.configuration
   }

@@ -336,9 +336,13 @@ export class RaftLog {
     this.#hasReaders = hasReaders
   }
 
-  #dropOld(): void {
+  /** Drops all entries from memory that are durable and committed. */
+  dropCache(): void {
+    this.#dropOld(0)
+  }
+
+  #dropOld(bytesMax = this.#hasReaders ? recentBytesMax : loneRecentBytesMax): void {
     const droppable = Math.min(this.#durableIndex, this.#commitIndex)
-    const bytesMax = this.#hasReaders ? recentBytesMax : loneRecentBytesMax
     while (this.#memoryBytes > bytesMax && this.#firstInMemory <= droppable) {
       this.#memoryBytes -= entryBytes(this.#inMemory(this.#firstInMemory))
       this.#memory[this.#dropped] = placeholder

@@ -281,6 +281,8 @@ export interface Raft {
   tookCommitted(end: CommittedEnd | null): void
   /** Entries from..to inclusive (durable or not), at least one, stopping before `bytesMax` is exceeded. */
   entries(from: number, to: number, bytesMax: number): readonly Entry[]
+  /** Call it after the store has removed events. Cached entries would still carry them to followers and readers. */
+  dropCache(): void
   /** The current configuration. It is cheaper than `status()`. */
   readonly configuration: Configuration
   status(): RaftStatus

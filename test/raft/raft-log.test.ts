@@ -27,16 +27,21 @@ t.test('entries that are durable and committed do not stay in memory, however la
   t.equal(log.lastIndex, 200)
 })
 
-t.test('a log without other members serves its last commits from memory', async t => {
-  const reader = { entries: () => [], term: () => undefined, hash: () => undefined }
-  const log = new RaftLog({ reader, hashEntry, lastIndex: 0, commitIndex: 0, formerEnd: null })
-  log.hasReaders = false
-  const appended = [1, 2, 3].map(() => {
-    const entry = log.append({ term: 1, kind: 'command', payload: new Uint8Array(200) })
-    log.takeWrite()
-    log.written()
-    log.commitTo(log.lastIndex)
-    return entry
-  })
-  t.same(log.entries(1, 3, 10_000), appended)
-})
+t.test(
+  'a log without other members serves its last commits from memory, until the cache is dropped',
+  async t => {
+    const reader = { entries: () => [], term: () => undefined, hash: () => undefined }
+    const log = new RaftLog({ reader, hashEntry, lastIndex: 0, commitIndex: 0, formerEnd: null })
+    log.hasReaders = false
+    const appended = [1, 2, 3].map(() => {
+      const entry = log.append({ term: 1, kind: 'command', payload: new Uint8Array(200) })
+      log.takeWrite()
+      log.written()
+      log.commitTo(log.lastIndex)
+      return entry
+    })
+    t.same(log.entries(1, 3, 10_000), appended)
+    log.dropCache()
+    t.same(log.entries(1, 3, 10_000), [], 'they come from the store')
+  },
+)

@@ -71,7 +71,7 @@ export interface RemovalMarksNeeds {
     | 'eventKinds'
     | 'archivable'
   >
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<RaftEngine, 'status' | 'group'>
   readonly dataPartitions: () => readonly number[]
   /** The peer ids of the nodes that hold or are receiving the partition's log. */
   readonly replicasOf: (partition: number) => readonly string[]
@@ -129,6 +129,7 @@ export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
     const removals = await readWithFetch(store, () => page.events.flatMap(one => removalsOf(one, store)))
     for (let at = 0; at < removals.length; at += marksAtOnce)
       await store.removeEvents(partition, removals.slice(at, at + marksAtOnce))
+    if (removals.length > 0) engine.group(partition)?.dropCache()
     return { throughIndex: page.throughIndex, hasRemovals: removals.length > 0 }
   }
 

@@ -24,7 +24,10 @@ t.test('what a node gets after its start is gone within seconds, and not after a
       log: silentLog,
       store,
       replicasOf: () => [],
-      engine: { status: () => ({ commitIndex, durableIndex: commitIndex }) } as unknown as Init['engine'],
+      engine: {
+        status: () => ({ commitIndex, durableIndex: commitIndex }),
+        group: () => undefined,
+      } as unknown as Init['engine'],
       dataPartitions() {
         looks += 1
         return [1]
@@ -50,6 +53,7 @@ t.test('so is what was committed before it was written here', t =>
     chain.command('gone')
     chain.command('gone', { type: 'glyn.Removed', data: '{"through":1}' })
     let durableIndex = 0
+    let cacheDrops = 0
     let looks = 0
     const marks = createRemovalMarks({
       members: membersOver('a'),
@@ -57,7 +61,10 @@ t.test('so is what was committed before it was written here', t =>
       log: silentLog,
       store,
       replicasOf: () => [],
-      engine: { status: () => ({ commitIndex: 2, durableIndex }) } as unknown as Init['engine'],
+      engine: {
+        status: () => ({ commitIndex: 2, durableIndex }),
+        group: () => ({ dropCache: () => (cacheDrops += 1) }),
+      } as unknown as Init['engine'],
       dataPartitions() {
         looks += 1
         return [1]
@@ -74,5 +81,6 @@ t.test('so is what was committed before it was written here', t =>
       events.map(({ type }) => type),
       ['glyn.Removed'],
     )
+    t.equal(cacheDrops, 1, "the events also leave the replica's cache")
   }),
 )
