@@ -42,7 +42,7 @@ function judgeTimer(
     storedNew.type === 'threw' || storedNew.ends || removes(storedNew, names.next)
   const removing = all.filter(({ storedOld }) => removes(storedOld, names.old))
   const lost = removing.filter(outcome => !isRemovedNow(outcome))
-  /** Whether the new code names a timer in its place, which the instance does not have. */
+  /** Whether the new code instead names another timer, which the instance does not have. */
   const namesAnother = ({ storedOld, storedNew }: Outcome): boolean =>
     storedNew.type === 'acted' &&
     [...storedNew.cancels, ...storedNew.sets].some(

@@ -40,7 +40,7 @@ export interface QueryCopiesInit {
   /** Removes the query from `running` at once, and resolves when it has closed. */
   stop(lifecycle: QueryLifecycle): Promise<void>
   deleteData(lifecycle: QueryLifecycle): void
-  /** Starts a closed query anew. */
+  /** Restarts a closed query. */
   restart(lifecycle: QueryLifecycle): void
 }
 
