@@ -17,7 +17,7 @@ t.test('one node that offloads its events', async t => {
 
   await t.test('Try it', t =>
     follow(t, project, stepsOf(page, t.name), {
-      'status |': { before: () => waitForStatus(project, ({ archive }) => archive?.left !== undefined) },
+      'status |': { before: () => waitForStatus(project, ({ archive }) => archive?.left?.entries > 0) },
     }),
   )
 
