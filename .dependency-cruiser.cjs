@@ -6,7 +6,7 @@ const layers = [
   ['mesh'],
   ['platform', 'replication', 'registry'],
   ['cluster'],
-  ['aggregates'],
+  ['aggregates', 'log-engine'],
   ['pubsub'],
   ['readers'],
   ['api'],
@@ -65,7 +65,10 @@ module.exports = {
     {
       name: 'adapters-are-private',
       severity: 'error',
-      from: { path: '^src/([^/]+)/', pathNot: '^src/(platform|client|features|diagnosis|node|testing)/' },
+      from: {
+        path: '^src/([^/]+)/',
+        pathNot: '^src/(platform|client|features|diagnosis|node|testing|log-engine/postgres)/',
+      },
       to: { path: '^src/([^/]+)/(memory|sqlite|postgres|libp2p)/', pathNot: '^src/$1/' },
     },
     {

@@ -6,7 +6,7 @@ import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { subjectsOf } from '../core/subjects-of.ts'
 import type { ConfirmedRead, ProposeResult } from '../raft/raft.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { requireProgress } from '../store/event-page.ts'
 import { encodeRecord } from '../store/record-codec.ts'
 import type { LocalStore } from '../store/store.ts'
@@ -28,7 +28,7 @@ interface Pending {
 
 /** The state that all partitions share. */
 interface Shared {
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly clock: Clock
   readonly cipher: SubjectCipher
   readonly history: LocalHistory
@@ -40,7 +40,7 @@ interface Shared {
 }
 
 export function createRaftJournal(init: {
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly store: LocalStore
   readonly clock: Clock
   /** Encrypts the events of aggregates with a `subject`. */

@@ -2,7 +2,7 @@
 import type { Clock } from '../core/clock.ts'
 import type { GlynError } from '../core/errors.ts'
 import type { ConfirmedRead } from '../raft/raft.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { notLeader, unknownOutcome } from './leaderships.ts'
 
 export interface ReadBarrier {
@@ -27,7 +27,7 @@ interface Waiting<Value> {
 }
 
 export function createReadBarrier(init: {
-  readonly engine: Pick<RaftEngine, 'group' | 'status' | 'touch'>
+  readonly engine: Pick<PartitionEngine, 'group' | 'status' | 'touch'>
   readonly clock: Clock
   readonly partition: number
   readonly commitIndex: number

@@ -8,7 +8,8 @@ import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
-import type { RaftEngine, RaftTiming } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
+import type { RaftTiming } from '../replication/raft-engine.ts'
 import { levelSetting } from '../store/check-write.ts'
 import type { LocalStore } from '../store/store.ts'
 import { createProcessActivator, type ProcessActivator } from './activate-processes.ts'
@@ -96,7 +97,7 @@ export function assembleCluster(init: {
   readonly onFatal: (error: Error) => void
   readonly onStoreFailed?: (error: Error) => void
   readonly onRemoved?: (error: GlynError, options: { readonly hasLeft: boolean }) => void
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly lookup: ClusterLookup
   readonly memberContacts: Pick<MemberContacts, 'isThere' | 'lastingLossesOf'>
   /** Erasure delays a change of voters until the new voters hold the encryption keys. */

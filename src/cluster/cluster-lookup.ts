@@ -5,7 +5,7 @@ import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { type ClusterState, checkMember, members, placeableNodes, replicaIdOfNode } from './cluster-state.ts'
 import type { Contacts } from './contacts.ts'
 import type { MemberContacts } from './member-contacts.ts'
@@ -48,7 +48,7 @@ function peerIdsOf(ids: readonly ReplicaId[]): readonly string[] {
 export function createClusterLookup(init: {
   readonly mesh: Pick<Mesh, 'peerId' | 'isConnected' | 'onPeerChange'>
   readonly clock: Clock
-  readonly engine: Pick<RaftEngine, 'id' | 'group' | 'revision'>
+  readonly engine: Pick<PartitionEngine, 'id' | 'group' | 'revision' | 'quorumOf'>
   readonly table: LeaderTable
   readonly contacts: Contacts
   readonly memberContacts: Pick<MemberContacts, 'isThere' | 'revision'>
@@ -103,7 +103,8 @@ export function createClusterLookup(init: {
     missingOf(partition) {
       const voters = votersOf(partition)
       if (voters.every(isThere)) return null
-      return missingReplicas({ voters, nameOf, contacts, isThere, nowMs: clock.wallTime() })
+      const quorum = engine.quorumOf(voters.length)
+      return missingReplicas({ voters, quorum, nameOf, contacts, isThere, nowMs: clock.wallTime() })
     },
     isLedWithout: (peerId, partitions) =>
       [controllerPartition, ...partitions].every(partition => {

@@ -5,7 +5,7 @@ import type { Placement } from '../core/placement.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { ClusterView } from './change-log.ts'
 import type { ClusterLookup } from './cluster-lookup.ts'
 import type { ClusterState } from './cluster-state.ts'
@@ -13,7 +13,7 @@ import { summarizeMissing } from './missing-replicas.ts'
 
 export function createClusterView(parts: {
   readonly mesh: Pick<Mesh, 'peerId' | 'isConnected'>
-  readonly engine: Pick<RaftEngine, 'leaderOf' | 'status' | 'group'>
+  readonly engine: Pick<PartitionEngine, 'leaderOf' | 'status' | 'group'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]

@@ -7,7 +7,8 @@ import { firstLevel } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Rpc } from '../mesh/rpc.ts'
-import type { Raft, RoleChange } from '../raft/raft.ts'
+import type { RoleChange } from '../raft/raft.ts'
+import type { PartitionGroup } from '../replication/partition-engine.ts'
 import { decodeRecord, encodeRecord } from '../store/record-codec.ts'
 import { pause, withHardDeadline } from '../time/waiting.ts'
 import { checkControllerCommand } from './check-controller-command.ts'
@@ -34,7 +35,7 @@ export interface ControllerLogInit {
   readonly clock: Clock
   readonly log: Log
   /** The controller's Raft group, if this node has a replica of it. */
-  readonly group: () => Raft | undefined
+  readonly group: () => PartitionGroup | undefined
   readonly touch: () => void
   /**
    * Called on the controller's leader before a node is removed or starts to leave. Returns the reason to refuse, or

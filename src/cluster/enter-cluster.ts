@@ -6,7 +6,7 @@ import { GlynError } from '../core/errors.ts'
 import { type ReleaseLevels, thisRelease } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { LocalStore } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
 import type { ClusterSettings, ClusterState } from './cluster-state.ts'
@@ -27,7 +27,7 @@ const settleTimeoutMs = 10_000
 
 /** The components of the starting node that forming and joining use. */
 export interface EntryNeeds {
-  readonly engine: Pick<RaftEngine, 'id' | 'bootstrap'>
+  readonly engine: Pick<PartitionEngine, 'id' | 'bootstrap'>
   readonly membership: Pick<Membership, 'join' | 'learn' | 'putSelf'>
   readonly controller: Pick<ControllerLog, 'isLeader' | 'submit'>
   readonly table: Pick<LeaderTable, 'leaderOf'>

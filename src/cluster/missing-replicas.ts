@@ -23,6 +23,8 @@ export interface MissingReplicas {
 export function missingReplicas(init: {
   /** Peer ids. */
   readonly voters: readonly string[]
+  /** How many voters must run for the partition to commit. Defaults to a majority. */
+  readonly quorum?: number
   readonly nameOf: (peerId: string) => string
   readonly contacts: Contacts
   /** Whether any member can reach the peer, even if this node cannot. Defaults to false. */
@@ -39,7 +41,7 @@ export function missingReplicas(init: {
     ({ peerId, sinceMs }) =>
       `${nameOf(peerId)} (${peerId}) since ${new Date(sinceMs).toISOString()}, for ${formatDuration(nowMs - sinceMs)}`,
   )
-  const hasMajority = voters.length - gone.length >= majorityOf(voters.length)
+  const hasMajority = voters.length - gone.length >= (init.quorum ?? majorityOf(voters.length))
   const consequence = hasMajority ? '' : '; nothing can be committed without a quorum'
   return {
     voters: voters.length,

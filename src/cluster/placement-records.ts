@@ -7,7 +7,7 @@ import { peerIdOf } from '../core/replica-id.ts'
 import type { Mesh, RecordRules } from '../mesh/mesh.ts'
 import { type Announcer, createAnnouncer } from '../registry/announcer.ts'
 import { type PlacementRecord, placementRecordRules } from '../registry/placement-record.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { ClusterLookup } from './cluster-lookup.ts'
 import type { ClusterState } from './cluster-state.ts'
 
@@ -22,7 +22,7 @@ export function createPlacementRecords(init: {
   readonly clock: Clock
   readonly log: Log
   readonly scope: string
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly lookup: Pick<ClusterLookup, 'isMember'>
   readonly clusterId: () => string
   readonly state: () => ClusterState

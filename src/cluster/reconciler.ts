@@ -4,7 +4,8 @@ import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import type { Placement } from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
-import type { ConfigurationChange, Raft, RaftStatus } from '../raft/raft.ts'
+import type { ConfigurationChange, RaftStatus } from '../raft/raft.ts'
+import type { PartitionGroup } from '../replication/partition-engine.ts'
 import { pause } from '../time/waiting.ts'
 import { type ClusterState, members, replicaIdOfNode } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
@@ -43,7 +44,7 @@ export interface ReconcilerInit {
   readonly log: Log
   readonly controller: ControllerLog
   readonly partitions: () => readonly number[]
-  readonly group: (partition: number) => Raft | undefined
+  readonly group: (partition: number) => PartitionGroup | undefined
   /** Increases with every role change on this node, and with some other changes. */
   readonly revision: () => number
   /** Returns a new object after every role change on this node. */
@@ -95,7 +96,7 @@ export interface Reconciler {
 /** A group that this node leads and that differs from its desired placement. */
 interface Moving {
   readonly partition: number
-  readonly raft: Raft
+  readonly raft: PartitionGroup
   readonly status: RaftStatus
   readonly wanted: Placement
 }

@@ -28,7 +28,7 @@ import { findDefinitionFields } from '../readers/definition-fields.ts'
 import type { OwnReactionStatus } from '../readers/reaction-host/reaction-status.ts'
 import type { Reactions } from '../readers/reaction-host/reactions.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { CallCounts } from './call-counts.ts'
@@ -51,7 +51,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
   readonly table: LeaderTable
-  readonly engine: Pick<RaftEngine, 'status' | 'leaderships'>
+  readonly engine: Pick<PartitionEngine, 'status' | 'leaderships'>
   readonly contacts: Contacts
   readonly memberContacts: Pick<MemberContacts, 'lostLinks'>
   readonly membership: Pick<

@@ -12,7 +12,7 @@ import { awaitedReplicas } from '../cluster/wanted-placement.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
 import { createRolloutGate, type RolloutGateNeeds } from './rollout-gate.ts'
@@ -28,7 +28,7 @@ export interface ReadinessWatch {
 
 export interface ReadinessNeeds extends RolloutGateNeeds {
   readonly store: LocalStore
-  readonly engine: Pick<RaftEngine, 'id' | 'status'>
+  readonly engine: Pick<PartitionEngine, 'id' | 'status'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly missingOf: (partition: number) => MissingReplicas | null
   readonly dataPartitions: () => readonly number[]

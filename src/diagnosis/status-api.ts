@@ -10,7 +10,7 @@ import type { Mesh } from '../mesh/mesh.ts'
 import { packageVersion } from '../platform/version.ts'
 import type { PluginThreads } from '../plugin/sharing/plugin-threads.ts'
 import type { RaftStatus } from '../raft/raft.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { toStatus } from './cluster-problems.ts'
 import { createExplainer } from './explain.ts'
 import { type HealthNeeds, startHealthMonitor } from './health-monitor.ts'
@@ -23,7 +23,7 @@ export type StatusApi = Pick<NodeApi, 'status' | 'systemStats' | 'placement' | '
 
 export type StatusNeeds = HealthNeeds & {
   readonly mesh: Pick<Mesh, 'addresses'>
-  readonly engine: Pick<RaftEngine, 'history'>
+  readonly engine: Pick<PartitionEngine, 'history'>
   readonly controller: Pick<ControllerLog, 'levelLeftMs'>
   readonly host: Pick<AggregateHost, 'pendingOf' | 'refusalsOf'>
   readonly quarantine: Pick<Quarantine, 'of'>

@@ -21,7 +21,7 @@ import { tracedCommand } from '../platform/tracing.ts'
 import type { NodePubsub } from '../pubsub/assemble-pubsub.ts'
 import { activityAggregate, activityOf } from '../readers/activity/activity-steps.ts'
 import type { Reactions } from '../readers/reaction-host/reactions.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
@@ -62,7 +62,7 @@ export function assembleHost(init: {
   /** The errors of aggregate files that failed to load. */
   readonly aggregateProblems?: () => readonly string[]
   readonly actorsMax?: number
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly cipher: SubjectCipher
   readonly quarantine: Quarantine
   /** See `AggregateHostInit`. */

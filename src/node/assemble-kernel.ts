@@ -15,7 +15,8 @@ import { createLeaderWait } from '../registry/leader-wait.ts'
 import { createRouter } from '../registry/router.ts'
 import { createCopyPace } from '../replication/copy-pace.ts'
 import { createLocalPartitions } from '../replication/local-partitions.ts'
-import { createRaftEngine, type RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
+import { createRaftEngine } from '../replication/raft-engine.ts'
 import type { GroupListener } from '../replication/raft-groups.ts'
 import type { Kernel, NodePartsInit } from './node-parts.ts'
 
@@ -58,7 +59,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     isHeard: rpc.isResponsive,
   })
   const contacts = createContacts({ mesh, clock })
-  const engine: RaftEngine = createRaftEngine({
+  const engine: PartitionEngine = createRaftEngine({
     peerId: mesh.peerId,
     store,
     mesh,

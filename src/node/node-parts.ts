@@ -47,7 +47,8 @@ import type { LeaderTable } from '../registry/leader-table.ts'
 import type { LeaderWait } from '../registry/leader-wait.ts'
 import type { Router } from '../registry/router.ts'
 import type { LocalPartitions } from '../replication/local-partitions.ts'
-import type { GroupListener, RaftEngine, RaftTiming } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
+import type { GroupListener, RaftTiming } from '../replication/raft-engine.ts'
 import type { CreateSubjectKey } from '../store/event-cipher.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { SharedStore } from '../store/shared-store.ts'
@@ -129,7 +130,7 @@ export interface Kernel extends Pick<ClusterLookup, 'revision' | 'checkMember' |
   readonly members: MemberCalls
   readonly memberContacts: MemberContacts
   readonly contacts: Contacts
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly table: LeaderTable
   readonly lookup: ClusterLookup
   readonly locals: LocalPartitions

@@ -8,7 +8,7 @@ import { peerIdOf } from '../core/replica-id.ts'
 import type { Mesh, TopicHandler } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
 import { createFeed, type Feed } from './feed.ts'
@@ -37,7 +37,7 @@ export function assemblePubsub(init: {
   readonly clock: Clock
   readonly log: Log
   readonly topic: string
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly table: LeaderTable
   readonly lookup: ClusterLookup
   readonly clusterId: () => string

@@ -4,7 +4,7 @@ import type { Log } from '../core/log.ts'
 import { createEventRouter, type EventRouter, type RouterSource } from '../pubsub/event-router.ts'
 import { type Feed, toPage } from '../pubsub/feed.ts'
 import type { SharedFeed } from '../pubsub/shared-feed.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { SubjectCipher } from '../store/subject-cipher.ts'
 import type { EventUpcaster } from './upcast-events.ts'
 
@@ -16,7 +16,7 @@ export function assembleEventRouter(init: {
   readonly feed: Feed
   /** Undefined if the nodes store the events. */
   readonly sharedFeed: SharedFeed | undefined
-  readonly engine: Pick<RaftEngine, 'group'>
+  readonly engine: Pick<PartitionEngine, 'group'>
   readonly erasure: { readonly cipher: SubjectCipher; onForgotten(listener: () => void): void }
   readonly upcaster: EventUpcaster
   readonly clock: Clock
@@ -35,7 +35,7 @@ export function assembleEventRouter(init: {
   return router
 }
 
-function replicatedSource(feed: Feed, engine: Pick<RaftEngine, 'group'>): RouterSource {
+function replicatedSource(feed: Feed, engine: Pick<PartitionEngine, 'group'>): RouterSource {
   const page = { limit: pageEventsMax, withOwn: true }
   return {
     heads: feed.heads,

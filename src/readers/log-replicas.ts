@@ -5,7 +5,7 @@ import type { MemberCalls } from '../cluster/member-calls.ts'
 import { HistoryOffloaded, isLostInArchive } from '../core/history-offloaded.ts'
 import { decodeEntries, encodeEntries } from '../pubsub/topic-message.ts'
 import type { Entry } from '../raft/entry.ts'
-import type { RaftEngine } from '../replication/raft-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { LocalStore } from '../store/store.ts'
 
 const headTimeoutMs = 10_000
@@ -32,7 +32,7 @@ export interface EntryRange {
 export interface LogReplicasNeeds {
   readonly self: string
   readonly members: Pick<MemberCalls, 'method'>
-  readonly engine: Pick<RaftEngine, 'status' | 'group'>
+  readonly engine: Pick<PartitionEngine, 'status' | 'group'>
   readonly store: Pick<LocalStore, 'fetch'>
   readonly host: Pick<AggregateHost, 'head'>
   readonly isConnected: (peerId: string) => boolean

@@ -1,7 +1,7 @@
 // Tracks the partitions of which this node holds an active replica. The answer is cached, because every event batch
 // needs it.
 import type { Placement } from '../core/placement.ts'
-import type { RaftEngine } from './raft-engine.ts'
+import type { PartitionEngine } from './partition-engine.ts'
 
 export interface LocalPartitions {
   has(partition: number): boolean
@@ -11,7 +11,7 @@ export interface LocalPartitions {
 
 /** A replica that the placement no longer includes does not count, because it may be far out of date. */
 export function createLocalPartitions(init: {
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly wanted: (partition: number) => Placement | undefined
 }): LocalPartitions {
   const { engine } = init

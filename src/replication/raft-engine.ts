@@ -8,9 +8,9 @@ import { peerIdOf, type ReplicaId, replicaId } from '../core/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { bootstrapEntry } from '../raft/bootstrap-entry.ts'
-import type { Configuration } from '../raft/configuration.ts'
 import type { RaftMessage } from '../raft/message.ts'
-import type { Raft, RaftOptions, RaftStatus, Ready } from '../raft/raft.ts'
+import { majorityOf } from '../raft/quorum.ts'
+import type { RaftOptions, Ready } from '../raft/raft.ts'
 import { caughtUpEntriesMaxDefault } from '../raft/replication.ts'
 import { hashEntry } from '../store/hash-entry.ts'
 import type { LocalStore, PartitionWrite, RecoveredPartition, Snapshot } from '../store/store.ts'
@@ -20,12 +20,13 @@ import type { CopyPace } from './copy-pace.ts'
 import { createDroppedLogs } from './dropped-logs.ts'
 import { createNodeHeartbeats } from './node-heartbeats.ts'
 import { createPacedCopies } from './paced-copies.ts'
+import type { PartitionEngine } from './partition-engine.ts'
 import type { PartitionMessage } from './raft-frame.ts'
 import { createRaftGroups, type GroupListener, type RaftGroup } from './raft-groups.ts'
 import { createRaftTicker } from './raft-ticker.ts'
 import { createRaftInbox, createRaftOutbox } from './raft-transport.ts'
 import { createRaftWrites } from './raft-writes.ts'
-import { createRoleHistory, type RoleRecord } from './role-history.ts'
+import { createRoleHistory } from './role-history.ts'
 import { createStaleDirectoryWatch } from './stale-directory.ts'
 
 export type { GroupListener } from './raft-groups.ts'
@@ -38,7 +39,7 @@ export interface RaftTiming {
 
 /**
  * If a leader freezes, writes resume after 0.8–1.6 s of silence, a pre-vote and a vote. If it dies, they resume much
- * sooner; see {@link Raft.leaderDisconnected}.
+ * sooner; see `Raft.leaderDisconnected`.
  */
 export const defaultTiming: RaftTiming = { tickMs: 100, electionTicks: 8, heartbeatTicks: 1 }
 
@@ -85,44 +86,6 @@ export interface RaftEngineInit {
   readonly listenerOf: (partition: number) => GroupListener
 }
 
-export interface RaftEngine {
-  readonly id: ReplicaId
-  start(): void
-  /** Writes the first entry of new groups in one transaction and opens them. */
-  bootstrap(
-    groups: readonly { readonly partition: number; readonly configuration: Configuration }[],
-    settings: Readonly<Record<string, string>>,
-  ): Promise<void>
-  partitions(): readonly number[]
-  /** Undefined when this node has no replica of the partition. */
-  group(partition: number): Raft | undefined
-  status(partition: number): RaftStatus | undefined
-  /**
-   * Cheaply returns the leader as of the last role change, or undefined if this node has no replica of the partition.
-   */
-  leaderOf(partition: number): { readonly leader: string | null; readonly term: number } | undefined
-  /** Increases whenever a local replica sees a change of leader, voters or learners. */
-  revision(): number
-  /** Returns the recent role changes and their reasons, oldest first. */
-  history(partition: number): readonly RoleRecord[]
-  /** Returns how often this node has become a leader since it started. */
-  leaderships(): number
-  /** Schedules a group that has received external work: a proposal, a read or a change. */
-  touch(partition: number, options?: { readonly inFlight: number }): void
-  /**
-   * Deactivates a replica that has moved away, until a leader writes to it again. A silent replica is always safe, and
-   * it keeps all its state.
-   */
-  deactivate(partition: number): void
-  /**
-   * Gradually deletes an inactive replica's log, once all replicas of its partition are elsewhere. Returns false if the
-   * replica is no longer inactive.
-   */
-  dropLog(partition: number): boolean
-  writeSnapshot(snapshot: Snapshot): void
-  stop(): Promise<void>
-}
-
 /** A group with a write in a batch, and the messages to send once the write is durable. */
 interface Writer {
   readonly group: RaftGroup
@@ -144,7 +107,7 @@ const raftOptionsOf = ({
   ...(caughtUpEntriesMax === undefined ? {} : { caughtUpEntriesMax }),
 })
 
-export function createRaftEngine(init: RaftEngineInit): RaftEngine {
+export function createRaftEngine(init: RaftEngineInit): PartitionEngine {
   const { peerId, store, mesh, clock, log, timing, clusterId, maySpeak = () => true } = init
   const { storageId } = store
   const id = replicaId({ peerId, storageId })
@@ -448,6 +411,9 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     revision: () => revision,
     history: partition => history.of(partition),
     leaderships: history.leaderships,
+    quorumOf: majorityOf,
+    database: () => null,
+    notes: null,
     touch(partition, { inFlight } = { inFlight: 0 }) {
       const group = awake.get(partition)
       if (group === undefined) return

@@ -15,7 +15,8 @@ import type { Accepted, Outcome } from '../../src/core/outcome.ts'
 import { createRpc } from '../../src/mesh/create-rpc.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
-import { createRaftEngine, type RaftEngine } from '../../src/replication/raft-engine.ts'
+import type { PartitionEngine } from '../../src/replication/partition-engine.ts'
+import { createRaftEngine } from '../../src/replication/raft-engine.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { noCipher, type SubjectCipher } from '../../src/store/subject-cipher.ts'
@@ -95,7 +96,7 @@ const added = (by: number, note?: string): DomainEvent<'Added', { by: number }> 
 
 export interface SingleHost {
   readonly host: AggregateHost
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly store: HeldStore
   readonly failures: Error[]
   readonly logged: { readonly fields: LogFields; readonly message: string }[]

@@ -5,7 +5,7 @@ import type { Quarantine } from '../../aggregates/quarantine.ts'
 import type { AggregateSnapshot, AggregateStats } from '../../api/inspection.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore, Snapshot } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
@@ -19,7 +19,7 @@ const listedMax = 500
 
 export interface InspectorInit {
   readonly host: AggregateHost
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly store: LocalStore
   readonly clock: Clock
   readonly quarantine: Quarantine

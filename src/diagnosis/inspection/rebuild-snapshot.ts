@@ -13,7 +13,7 @@ import type { Log } from '../../core/log.ts'
 import { lossAfter, type OpenLoss } from '../../core/lost-events.ts'
 import { copyState } from '../../core/own-state.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore, Snapshot } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
@@ -28,7 +28,7 @@ const shownCharactersMax = 2000
 
 export interface RebuildNeeds {
   readonly host: AggregateHost
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly store: LocalStore
   readonly clock: Clock
   readonly log: Log

@@ -4,7 +4,7 @@ import type { ClosedPartition } from '../../aggregates/closed-partition.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 
 /** A partition reopens automatically after this time. */
 export const closedMsMax = 1000
@@ -32,7 +32,7 @@ export interface StepNeeds {
   readonly clock: Clock
   readonly host: Pick<AggregateHost, 'close'>
   readonly reactions: Pick<Reactions, 'hold' | 'logPositions'>
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
 }
 
 /** Returns a function that runs one step for some local partitions. */

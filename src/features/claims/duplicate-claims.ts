@@ -4,7 +4,7 @@ import type { AnyAggregate } from '../../core/aggregate.ts'
 import { isAmong } from '../../core/claims.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { ClaimLookup, ClaimLookupNeeds } from './claim-lookup.ts'
 import type { ClaimReserver } from './claim-reserver.ts'
 import { isPassUnfinished, markerCommand, markerOf, type Pair, type PassResult } from './pass-marker.ts'
@@ -24,7 +24,7 @@ export interface DuplicateClaimsNeeds extends Pick<ClaimLookupNeeds, 'partitionO
   readonly clock: Clock
   readonly log: Log
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
 }
 
 /** Returns a function that reports the latest known conflicts, and refreshes them in the background. */

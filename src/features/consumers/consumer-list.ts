@@ -14,7 +14,7 @@ import {
   noConsumers,
   type StoredConsumer,
 } from '../../readers/consumer/consumer.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { createAggregateFold } from '../../store/fold-aggregate.ts'
 import type { LocalStore } from '../../store/store.ts'
 
@@ -35,7 +35,7 @@ export interface ConsumerList {
 export interface ConsumerListNeeds extends CommandPath, Pick<NodeApi, 'loadAggregate'> {
   readonly clock: Clock
   readonly log: Log
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly store: Pick<LocalStore, 'readAggregate'>
   /** True if the events are in a shared store. */
   readonly isShared: boolean

@@ -6,7 +6,7 @@ import type { ConsumerReport } from '../../readers/consumer/consumer-host.ts'
 import type { Pulled, PullOptions, Settlement } from '../../readers/consumer/consumer-partition.ts'
 import type { LeftBehindAnswer, LeftBehindRequest } from '../../readers/reaction-host/left-behind.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { createParkedRequests, type ParkedRequests } from '../dead-letters/index.ts'
 import type { ConsumerList } from './consumer-list.ts'
 
@@ -38,7 +38,7 @@ export type RequestBody<Type extends RequestType> = Parameters<LeaderRequests[Ty
 export type Answer<Type extends RequestType> = Awaited<ReturnType<LeaderRequests[Type]>>
 
 export interface LeaderRequestsNeeds {
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly reactions: Pick<Reactions, 'consumers' | 'owners' | 'leftBehind'>
   readonly list: Pick<ConsumerList, 'find' | 'known'>
 }

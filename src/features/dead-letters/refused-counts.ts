@@ -9,7 +9,7 @@ import {
   refusedKey,
 } from '../../readers/dead-letters/refused-commands.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { createAggregateFold } from '../../store/fold-aggregate.ts'
 import type { LocalStore } from '../../store/store.ts'
 
@@ -17,7 +17,7 @@ import type { LocalStore } from '../../store/store.ts'
 const countTimeoutMs = 1000
 
 export interface RefusedCountsNeeds extends Pick<NodeApi, 'loadAggregate'> {
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly reactions: Pick<Reactions, 'processNames' | 'activityProcesses'>
   readonly store: Pick<LocalStore, 'readAggregate'>
   /** True if the events are in a shared store. */

@@ -9,7 +9,7 @@ import type { Log } from '../../core/log.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import type { Mesh } from '../../mesh/mesh.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { createErasure, type Erasure } from './erasure.ts'
@@ -25,7 +25,7 @@ export interface ErasureNeeds {
   readonly scope: string
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly codeMayChange?: boolean
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
   readonly partitionOf: (aggregate: AggregateKey) => number

@@ -13,7 +13,7 @@ import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { ReaderView } from '../../readers/reader-view.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import type { Erasure } from './erasure.ts'
@@ -30,7 +30,7 @@ export interface ErasureApiNeeds {
   readonly state: () => ClusterState
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   readonly erasure: Erasure
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly host: Pick<AggregateHost, 'load'>
   readonly partitionOf: (aggregate: AggregateKey) => number
   readonly store: Pick<LocalStore, 'eventKinds'>

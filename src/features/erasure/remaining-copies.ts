@@ -17,7 +17,7 @@ import type { QueryReads } from '../../readers/query/define-query.ts'
 import { isQueryStalled } from '../../readers/query/host/version-status.ts'
 import { readsType } from '../../readers/reader.ts'
 import type { QueryReader, ReaderView } from '../../readers/reader-view.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
 
 /** A member that does not answer within this time is reported as unknown. */
@@ -54,7 +54,7 @@ export async function findEndedAggregates(
     host,
     partitionOf,
   }: {
-    readonly engine: Pick<RaftEngine, 'status'>
+    readonly engine: Pick<PartitionEngine, 'status'>
     readonly host: Pick<AggregateHost, 'load'>
     readonly partitionOf: (aggregate: AggregateKey) => number
   },

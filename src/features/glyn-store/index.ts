@@ -11,7 +11,7 @@ import type { SharedFeed } from '../../pubsub/shared-feed.ts'
 import { decryptingFeed } from '../../readers/decrypt-events.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import type { Router } from '../../registry/router.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
@@ -32,7 +32,7 @@ export interface GlynStoreNeeds {
   readonly router: Router
   readonly host: AggregateHost
   readonly remote: RemoteAggregates
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly feed: Feed
   readonly sharedFeed: SharedFeed | undefined
   readonly logCopy: LogCopy

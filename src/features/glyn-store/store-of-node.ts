@@ -12,7 +12,7 @@ import type { Feed } from '../../pubsub/feed.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import type { Router } from '../../registry/router.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { Append, AppendResult, SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
@@ -112,7 +112,7 @@ export function replicatedStoreOfNode(
     /** A feed of decrypted events. */
     readonly feed: Feed
     readonly logCopy: LogCopy
-    readonly engine: RaftEngine
+    readonly engine: PartitionEngine
     readonly clock: Clock
     readonly cipher: Pick<SubjectCipher, 'openState'>
     /** Whether the states of this type may contain personal data. */

@@ -8,7 +8,7 @@ import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { within } from '../../time/waiting.ts'
@@ -41,7 +41,7 @@ export interface CutWriter {
 
 export interface CutWriterInit extends OrderHistoryNeeds {
   readonly log: Log
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly store: Pick<LocalStore, 'readAggregate'>
   readonly host: () => Pick<AggregateHost, 'execute'>
   /** The id of the current list of cuts, or undefined until the order is enabled. */

@@ -7,7 +7,7 @@ import { levelOf } from '../../core/level.ts'
 import type { OwnReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 
 /** Members at this level or above serve the method. */
 const levelForTotals = 6
@@ -17,7 +17,7 @@ export interface AskLeadersNeeds {
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   readonly state: () => ClusterState
   readonly table: Pick<LeaderTable, 'leaderOf'>
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly reactions: Pick<Reactions, 'status' | 'checkpointOf'>
   readonly dataPartitions: () => readonly number[]
 }

@@ -4,7 +4,7 @@ import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
 
 /** The maximum number of aggregates per type that are replayed with new code. */
@@ -13,7 +13,7 @@ const pageAggregates = 500
 
 export interface ReplayNeeds {
   readonly log: Log
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly host: Pick<AggregateHost, 'load'>
   readonly store: Pick<LocalStore, 'aggregates'>
   readonly partitionOf: (aggregate: AggregateKey) => number

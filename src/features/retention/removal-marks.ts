@@ -5,7 +5,7 @@ import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { removedEventType } from '../../core/system-types.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import { removalsOf, removingTypes } from '../../store/removed-events.ts'
 import { scanPages } from '../../store/scan-pages.ts'
@@ -71,7 +71,7 @@ export interface RemovalMarksNeeds {
     | 'eventKinds'
     | 'archivable'
   >
-  readonly engine: Pick<RaftEngine, 'status' | 'group'>
+  readonly engine: Pick<PartitionEngine, 'status' | 'group'>
   readonly dataPartitions: () => readonly number[]
   /** The peer ids of the nodes that hold or are receiving the partition's log. */
   readonly replicasOf: (partition: number) => readonly string[]

@@ -6,7 +6,7 @@ import { runningTime } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { ownIdPrefix } from '../../core/system-types.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { createWaker } from '../../time/waker.ts'
 import { type BlockedRemoval, blockedByFailure, mostUrgentByOwner } from './blocked-removals.ts'
 import {
@@ -43,7 +43,7 @@ interface Leadership {
 
 export interface SweeperNeeds extends RuleScanNeeds {
   readonly log: Log
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly host: Pick<AggregateHost, 'load' | 'execute'>
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]

@@ -17,7 +17,7 @@ import { isEventOf } from '../../pubsub/feed-batch.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 import type { Router } from '../../registry/router.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { SharedLog } from '../../store/shared-log.ts'
@@ -74,7 +74,7 @@ export function assembleReactions(init: {
   readonly state: () => ClusterState
   readonly remote: RemoteAggregates
   readonly members: MemberCalls
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly isConnected: (peerId: string) => boolean
   readonly clusterId: () => string
   readonly dataPartitions: () => readonly number[]

@@ -4,7 +4,7 @@ import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
 import type { RoleChange } from '../../raft/raft.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { pause } from '../../time/waiting.ts'
 import type { Reactions } from './reactions.ts'
 
@@ -21,7 +21,7 @@ export function createReactionLeadership(init: {
   readonly self: string
   readonly clock: Clock
   readonly log: Log
-  readonly engine: RaftEngine
+  readonly engine: PartitionEngine
   readonly reactions: Reactions
   readonly sharedFeed: SharedFeed | undefined
 }): ReactionLeadership {

@@ -6,7 +6,7 @@ import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
 import { hasCode } from '../../core/errors.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import type { LogReader } from '../../raft/raft.ts'
-import type { RaftEngine } from '../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { CheckpointPositions } from './checkpoint-keys.ts'
@@ -33,7 +33,7 @@ const settingOf = (partition: number): string => `places/${partition}`
 export function createCheckpointNotes(init: {
   readonly members: MemberCalls
   readonly store: Pick<LocalStore, 'settings' | 'write' | 'log' | 'fetch'>
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly isConnected: (peerId: string) => boolean
 }): PositionStore {
   const { members, store, engine } = init

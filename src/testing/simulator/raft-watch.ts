@@ -5,7 +5,8 @@ import { type Configuration, type ConfigurationEntry, decodeConfiguration } from
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
 import type { Append, RaftMessage } from '../../raft/message.ts'
 import { majorityOf } from '../../raft/quorum.ts'
-import type { HardState, LogEnd, LogReader, Raft, RoleChange } from '../../raft/raft.ts'
+import type { HardState, LogEnd, LogReader, RoleChange } from '../../raft/raft.ts'
+import type { PartitionGroup } from '../../replication/partition-engine.ts'
 import type { GroupListener } from '../../replication/raft-engine.ts'
 import { decodeRaftFrame } from '../../replication/raft-frame.ts'
 import { isWithNext } from '../../store/record-codec.ts'
@@ -165,7 +166,7 @@ export class RaftWatch {
   }
 
   /** A leader uses the last configuration that it has appended, even before that entry is durable anywhere. */
-  #rememberCounting(partition: number, raft: Raft | undefined): void {
+  #rememberCounting(partition: number, raft: PartitionGroup | undefined): void {
     const status = raft?.status()
     if (status?.role !== 'leader') return
     const { configurationIndex: index, configuration, term } = status
@@ -267,7 +268,7 @@ export class RaftWatch {
   listener(
     replica: WatchedReplica,
     partition: number,
-    init: { readonly listener: GroupListener; readonly raft: () => Raft | undefined },
+    init: { readonly listener: GroupListener; readonly raft: () => PartitionGroup | undefined },
   ): GroupListener {
     const { peerId, storageId } = replica
     const key = `${partition}/${storageId}`
@@ -313,7 +314,7 @@ export class RaftWatch {
     replica: WatchedReplica,
     partition: number,
     { term }: RoleChange,
-    raft: Raft | undefined,
+    raft: PartitionGroup | undefined,
   ): void {
     const { peerId, storageId } = replica
     const id = replicaId({ peerId, storageId })
@@ -350,7 +351,7 @@ export class RaftWatch {
     replica: WatchedReplica,
     partition: number,
     { term }: RoleChange,
-    raft: Raft | undefined,
+    raft: PartitionGroup | undefined,
   ): void {
     const id = replicaId(replica)
     const candidacy = `${partition}/${id}/${term}`

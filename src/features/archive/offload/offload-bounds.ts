@@ -9,7 +9,7 @@ import { peerIdOf } from '../../../core/replica-id.ts'
 import type { LastReader } from '../../../readers/reaction-host/partition-reactions.ts'
 import type { Reader } from '../../../readers/reader.ts'
 import type { ReaderView } from '../../../readers/reader-view.ts'
-import type { RaftEngine } from '../../../replication/raft-engine.ts'
+import type { PartitionEngine } from '../../../replication/partition-engine.ts'
 import type { LocalStore } from '../../../store/store.ts'
 import type { OffloadLimit } from './offload-blocks.ts'
 
@@ -47,7 +47,7 @@ export function oldEventsOfNode(
 export interface OffloadBoundsNeeds {
   readonly members: MemberCalls
   readonly clock: Clock
-  readonly engine: Pick<RaftEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly state: () => ClusterState
   readonly isLocal: (partition: number) => boolean
   readonly store: Pick<LocalStore, 'archivable'>
