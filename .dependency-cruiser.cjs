@@ -1,4 +1,4 @@
-// The import rules of docs/ARCHITECTURE.md. A folder may import the folders of earlier layers, and never one of its own or a later layer.
+// The import rules of docs/contributing/architecture.md. A folder may import the folders of earlier layers, and never one of its own or a later layer.
 const layers = [
   ['core'],
   ['time', 'raft'],

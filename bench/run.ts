@@ -17,7 +17,7 @@ const here = import.meta.dirname
 
 const usage = `  npm run bench                       runs all parts except the peers, paired and history
   npm run bench -- --readme           measures the README's table (about 7 minutes)
-  npm run bench -- --manual           measures all of docs/performance.md (about 25 minutes)
+  npm run bench -- --manual           measures all of docs/operate/performance.md (about 25 minutes)
   npm run bench -- --only <part>      runs one part; can be repeated
   npm run bench -- --peers            adds Emmett, Restate and NATS JetStream, as --readme and --manual do
   npm run bench -- --quick            uses tiny sizes, to check that the parts work

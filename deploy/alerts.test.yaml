@@ -51,14 +51,14 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: "33 partitions have no leader, and accept no commands"
-              description: "They have probably lost their quorum. Start the unreachable nodes, which `glyn-node status` names. See docs/quorum-loss.md"
+              description: "They have probably lost their quorum. Start the unreachable nodes, which `glyn-node status` names. See docs/runbooks/quorum-loss.md"
       - eval_time: 12m
         alertname: GlynCommandsFail
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: "38% of the commands fail"
-              description: "Find the error codes with `sum by (code) (rate(glyn_command_errors_total[5m]))`, and run `glyn-node status`. See docs/troubleshooting.md#commands-fail-or-are-slow"
+              description: "Find the error codes with `sum by (code) (rate(glyn_command_errors_total[5m]))`, and run `glyn-node status`. See docs/runbooks/troubleshooting.md#commands-fail-or-are-slow"
     promql_expr_test:
       - eval_time: 59m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -88,7 +88,7 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: "No node responds, or Prometheus has no targets in the job glyn-node"
-              description: "Commands fail, and no other alert can fire. Check the scrape job, read the logs of the nodes, and start them. See docs/troubleshooting.md#a-node-does-not-start-or-exits"
+              description: "Commands fail, and no other alert can fire. Check the scrape job, read the logs of the nodes, and start them. See docs/runbooks/troubleshooting.md#a-node-does-not-start-or-exits"
 
   - name: a health check without an alert of its own fails on two nodes
     interval: 1m
@@ -103,7 +103,7 @@ tests:
           - exp_labels: { severity: warning, promise: copies }
             exp_annotations:
               summary: "The health check copies fails"
-              description: "Run `glyn-node status` on any node. It shows the problem, the affected nodes and the fix. See docs/monitoring.md#health-checks"
+              description: "Run `glyn-node status` on any node. It shows the problem, the affected nodes and the fix. See docs/operate/monitoring.md#health-checks"
 
   - name: everything else that can go wrong
     interval: 1m
@@ -218,7 +218,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "The archive or its key copy lacks the newest data"
-              description: "`glyn-node status` shows the lag and its cause. The missing data stays on the nodes, and is copied once the cause is fixed. See docs/archive.md#checks"
+              description: "`glyn-node status` shows the lag and its cause. The missing data stays on the nodes, and is copied once the cause is fixed. See docs/operate/archive.md#checks"
       - { eval_time: 20m, alertname: GlynPromiseLost, exp_alerts: [] }
       - { eval_time: 75m, alertname: GlynArchiveBehind, exp_alerts: [] }
 
@@ -239,4 +239,4 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "The newest backup is 2d 2h 0m 0s old"
-              description: "Check the scheduled job that runs `glyn-node backup`, and make a backup now. See docs/moving.md#backups-every-night"
+              description: "Check the scheduled job that runs `glyn-node backup`, and make a backup now. See docs/operate/backups.md#backups-every-night"

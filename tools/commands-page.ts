@@ -1,4 +1,4 @@
-// Generates docs/cli-reference.md from the help of every command. `npm run settings` writes it.
+// Generates docs/reference/cli-reference.md from the help of every command. `npm run settings` writes it.
 import type { Command, Option } from 'commander'
 import { createProgram } from '../src/cli/create-program.ts'
 import { processIo } from '../src/cli/io.ts'

@@ -1,4 +1,4 @@
-// Generates the tables in docs/settings.md from the option table. `npm run settings` writes them, and the command reference.
+// Generates the tables in docs/reference/settings.md from the option table. `npm run settings` writes them, and the command reference.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { toFileKey } from '../src/cli/settings.ts'
@@ -7,7 +7,7 @@ import { type NodeFlag, nodeFlags } from '../src/options/node-settings.ts'
 import { settingGroups } from '../src/options/option-table.ts'
 import { commandsPage } from './commands-page.ts'
 
-const docs = join(import.meta.dirname, '..', 'docs')
+const docs = join(import.meta.dirname, '..', 'docs', 'reference')
 const page = join(docs, 'settings.md')
 const generated = /(?<=<!-- `npm run settings` writes these tables -->\n).*?(?=\n<!-- end of the tables -->)/s
 

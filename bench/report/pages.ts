@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { blocksOf } from './markdown.ts'
 import type { Report } from './report.ts'
 
-export const pages: readonly string[] = ['README.md', 'docs/performance.md']
+export const pages: readonly string[] = ['README.md', 'docs/operate/performance.md']
 
 const block = /^(<!-- bench: (\S+) -->)\n(?:(?!<!-- bench:)[\s\S])*?^(<!-- \/bench -->)$/gm
 

@@ -1,4 +1,4 @@
-// Follows the events of a cluster in a browser: see "Events in a browser" in docs/http.md.
+// Follows the events of a cluster in a browser: see "Events in a browser" in docs/connect/http.md.
 // `getTicket` asks your own server, which has the token, for `POST /v1/tickets`.
 export async function follow(from, onEvent, history = '') {
   for (let waitMs = 1000; ; waitMs = Math.min(2 * waitMs, 60_000)) {

@@ -1,4 +1,4 @@
-# A program that shares the events of a cluster with others like it: see docs/consumers.md. Python 3, and nothing else.
+# A program that shares the events of a cluster with others like it: see docs/connect/subscriptions.md#consumers. Python 3, and nothing else.
 import http.client, json, os, sys, time, urllib.error, urllib.parse, urllib.request
 
 consumer, *nodes = sys.argv[1:]  # reports http://10.0.0.1:8080 http://10.0.0.2:8080

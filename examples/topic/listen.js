@@ -1,4 +1,4 @@
-// Reads the libp2p topic of a cluster without code of glyn-node: see docs/pubsub.md.
+// Reads the libp2p topic of a cluster without code of glyn-node: see docs/connect/subscriptions.md.
 import { fileURLToPath } from 'node:url'
 import { gossipsub } from '@libp2p/gossipsub'
 import { identify } from '@libp2p/identify'

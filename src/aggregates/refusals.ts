@@ -16,7 +16,7 @@ export interface Refusal {
   readonly commandId: string
   /** The command's type. */
   readonly command: string
-  /** A domain rejection code, or an error code from docs/errors.md. */
+  /** A domain rejection code, or an error code from docs/reference/errors.md. */
   readonly code: string
   /**
    * The reason. For an aggregate with a `subject` it is a placeholder, because the text could not be erased with the

@@ -38,7 +38,7 @@ export interface Guarantee {
   readonly name: string
   /** The guarantee, as one sentence. */
   readonly holds: string
-  /** Where the guarantee is documented: `G1` to `G7` of docs/concepts.md, or pages whose introduction states it. */
+  /** Where the guarantee is documented: `G1` to `G7` of docs/start/guarantees.md, or pages whose introduction states it. */
   readonly promisedIn: readonly string[]
 }
 

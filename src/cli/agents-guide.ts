@@ -22,7 +22,7 @@ function findPackage(directory: string): string | null {
 }
 
 function guide(packagePath: string): string {
-  const page = (title: string, name: string): string => `[${title}](${packagePath}/docs/${name}.md)`
+  const page = (title: string, path: string): string => `[${title}](${packagePath}/docs/${path})`
   return `# Working on this project
 
 This project uses glyn-node, an event-sourcing runtime for Node.js. A command goes to an aggregate, which decides on events. The events are
@@ -81,14 +81,14 @@ npx glyn-node status                  # says what is wrong, and what to do
 
 | task | pages |
 | --- | --- |
-| learn | ${page('Tutorial', 'tutorial')}, ${page('How it works', 'how-it-works')}, ${page('Guarantees', 'concepts')}, ${page('Glossary', 'glossary')} |
-| write rules | ${page('Aggregates', 'aggregates')}, ${page('Commands and retries', 'commands')}, ${page('Unique values', 'unique')}, ${page('Types', 'types')} |
-| read data | ${page('Queries', 'queries')}, ${page('Global order', 'global-order')}, ${page('Read models in your database', 'projections')}, ${page('Subscriptions', 'pubsub')} |
-| react to events | ${page('Event handlers', 'handlers')}, ${page('Calling outside services', 'outside-calls')}, ${page('Process managers', 'processes')}, ${page('Timers', 'timers')} |
-| test | ${page('Testing', 'testing')}, ${page('Checking new code', 'check')} |
-| connect an application | ${page('Library', 'library')}, ${page('HTTP', 'http')}, ${page('Next.js and NestJS', 'frameworks')}, ${page('Consumers', 'consumers')} |
-| change a live system | ${page('Deploying', 'deploying')}, ${page('Versioning events', 'history')}, ${page('Renaming and backfilling', 'first-years')}, ${page('Erasing personal data', 'erasure')} |
-| fix a problem | ${page('Troubleshooting', 'troubleshooting')}, ${page('Failed events', 'failed-events')}, ${page('Error codes', 'errors')} |
-| look up | ${page('Command line', 'cli')}, ${page('Settings', 'settings')}, ${page('Limits', 'limits')}, [Examples](${packagePath}/examples/README.md), [all pages](${packagePath}/README.md) |
+| learn | ${page('Tutorial', 'start/tutorial.md')}, ${page('How it works', 'start/how-it-works.md')}, ${page('Guarantees', 'start/guarantees.md')}, ${page('Glossary', 'reference/glossary.md')} |
+| write rules | ${page('Aggregates', 'build/aggregates.md')}, ${page('Commands and retries', 'build/commands.md')}, ${page('Unique values', 'build/aggregates.md#unique-values')}, ${page('Types', 'build/types.md')} |
+| read data | ${page('Queries', 'build/queries.md')}, ${page('Global order', 'build/queries.md#global-order')}, ${page('Read models in your database', 'connect/projections.md')}, ${page('Subscriptions', 'connect/subscriptions.md')} |
+| react to events | ${page('Event handlers', 'build/handlers.md')}, ${page('Calling outside services', 'build/activities.md')}, ${page('Process managers', 'build/process-managers.md')}, ${page('Timers', 'build/timers.md')} |
+| test | ${page('Testing', 'build/testing.md')}, ${page('Checking new code', 'operate/deploying.md#check-new-code-before-you-deploy-it')} |
+| connect an application | ${page('Library', 'connect/library.md')}, ${page('HTTP', 'connect/http.md')}, ${page('Next.js and NestJS', 'connect/library.md#nextjs-and-nestjs')}, ${page('Consumers', 'connect/subscriptions.md#consumers')} |
+| change a live system | ${page('Deploying', 'operate/deploying.md')}, ${page('Versioning events', 'build/changing-an-application.md')}, ${page('Renaming and backfilling', 'build/changing-an-application.md#rename-correct-and-backfill')}, ${page('Erasing personal data', 'build/erasure.md')} |
+| fix a problem | ${page('Troubleshooting', 'runbooks/troubleshooting.md')}, ${page('Failed events', 'runbooks/failed-events.md')}, ${page('Error codes', 'reference/errors.md')} |
+| look up | ${page('Command line', 'reference/cli.md')}, ${page('Settings', 'reference/settings.md')}, ${page('Limits', 'reference/limits.md')}, [Examples](${packagePath}/examples/README.md), [all pages](${packagePath}/README.md) |
 `
 }

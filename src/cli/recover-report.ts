@@ -36,7 +36,7 @@ export function recoveryWarnings({
   if (archive?.recommended === 'restore')
     warnings.push(
       [
-        'A restore loses fewer commands than this recovery. Follow docs/restore.md, and keep these directories until it has succeeded:',
+        'A restore loses fewer commands than this recovery. Follow docs/runbooks/restore.md, and keep these directories until it has succeeded:',
         `  glyn-node restore ${quoted(archive.location)} --cluster ${clusterId} --data-dir <new directory>`,
       ].join('\n'),
     )

@@ -1,4 +1,4 @@
-// Explains each error code, for the OpenAPI document and docs/errors.md. The texts are not in errors.ts, because browsers
+// Explains each error code, for the OpenAPI document and docs/reference/errors.md. The texts are not in errors.ts, because browsers
 // download that file.
 import type { ErrorCode } from './errors.ts'
 
@@ -27,7 +27,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   UNKNOWN_AGGREGATE_TYPE: {
     meaning: 'The node has not loaded an aggregate of this type.',
     action: 'Check the spelling, and deploy the aggregate to every node.',
-    see: '[Deploying new code](deploying.md)',
+    see: '[Deploying new code](../operate/deploying.md)',
   },
   UNKNOWN_COMMAND: {
     meaning: 'The aggregate has no command of this name.',
@@ -52,7 +52,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   UNAVAILABLE: {
     meaning: 'The call needs a quorum, the shared store or another resource that is not available now.',
     action: 'Retry. If the error persists, run `glyn-node status`.',
-    see: '[Loss of quorum](quorum-loss.md)',
+    see: '[Loss of quorum](../runbooks/quorum-loss.md)',
   },
   TIMEOUT: {
     meaning: 'The call did not finish within its timeout.',
@@ -77,7 +77,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   PEER_UNREACHABLE: {
     meaning: 'A member cannot be reached.',
     action: 'Retry. If the error persists, check the address, the network and the cluster secret.',
-    see: '[Troubleshooting](troubleshooting.md#members-cannot-reach-each-other)',
+    see: '[Troubleshooting](../runbooks/troubleshooting.md#members-cannot-reach-each-other)',
   },
   SHUTTING_DOWN: {
     meaning: 'The node is stopping, or the client is closed.',
@@ -90,12 +90,12 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   UNAUTHORIZED: {
     meaning: 'The access token is missing, invalid or expired, or the socket belongs to another user.',
     action: 'Send a valid access token. For the socket, run as the same user as the node.',
-    see: '[Authentication](http.md#authentication)',
+    see: '[Authentication](../connect/http.md#authentication)',
   },
   FORBIDDEN: {
     meaning: 'The caller lacks a permission, or the request comes from a page of another origin.',
     action: 'Add the permission to the access token, or allow the origin with `--http-origin`.',
-    see: '[Access control](access.md)',
+    see: '[Access control](../operate/security.md#access-control)',
   },
   CLUSTER_MISMATCH: {
     meaning:
@@ -113,7 +113,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   INSECURE_LISTEN: {
     meaning: 'The node would listen beyond loopback without a cluster secret or an HTTP access token.',
     action: 'Set `--secret-file` or `--http-token-file`, or listen on loopback.',
-    see: '[Security](security.md)',
+    see: '[Security](../operate/security.md)',
   },
   EVENT_STORE_ERROR: {
     meaning: 'The store failed for a reason that has no code of its own.',
@@ -122,7 +122,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   STORE_FORMAT: {
     meaning: 'The database was written by a newer release or by another program.',
     action: 'Install the newer release, or correct the location of the store.',
-    see: '[Upgrading](upgrading.md#roll-back)',
+    see: '[Upgrading](../operate/upgrading.md#roll-back)',
   },
   STORE_READ_ONLY: {
     meaning: 'The database cannot be written.',
@@ -131,52 +131,52 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   STORE_FULL: {
     meaning: 'The disk is full.',
     action: 'Free disk space, or enlarge the disk.',
-    see: '[Disk full](disk-full.md)',
+    see: '[Disk full](../runbooks/node-and-disk-faults.md#disk-full-failing-or-slow)',
   },
   STORE_CORRUPT: {
     meaning: 'The database is damaged.',
     action: 'Replace the node if other replicas are intact. Otherwise, restore the cluster.',
-    see: '[Data directory faults](data-directory.md)',
+    see: '[Data directory faults](../runbooks/node-and-disk-faults.md#data-directory-faults)',
   },
   HISTORY_TRUNCATED: {
     meaning:
       'Events that were read earlier are gone, because the cluster was restored or recovered, or the shared store lost them.',
     action:
       'Rebuild what you derived from these events, and subscribe again from a position that still exists.',
-    see: '[After a restore or a recovery](pubsub.md#after-a-restore-or-a-recovery)',
+    see: '[After a restore or a recovery](../connect/subscriptions.md#after-a-restore-or-a-recovery)',
   },
   STORE_OUTDATED: {
     meaning: 'The data directory is stale: it was reset to an earlier state.',
     action: 'Do not start the node on this copy. Follow the advice in the message.',
-    see: '[A stale data directory](data-directory.md#a-stale-data-directory)',
+    see: '[A stale data directory](../runbooks/node-and-disk-faults.md#a-stale-data-directory)',
   },
   SEQUENCE_CONFLICT: {
     meaning:
       'The aggregate or its group has changed since it was read, or an import conflicts with stored events.',
     action: 'Read the aggregate again, and send a new command if it still applies.',
-    see: '[Expected sequence](commands.md#expected-sequence)',
+    see: '[Expected sequence](../build/commands.md#expected-sequence)',
   },
   AGGREGATE_ENDED: {
     meaning: 'The aggregate was deleted or has ended, and accepts no more commands.',
     action: 'Use a new aggregate id.',
-    see: '[Retention](retention.md#after-a-removal)',
+    see: '[Retention](../build/retention.md#after-a-removal)',
   },
   OUTCOME_REMOVED: {
     meaning:
       'The command was accepted earlier, and its events have since been removed. This retry had no effect.',
     action: 'Treat the command as accepted. Do not resend it with a new id.',
-    see: '[Retention](retention.md#after-a-removal)',
+    see: '[Retention](../build/retention.md#after-a-removal)',
   },
   FILE_DAMAGED: {
     meaning: 'An export, a backup or an object in the archive is damaged or truncated.',
     action: 'Use an intact copy. For the archive of a running cluster, run `glyn-node archive repair`.',
-    see: '[Restore from a damaged archive](restore.md#restore-from-a-damaged-archive)',
+    see: '[Restore from a damaged archive](../runbooks/restore.md#restore-from-a-damaged-archive)',
   },
   IDENTITY_MISMATCH: {
     meaning:
       'The identity key and the database in the data directory do not belong together, or one is missing.',
     action: 'Put back the matching files, or replace the node.',
-    see: '[Replace a node](replace-node.md)',
+    see: '[Replace a node](../runbooks/node-and-disk-faults.md#replace-a-node)',
   },
   TRANSACTION_FAILED: {
     meaning:
@@ -195,34 +195,34 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   QUERY_FAILED: {
     meaning: 'The query has stopped, or the code of the question threw.',
     action: 'Fix the query file. `glyn-node queries` shows the last error.',
-    see: '[Failed events](failed-events.md#queries)',
+    see: '[Failed events](../runbooks/failed-events.md#queries)',
   },
   QUERY_LAGGING: {
     meaning:
       'The read model is still being built, or the query or the global order did not reach `after` in time.',
     action: 'Retry, on another node if possible. `glyn-node queries` shows the lag.',
-    see: '[While a read model is built](queries.md#while-a-read-model-is-built)',
+    see: '[While a read model is built](../build/queries.md#while-a-read-model-is-built)',
   },
   AGGREGATE_FAILED: {
     meaning: 'The code of the aggregate threw, or returned an invalid result.',
     action: 'Fix the code, and deploy it.',
-    see: '[Deploying new code](deploying.md)',
+    see: '[Deploying new code](../operate/deploying.md)',
   },
   AGGREGATE_QUARANTINED: {
     meaning: 'The code of the aggregate cannot read its history, or a restore has lost some of its events.',
     action:
       'Run `glyn-node explain <type> <id>` for the reason. Deploy code that can read the event, or accept the loss.',
-    see: '[Quarantine](history.md#quarantine-the-history-does-not-match-the-code)',
+    see: '[Quarantine](../build/changing-an-application.md#quarantine-the-history-does-not-match-the-code)',
   },
   SUBJECT_FORGOTTEN: {
     meaning: 'The subject was forgotten, so no new data can be stored for it.',
     action: 'If the person returns, use a new subject.',
-    see: '[Erasing personal data](erasure.md#forget-a-subject)',
+    see: '[Erasing personal data](../build/erasure.md#forget-a-subject)',
   },
   KEY_UNAVAILABLE: {
     meaning: 'No reachable member has the key of an encrypted event.',
     action: 'Start the members that are down, and retry.',
-    see: '[Lost keys](erasure.md#lost-keys)',
+    see: '[Lost keys](../build/erasure.md#lost-keys)',
   },
   EVENT_UNREADABLE: {
     meaning: 'An encrypted event cannot be decrypted, because its stored data was changed or moved.',
@@ -233,7 +233,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     meaning:
       'The lease has expired, or the leader has changed. Its events are redelivered, possibly to another client.',
     action: 'Pull again. For long work, call `extend` or raise `leaseMs`.',
-    see: '[Order and leases](consumers.md#order-and-leases)',
+    see: '[Order and leases](../connect/subscriptions.md#order-and-leases)',
   },
   MESSAGE_TOO_LARGE: {
     meaning: 'A command, its events, a message or a request exceeds a size limit.',

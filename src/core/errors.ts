@@ -60,7 +60,7 @@ export const errorTable = {
   INTERNAL: kind(false, 1),
 } as const satisfies Record<string, ErrorKind>
 
-/** The stable codes of operational errors. See docs/errors.md. */
+/** The stable codes of operational errors. See docs/reference/errors.md. */
 export type ErrorCode = keyof typeof errorTable
 
 /** The serialized form of a {@link GlynError}, used by `--json`, HTTP and the peer protocol. */

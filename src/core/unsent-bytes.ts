@@ -11,7 +11,7 @@ export interface UnsentLimits {
   readonly burstBytesMax: number
 }
 
-/** docs/limits.md states these for users. */
+/** docs/reference/limits.md states these for users. */
 export const unsentLimits: UnsentLimits = {
   bytesMax: 64 * 1024 ** 2,
   stalledMs: 1000,

@@ -114,14 +114,14 @@ function findObstacle(needs: RolloutGateNeeds): Obstacle | null {
   if (files > 0) {
     const what = `${files} of its files ${files === 1 ? 'has' : 'have'} not loaded`
     const advice =
-      'if `glyn-node status` shows an error, correct the file or its environment, and restart the node. See docs/deploying.md#a-node-that-cannot-load-its-code'
+      'if `glyn-node status` shows an error, correct the file or its environment, and restart the node. See docs/operate/deploying.md#a-node-that-cannot-load-its-code'
     return { what, advice, fields: { files } }
   }
   const processes = needs.outdatedProcesses()
   if (processes.length > 0) {
     const what = `${processes.length} of its process managers ${processes.length === 1 ? 'is' : 'are'} older than the active version`
     const advice =
-      'deploy the version that `glyn-node status` names, or a newer one. See docs/deploying.md#deploy-a-new-version-of-a-process-manager'
+      'deploy the version that `glyn-node status` names, or a newer one. See docs/operate/deploying.md#deploy-a-new-version-of-a-process-manager'
     return { what, advice, fields: { processes } }
   }
   const queries = needs.undeployedQueries()

@@ -13,7 +13,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   {
     name: 'one-history',
     holds: 'Sequences of an aggregate are 1..n without gaps, and commands are linearizable',
-    promisedIn: ['G2', 'concepts.md', 'aggregates.md', 'history-format.md'],
+    promisedIn: ['G2', 'guarantees.md', 'aggregates.md'],
     tests: ['test/sim/seeds.test.ts', 'test/raft/random-cluster.test.ts', 'test/chaos/check-history.test.ts'],
   },
   {
@@ -47,7 +47,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   {
     name: 'outbox',
     holds: 'The recipes for webhooks and Kafka deliver each event at least once, in order',
-    promisedIn: ['outbox.md'],
+    promisedIn: ['handlers.md'],
     tests: ['test/repository/outbox-examples.test.ts'],
   },
   {
@@ -63,7 +63,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   {
     name: 'one-result',
     holds: 'An activity records at most one result per event, and starts no call after giveUpAfter',
-    promisedIn: ['outside-calls.md'],
+    promisedIn: ['activities.md'],
     tests: [
       'test/readers/activity/results.test.ts',
       'test/readers/activity/giving-up.test.ts',
@@ -91,7 +91,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   {
     name: 'closed',
     holds: 'Joining, reading and writing need the cluster secret or an access token with the permission',
-    promisedIn: ['G7', 'security.md', 'rotate-secrets.md', 'access.md', 'http.md'],
+    promisedIn: ['G7', 'security.md', 'http.md'],
     tests: [
       'test/e2e/strangers.edge.ts',
       'test/mesh/private-network.system.ts',
@@ -101,7 +101,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   {
     name: 'unique-values',
     holds: 'A value that an aggregate claims belongs to no other aggregate',
-    promisedIn: ['unique.md'],
+    promisedIn: ['aggregates.md'],
     tests: ['test/sim/claims.long.ts', 'test/features/claims/claims.test.ts'],
   },
   {
@@ -113,7 +113,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   {
     name: 'backups-are-whole',
     holds: 'A backup or an export is restored exactly, or is refused',
-    promisedIn: ['restore.md', 'moving.md'],
+    promisedIn: ['restore.md', 'backups.md', 'import-and-export.md'],
     tests: [
       'test/features/backup/backup-cluster.long.ts',
       'test/features/backup/backup-file.test.ts',
@@ -125,7 +125,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     name: 'history-copies-are-private',
     holds:
       'SQL over the history sees every selected event, and its temporary copy is private and always removed',
-    promisedIn: ['history-sql.md'],
+    promisedIn: ['import-and-export.md'],
     tests: ['test/features/export/sqlite-export.test.ts', 'test/features/export/history-sql.system.ts'],
   },
   {
@@ -141,28 +141,34 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
   {
     name: 'broken-releases-are-stopped',
     holds: '`check` fails for code that does not fit the history, and passes harmless changes',
-    promisedIn: ['check.md', 'deploying.md'],
+    promisedIn: ['deploying.md'],
     tests: ['test/diagnosis/check/releases.test.ts', 'test/diagnosis/check/check.system.ts'],
   },
   {
     name: 'documents-are-true',
     holds: 'The statements and examples of the manual are correct',
     promisedIn: [
-      ...['README.md', 'tutorial.md', 'library.md', 'testing.md', 'errors.md', 'decisions.md', 'pubsub.md'],
+      ...[
+        'README.md',
+        'tutorial.md',
+        'library.md',
+        'testing.md',
+        'errors.md',
+        'decisions.md',
+        'subscriptions.md',
+      ],
       ...[
         'performance.md',
         'monitoring.md',
         'stores.md',
-        'custom-store.md',
-        'frameworks.md',
-        'first-years.md',
+        'changing-an-application.md',
         'how-it-works.md',
-        'coming-from.md',
+        'coming-from-other-systems.md',
         'glossary.md',
-        'json.md',
+        'commands.md',
         'limits.md',
         'sizing.md',
-        'snapshots.md',
+        'aggregates.md',
         'troubleshooting.md',
         'settings.md',
         'cli-reference.md',

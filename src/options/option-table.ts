@@ -1,5 +1,5 @@
 // The single table of node options. The name check and the defaults of `createNode`, the flags of `start` and `dev`, the
-// GLYN_* variables, the keys of glyn.yaml and docs/settings.md are all derived from it.
+// GLYN_* variables, the keys of glyn.yaml and docs/reference/settings.md are all derived from it.
 import { existsSync } from 'node:fs'
 import { GlynError } from '../core/errors.ts'
 import { clusterDefaults, limits } from '../core/limits.ts'
@@ -7,7 +7,7 @@ import { silentLog } from '../core/log.ts'
 import type { NodeOptions } from './node-options.ts'
 import type { SettingValue, ValueKinds } from './setting-values.ts'
 
-/** The headings under which `--help` and docs/settings.md list the flags, in their order. */
+/** The headings under which `--help` and docs/reference/settings.md list the flags, in their order. */
 export const settingGroups = [
   'Cluster',
   'Node',

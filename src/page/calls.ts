@@ -12,7 +12,7 @@ export const token = {
   forget: (): void => sessionStorage.removeItem(tokenName),
 }
 
-/** `code` is from docs/errors.md, or null if the node did not respond. */
+/** `code` is from docs/reference/errors.md, or null if the node did not respond. */
 export class CallError extends Error {
   readonly code: string | null
   constructor(code: string | null, message: string, options?: ErrorOptions) {

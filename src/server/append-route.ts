@@ -18,7 +18,7 @@ import { addLineRoute, type LineCall, lineKeyOf } from './line-calls.ts'
 import type { ServerContext } from './server-context.ts'
 
 /**
- * `POST /v1/append`: each line is the events of one append, see docs/http.md. The answers, `{"key","result"}` or
+ * `POST /v1/append`: each line is the events of one append, see docs/connect/http.md. The answers, `{"key","result"}` or
  * `{"key","error"}`, come in the order of completion; appends of one aggregate are made in the order of their lines.
  */
 export function addAppendRoute(app: FastifyInstance, context: ServerContext): void {

@@ -96,7 +96,7 @@ t.test('only the marked blocks of a page are replaced', async t => {
 
 t.test('no page is written from a quick or incomplete run', async t => {
   const needsMore = page.replace('failover', 'restore')
-  const root = t.testdir({ 'README.md': page, docs: { 'performance.md': needsMore } })
+  const root = t.testdir({ 'README.md': page, docs: { operate: { 'performance.md': needsMore } } })
   t.throws(() => writePages(root, { ...failover, isQuick: true }), /too short/)
   t.throws(() => writePages(root, { ...failover, problems: ['nats was skipped'] }), /incomplete/)
   t.throws(() => writePages(root, failover), /has no table "restore"/)

@@ -1,4 +1,4 @@
-// What clients and the nemesis did, line by line, as docs/history-format.md describes it for other checkers.
+// What clients and the nemesis did, line by line, as test/chaos/history-format.md describes it for other checkers.
 import { createWriteStream } from 'node:fs'
 
 export type Operation = 'open' | 'deposit' | 'withdraw' | 'read' | 'query'

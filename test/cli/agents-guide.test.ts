@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import t from 'tap'
+import { anchorsOf } from '../support/anchors.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
 import { root } from '../support/snippets.ts'
 
@@ -20,12 +21,17 @@ for (const project of ['.', 'apps/bank']) {
     t.ok(JSON.parse(out).files.includes(join(project, 'AGENTS.md')))
     const guide = readFileSync(join(cwd, project, 'AGENTS.md'), 'utf8')
     t.ok(Buffer.byteLength(guide) <= 8_000, `${Buffer.byteLength(guide)} bytes`)
-    const links = [...guide.matchAll(/\]\(([^)]+)\)/g)].map(([, link = '']) => join(cwd, project, link))
+    const links = [...guide.matchAll(/\]\(([^)#]+)(?:#([^)]+))?\)/g)].map(([, link = '', anchor]) => ({
+      path: join(cwd, project, link),
+      anchor,
+    }))
     t.ok(links.length > 20)
     t.strictSame(
-      links.filter(path => !existsSync(path) || !isPacked(relative(installed, path))),
+      links.filter(({ path }) => !existsSync(path) || !isPacked(relative(installed, path))),
       [],
     )
+    for (const { path, anchor } of links)
+      if (anchor !== undefined) t.ok(anchorsOf(relative(installed, path)).includes(anchor), anchor)
   })
 }
 

@@ -1,11 +1,12 @@
 // The layout of `--help`: commands and the flags of `start` stand under headings, and the pages that it names exist.
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { commandGroups } from '../../src/cli/command-groups.ts'
 import { nodeFlags } from '../../src/options/node-settings.ts'
 import { settingGroups } from '../../src/options/option-table.ts'
 import { commandsPage } from '../../tools/commands-page.ts'
+import { anchorsOf } from '../support/anchors.ts'
 import { runCli } from '../support/memory-io.ts'
 import { root } from '../support/snippets.ts'
 
@@ -45,13 +46,11 @@ t.test('every setting of start and dev is under the heading of its group', async
 })
 
 t.test('the pages and headings that the help names exist', async t => {
-  t.match((await runCli(root, ['recover', '--help'])).out, 'docs/quorum-loss.md')
+  t.match((await runCli(root, ['recover', '--help'])).out, 'docs/runbooks/quorum-loss.md')
   for (const [link, page = '', anchor] of (await commandsPage()).matchAll(
-    /(docs\/[\w-]+\.md)(?:#([\w-]+))?/g,
+    /(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g,
   )) {
     t.ok(existsSync(join(root, page)), link)
-    if (anchor === undefined) continue
-    const heading = new RegExp(`^#+ ${anchor.replaceAll('-', '[ -]')}$`, 'im')
-    t.match(readFileSync(join(root, page), 'utf8'), heading, link)
+    if (anchor !== undefined) t.ok(anchorsOf(page).includes(anchor), link)
   }
 })

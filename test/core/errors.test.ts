@@ -1,4 +1,4 @@
-// Every error code is documented, and survives serialization. This file also generates docs/errors.md.
+// Every error code is documented, and survives serialization. This file also generates docs/reference/errors.md.
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { statusOfError, statusOfRejection } from '../../src/api/status-of-error.ts'
@@ -18,7 +18,7 @@ import {
 import { toErrorText } from '../../src/plugin/error-text.ts'
 
 const codes = Object.keys(errorTable) as ErrorCode[]
-const docsPath = new URL('../../docs/errors.md', import.meta.url)
+const docsPath = new URL('../../docs/reference/errors.md', import.meta.url)
 
 /** The sections of the page, one per exit code. */
 const sections = [
@@ -34,11 +34,11 @@ const introduction = `# Errors
 Every error has a stable code. Act on the code, because the wording of a message may change between releases.
 
 In the library, the code is \`error.code\` of a \`GlynError\`. With \`--json\` and over HTTP, an error is
-\`{"error":{"code","message","retryable","details"}}\`. A rejection by an aggregate is not an error but an [outcome](commands.md#outcomes), with
+\`{"error":{"code","message","retryable","details"}}\`. A rejection by an aggregate is not an error but an [outcome](../build/commands.md#outcomes), with
 HTTP status ${statusOfRejection} and exit code 3. \`glyn-node start\` has some [exit codes of its own](cli.md#exit-codes).
 
 The column "retry" shows the field \`retryable\`: whether the same call may succeed later. Retry with exponential backoff. A command that failed with
-such an error may have taken effect, so resend it [with the same command id, marked as a retry](commands.md#retry).
+such an error may have taken effect, so resend it [with the same command id, marked as a retry](../build/commands.md#retry).
 
 Two HTTP statuses differ from the tables. A failed \`If-Match\` or \`If-None-Match\` header gives \`SEQUENCE_CONFLICT\` with status 412, and a wrong
 content type gives \`INVALID_ARGUMENT\` with status 415. Once a stream or a batch has begun with status 200, errors arrive in its body.
@@ -51,24 +51,27 @@ function rowOf(code: ErrorCode): string {
   return `| \`${code}\` | ${statusOfError[code]} | ${retry} | ${meaning} | ${advice} |`
 }
 
-t.test('docs/errors.md gives each code with its HTTP status, whether to retry, and what to do', async t => {
-  const tables = sections.flatMap(([exitCode, title]) => [
-    `## ${title}: exit code ${exitCode}`,
-    '',
-    '| code | HTTP | retry | meaning | what to do |',
-    '| --- | --- | --- | --- | --- |',
-    ...codes.filter(code => errorTable[code].exitCode === exitCode).map(rowOf),
-    '',
-  ])
-  t.equal(tables.filter(line => line.startsWith('| `')).length, codes.length, 'each code is in a section')
-  const expected = [introduction, ...tables].join('\n')
-  if (process.env['UPDATE_DOCS'] === '1') writeFileSync(docsPath, expected)
-  t.equal(
-    readFileSync(docsPath, 'utf8'),
-    expected,
-    'the page is current; regenerate it with UPDATE_DOCS=1 node test/core/errors.test.ts',
-  )
-})
+t.test(
+  'docs/reference/errors.md gives each code with its HTTP status, whether to retry, and what to do',
+  async t => {
+    const tables = sections.flatMap(([exitCode, title]) => [
+      `## ${title}: exit code ${exitCode}`,
+      '',
+      '| code | HTTP | retry | meaning | what to do |',
+      '| --- | --- | --- | --- | --- |',
+      ...codes.filter(code => errorTable[code].exitCode === exitCode).map(rowOf),
+      '',
+    ])
+    t.equal(tables.filter(line => line.startsWith('| `')).length, codes.length, 'each code is in a section')
+    const expected = [introduction, ...tables].join('\n')
+    if (process.env['UPDATE_DOCS'] === '1') writeFileSync(docsPath, expected)
+    t.equal(
+      readFileSync(docsPath, 'utf8'),
+      expected,
+      'the page is current; regenerate it with UPDATE_DOCS=1 node test/core/errors.test.ts',
+    )
+  },
+)
 
 t.test('every summary is a sentence, and what may be retried exits with 4', async t => {
   for (const code of codes) {

@@ -1,6 +1,6 @@
 // Whatever is promised is watched, or has a test: the table is whole, and none of its watchers sleeps.
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, globSync, readFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { healthChecks } from '../../src/diagnosis/health-checks.ts'
@@ -196,10 +196,10 @@ t.test('a test that a promise names is there', async t => {
 })
 
 t.test('each guarantee and each page of the manual has a promise, and none is made elsewhere', async t => {
-  const guarantees = [...readFileSync(join(root, 'docs/concepts.md'), 'utf8').matchAll(/^\| (G\d+) /gm)].map(
-    ([, name]) => name,
-  )
-  const pages = readdirSync(join(root, 'docs')).filter(name => name.endsWith('.md'))
+  const guarantees = [
+    ...readFileSync(join(root, 'docs/start/guarantees.md'), 'utf8').matchAll(/^\| (G\d+) /gm),
+  ].map(([, name]) => name)
+  const pages = globSync('*/*.md', { cwd: join(root, 'docs'), exclude: ['api'] }).map(path => basename(path))
   const places = [...guarantees, 'README.md', ...pages]
   t.ok(guarantees.length >= 7 && pages.length > 20)
   const promised = new Set(all.flatMap(({ promisedIn }) => promisedIn))

@@ -73,7 +73,7 @@ const cases: readonly (readonly [
   [
     'the majority is gone, also where the last leader is still remembered',
     { gone: 'bc', leaders: { 0: null, 1: 'b', 2: null } },
-    /^nodes b \(for 35 s\), c \(for 35 s\) cannot be reached, and without them there is no quorum for any partition: commands are blocked\. Restart them\. .* docs\/quorum-loss\.md and glyn-node recover --help$/,
+    /^nodes b \(for 35 s\), c \(for 35 s\) cannot be reached, and without them there is no quorum for any partition: commands are blocked\. Restart them\. .* docs\/runbooks\/quorum-loss\.md and glyn-node recover --help$/,
   ],
   [
     'nobody is in contact for long, and nothing works',

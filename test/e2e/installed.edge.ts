@@ -1,7 +1,15 @@
 // What users install: the packed tarball in an empty directory, without the sources around it. To pack also makes the API
 // reference, and that fails when an export has no docstring, or speaks of a type that is not exported.
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
@@ -59,8 +67,8 @@ t.test('the packed tarball works in an empty directory', async t => {
   })
 
   await t.test('links of its pages lead to what is there', async t => {
-    const pages = ['README.md', ...readdirSync(join(installed, 'docs')).map(name => join('docs', name))]
-    for (const page of pages.filter(name => name.endsWith('.md'))) {
+    const pages = ['README.md', ...globSync('docs/**/*.md', { cwd: installed, exclude: ['docs/api'] })]
+    for (const page of pages) {
       const text = readFileSync(join(installed, page), 'utf8')
       for (const [, target = ''] of text.matchAll(/(?:\]\(|src=")([^)#\s"]+)/g))
         if (!/^[a-z]+:/.test(target))

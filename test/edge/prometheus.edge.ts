@@ -73,7 +73,7 @@ t.test('promtool finds no fault in the metrics, nor in the alerts', async t => {
     [],
     'alerts and the dashboard are about metrics that there are',
   )
-  const manual = readFileSync(join(deploy, '../docs/monitoring.md'), 'utf8')
+  const manual = readFileSync(join(deploy, '../docs/operate/monitoring.md'), 'utf8')
   const explained = new Map(
     [...text.matchAll(/^# HELP (glyn_\w+) (.+)$/gm)].map(([, name = '', help]) => [name, help]),
   )

@@ -1,24 +1,28 @@
 // The pages about aggregates and their history, each from an empty project.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { blocksOf, stepsIn, stepsOf } from './support/page.ts'
+import { blocksOutside, stepsIn, stepsOf, stepsOutside } from './support/page.ts'
 import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
-for (const page of ['docs/aggregates.md', 'docs/retention.md', 'docs/unique.md'])
+t.test('docs/build/aggregates.md', async t =>
+  follow(t, await createProject(t), stepsOutside(t.name, 'Unique values', 'Snapshots')),
+)
+
+for (const page of ['docs/build/retention.md', 'docs/build/aggregates.md#unique-values'])
   t.test(page, async t => follow(t, await createProject(t), stepsOf(page)))
 
-t.test('docs/snapshots.md', async t => {
+t.test('docs/build/aggregates.md#snapshots', async t => {
   const project = await createProject(t)
-  await follow(t, project, stepsOf('docs/snapshots.md'))
+  await follow(t, project, stepsOf('docs/build/aggregates.md#snapshots'))
   await check(t, project, 'npx glyn-node snapshot rebuild meter m-1')
 })
 
-t.test('docs/history.md', async t => {
+t.test('docs/build/changing-an-application.md', async t => {
   const project = await createProject(t)
-  await follow(t, project, stepsOf('docs/history.md'))
-  const blocks = blocksOf('docs/history.md')
+  const blocks = blocksOutside(t.name, 'Rename, correct and backfill')
+  await follow(t, project, stepsIn(blocks))
   const [euros, cents] = blocks.filter(({ language }) => language === 'ts')
   const start = blocks.find(({ language }) => language === 'sh')
   const error = blocks.find(({ language }) => language === 'text')
@@ -44,8 +48,8 @@ t.test('docs/history.md', async t => {
   })
 })
 
-t.test('docs/erasure.md', async t => {
+t.test('docs/build/erasure.md', async t => {
   const project = await createProject(t)
   project.copy('examples/erasure')
-  await follow(t, project, stepsOf('docs/erasure.md'))
+  await follow(t, project, stepsOf('docs/build/erasure.md'))
 })

@@ -1,10 +1,10 @@
-// Follows docs/archive.md, docs/archive-repair.md and docs/key-copies.md with one node and a folder.
+// Follows the pages about the archive and the copy of the keys, with one node and a folder.
 import t from 'tap'
 import { damageIncrementWith } from './support/damage-archive.ts'
 import { check, follow } from './support/follow.ts'
 import { mentioned } from './support/mentioned.ts'
 import { curl, openAccount, syncArchive } from './support/node-api.ts'
-import { blocksOf, blockWith, stepsIn, stepsOf } from './support/page.ts'
+import { blocksOf, blockWith, stepsIn, stepsOf, stepsOutside } from './support/page.ts'
 import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
@@ -16,9 +16,11 @@ t.test('one node with an archive', async t => {
   project.copy('config')
   project.copy('examples/erasure/config/aggregates/customer.ts', 'config/aggregates/customer.ts')
 
-  await t.test('docs/archive.md', t => follow(t, project, stepsOf(t.name)))
+  await t.test('docs/operate/archive.md', t =>
+    follow(t, project, stepsOutside(t.name, 'Buckets and folders', 'Verify and repair an archive')),
+  )
 
-  await t.test('docs/archive-repair.md', async t => {
+  await t.test('docs/operate/archive.md#verify-and-repair-an-archive', async t => {
     // The writer checks the first and the newest object every minute, so the damage is in between.
     for (const id of ['acc-1', 'acc-2', 'acc-3']) {
       await openAccount(project, id)
@@ -31,14 +33,14 @@ t.test('one node with an archive', async t => {
     await check(t, project, mentioned(t.name, 'backup verify'))
   })
 
-  await t.test('docs/archive.md: Stopping a cluster', async t => {
+  await t.test('docs/operate/archive.md: Stopping a cluster', async t => {
     t.equal(await project.node().stop('SIGTERM'), 0)
-    t.match(project.node().output(), blockWith('docs/archive.md', 'copy is complete').text.trim())
+    t.match(project.node().output(), blockWith('docs/operate/archive.md', 'copy is complete').text.trim())
   })
 
-  await t.test('docs/key-copies.md', async t => {
+  await t.test('docs/operate/backups.md#back-up-encryption-keys', async t => {
     const page = t.name
-    await follow(t, project, stepsIn(blocksOf(page).filter(({ headings }) => headings.length === 1)))
+    await follow(t, project, stepsIn(blocksOf(page).filter(({ headings }) => headings.length === 2)))
     const register = { command: 'Register', data: { name: 'Ann', email: 'ann@example.org' } }
     await project.succeed(curl('aggregates/customer/4711/commands', register))
     await syncArchive(project)

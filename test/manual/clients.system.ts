@@ -14,8 +14,8 @@ t.setTimeout(900_000)
 const withoutNoise = (stream: string): string =>
   stream.replaceAll(/^:.*$/gm, '').replaceAll(/event: token\n.*\n.*\n(?=[\s\S]*^data:)/gm, '')
 
-t.test('docs/access.md', async t => {
-  const page = 'docs/access.md'
+t.test('docs/operate/security.md#access-control', async t => {
+  const page = 'docs/operate/security.md#access-control'
   const project = await createBankProject(t, page)
   await follow(t, project, stepsOf(page), {
     // npm's own npx sets this variable, which makes messages suggest commands with `npx`.
@@ -24,8 +24,8 @@ t.test('docs/access.md', async t => {
   })
 })
 
-t.test('docs/live-queries.md', async t => {
-  const page = 'docs/live-queries.md'
+t.test('docs/connect/live-queries.md', async t => {
+  const page = 'docs/connect/live-queries.md'
   const project = await createProject(t)
   await follow(t, project, stepsOf(page, 'Watch an answer'), {
     // The reader is slower than the query, which must have processed the first command.
@@ -57,8 +57,8 @@ t.test('docs/live-queries.md', async t => {
   t.ok(matches(withoutNoise(curl.stdout()), blockWith(page, 'event: token').text, [/p:\S+/g]), curl.stdout())
 })
 
-t.test('docs/consumers.md', async t => {
-  const page = 'docs/consumers.md'
+t.test('docs/connect/subscriptions.md#consumers', async t => {
+  const page = 'docs/connect/subscriptions.md#consumers'
   const project = await createBankProject(t, page)
   await project.start(quotedIn(page, 'npx glyn-node start --http 127.0.0.1:8080'))
   const consumerNamed = async (name: string) => {
@@ -113,11 +113,14 @@ t.test('docs/consumers.md', async t => {
     await check(t, project, `npx ${command}`)
 })
 
-t.test('TLS and appending in docs/http.md, and the streams of docs/pubsub.md', async t => {
-  const project = await createBankProject(t, 'docs/http.md')
-  await follow(t, project, stepsOf('docs/http.md', 'TLS', 'Append events'))
-  await follow(t, project, stepsOf('docs/pubsub.md', 'Follow one aggregate'))
-  await project.succeed('npx glyn-node send-command bank_account acc-1 DepositMoney amount:=5')
-  for (const command of ['--follow', 'curl -N'])
-    await t.resolves(project.job(command).waitFor('CustomerDepositedCash'), `${command} prints new events`)
-})
+t.test(
+  'TLS and appending in docs/connect/http.md, and the streams of docs/connect/subscriptions.md',
+  async t => {
+    const project = await createBankProject(t, 'docs/connect/http.md')
+    await follow(t, project, stepsOf('docs/connect/http.md', 'TLS', 'Append events'))
+    await follow(t, project, stepsOf('docs/connect/subscriptions.md', 'Follow one aggregate'))
+    await project.succeed('npx glyn-node send-command bank_account acc-1 DepositMoney amount:=5')
+    for (const command of ['--follow', 'curl -N'])
+      await t.resolves(project.job(command).waitFor('CustomerDepositedCash'), `${command} prints new events`)
+  },
+)

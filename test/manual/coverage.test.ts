@@ -8,14 +8,14 @@ import { blocksOf } from './support/page.ts'
 const read = (path: string): string => readFileSync(join(checkout, path), 'utf8')
 const find = (...patterns: string[]): string[] => globSync(patterns, { cwd: checkout }).sort()
 
-/** The pages for contributors show parts of the source, which are not examples. */
-const internals = ['docs/ARCHITECTURE.md', 'docs/decisions.md', 'docs/history-format.md']
-const pages = find('README.md', 'docs/*.md', 'examples/**/README.md', 'proto/README.md').filter(
+/** The pages for contributors show parts of the source, which are not examples. The API reference is generated. */
+const internals = /^docs\/(contributing|api)\//
+const pages = find('README.md', 'docs/**/*.md', 'examples/**/README.md', 'proto/README.md').filter(
   page =>
-    !internals.includes(page) && blocksOf(page).some(({ language }) => /^(sh|console|ts|js)$/.test(language)),
+    !internals.test(page) && blocksOf(page).some(({ language }) => /^(sh|console|ts|js)$/.test(language)),
 )
 const tests = find('test/manual/*.{system,edge}.ts', 'test/manual/support/*.ts').map(read).join('\n')
-const isFollowed = (page: string): boolean => tests.includes(`'${page}'`)
+const isFollowed = (page: string): boolean => tests.includes(`'${page}'`) || tests.includes(`'${page}#`)
 
 const exceptions = [...read('test/manual/README.md').matchAll(/^\| `(\S+\.md)` \| (.+?) \| (.+?) \|/gm)].map(
   ([, page = '', sections = '']) => ({ page, sections }),
@@ -24,7 +24,7 @@ const isExcepted = (page: string): boolean =>
   exceptions.some(row => row.page === page && row.sections === 'all')
 
 t.test('each page with an example is either followed or listed', async t => {
-  t.ok(pages.includes('README.md') && pages.includes('docs/tutorial.md'))
+  t.ok(pages.includes('README.md') && pages.includes('docs/start/tutorial.md'))
   t.strictSame(
     pages.filter(page => !isFollowed(page) && !isExcepted(page)),
     [],

@@ -35,8 +35,8 @@ t.test('a cluster with an archive', async t => {
   await formCluster(t, cluster, '--partitions 1 --archive file:///mnt/archive --keys-to file:///mnt/keys')
   await openAccount(cluster[0], 'acc-1')
   await deposit(cluster[0], 'acc-1', 100)
-  await t.test('docs/deploying.md', t => followDeploying(t, cluster))
-  await t.test('docs/restore.md', t => followRestore(t, cluster))
+  await t.test('docs/operate/deploying.md', t => followDeploying(t, cluster))
+  await t.test('docs/runbooks/restore.md', t => followRestore(t, cluster))
 })
 
 async function followDeploying(t: Test, cluster: Cluster): Promise<void> {

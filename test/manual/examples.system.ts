@@ -36,8 +36,8 @@ t.test('examples/orders/README.md', async t => {
   await check(t, project, instance, { output: /^glyn.process.fulfilment\/o-3/ })
 })
 
-t.test('docs/outside-calls.md, on the shop', async t => {
-  const page = 'docs/outside-calls.md'
+t.test('docs/build/activities.md, on the shop', async t => {
+  const page = 'docs/build/activities.md'
   const project = await createProject(t)
   project.copy('examples/shop')
   // The shop deletes its data directory only when it exits normally, so it must be inside the project.
@@ -74,8 +74,12 @@ t.test('these files equal the copies that pages show and other tests run', async
   const codeOf = (text: string): string =>
     text.replace(/^\/\/.*\n/, '').replace("'../../config/aggregates/", "'../aggregates/")
   for (const [file, page, fragment] of [
-    ['examples/library/reader.ts', 'docs/unique.md', '// config/aggregates/reader.ts'],
-    ['examples/queries/ledger.ts', 'docs/global-order.md', '// config/queries/ledger.ts'],
+    [
+      'examples/library/reader.ts',
+      'docs/build/aggregates.md#unique-values',
+      '// config/aggregates/reader.ts',
+    ],
+    ['examples/queries/ledger.ts', 'docs/build/queries.md#global-order', '// config/queries/ledger.ts'],
   ] as const)
     t.equal(
       codeOf(project.read(`node_modules/glyn-node/${file}`)),

@@ -1,4 +1,4 @@
-// The files of examples/fines work together on a node that has older events, and the commands of docs/first-years.md do what the page says.
+// The files of examples/fines work together on a node that has older events, and the commands of docs/build/changing-an-application.md#rename-correct-and-backfill do what the page says.
 import t from 'tap'
 import { eventually } from '../support/eventually.ts'
 import { clientOf } from './support/client.ts'
@@ -8,7 +8,7 @@ import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
-t.test('docs/first-years.md', async t => {
+t.test('docs/build/changing-an-application.md#rename-correct-and-backfill', async t => {
   const project = await createProject(t)
   project.copy('examples/fines', '.')
   await check(t, project, 'node test/account.test.ts', { output: /^ℹ pass [1-9]/m })
@@ -55,7 +55,7 @@ t.test('docs/first-years.md', async t => {
   )
 
   await t.test('the commands of the page, and the batch a second time', async t => {
-    await follow(t, project, stepsOf('docs/first-years.md'), {
+    await follow(t, project, stepsOf('docs/build/changing-an-application.md#rename-correct-and-backfill'), {
       Correct: { after: async () => t.equal(await owes('ann'), 250) },
     })
     project.copy('examples/fines/payments.ndjson', 'payments.ndjson')

@@ -7,9 +7,9 @@ import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
-t.test('the schedules and dates of docs/timers.md fire when the page says', async t => {
+t.test('the schedules and dates of docs/build/timers.md fire when the page says', async t => {
   const project = await createProject(t)
-  const timers = blocksOf('docs/timers.md', 'Recurring schedules', 'After downtime', 'Time zones')
+  const timers = blocksOf('docs/build/timers.md', 'Recurring schedules', 'After downtime', 'Time zones')
     .filter(({ language }) => language === 'ts')
     .flatMap(({ text }) => text.trim().split('\n'))
   // The test clock starts on Thursday, 1 January 2026. Berlin is one hour ahead of UTC in winter.
@@ -37,7 +37,7 @@ t.test('the schedules and dates of docs/timers.md fire when the page says', asyn
   await check(t, project, 'node timers.ts', { output: '' })
 })
 
-t.test('the client of docs/browsers.md asks a query that it knows only by name', async t => {
+t.test('the client of docs/connect/browsers.md asks a query that it knows only by name', async t => {
   const project = await createProject(t)
   project.copy('config')
   await project.start('npx glyn-node start --http 127.0.0.1:8080')
@@ -48,7 +48,7 @@ t.test('the client of docs/browsers.md asks a query that it knows only by name',
     `const url = 'http://127.0.0.1:8080'
      const ticket = async ({ query, question, parameters }) =>
        (await createClient({ url }).createAnswerTicket(query, question, parameters)).ticket
-     ${blockWith('docs/browsers.md', 'queryNamed<typeof balanceQuery>').text}
+     ${blockWith('docs/connect/browsers.md', 'queryNamed<typeof balanceQuery>').text}
      console.log(account)`,
   )
   await check(t, project, 'node ask.ts', { output: "{ id: 'acc-1', amount: 0, status: 'open' }", poll: true })

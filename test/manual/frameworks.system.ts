@@ -1,4 +1,4 @@
-// The Next.js recipe of docs/frameworks.md, without Next.js. Importing a module under a new URL runs it again, as
+// The Next.js recipe of docs/connect/library.md#nextjs-and-nestjs, without Next.js. Importing a module under a new URL runs it again, as
 // `next dev` does after each saved file.
 import t from 'tap'
 import { blockWith } from './support/page.ts'
@@ -24,13 +24,13 @@ const program = `
 t.test('a module that runs twice shares one node, and a second node gets a helpful error', async t => {
   const project = await createProject(t)
   project.copy('config')
-  project.save('glyn.ts', blockWith('docs/frameworks.md', '// lib/glyn.ts').text)
+  project.save('glyn.ts', blockWith('docs/connect/library.md#nextjs-and-nestjs', '// lib/glyn.ts').text)
   project.save('program.ts', program)
 
   t.match(JSON.parse(await project.succeed('node program.ts')), {
     refusal: {
       code: 'ALREADY_RUNNING',
-      message: /in use by this same process .* keep it on globalThis: see docs\/frameworks\.md/,
+      message: /in use by this same process .* keep it on globalThis: see docs\/connect\/library\.md/,
       details: { isThisProcess: true },
     },
     isShared: true,

@@ -1,17 +1,18 @@
-// The programs of docs/library.md and examples/library.
+// The programs of docs/connect/library.md and examples/library.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { blocksOf, blockWith, stepsOf } from './support/page.ts'
+import { blocksOutside, blockWith, stepsIn } from './support/page.ts'
 import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
-t.test('docs/library.md', async t => {
+t.test('docs/connect/library.md', async t => {
   const project = await createProject(t)
   project.copy('config')
   project.copy('examples/library')
-  await follow(t, project, stepsOf('docs/library.md'))
-  const [embedded, client] = blocksOf('docs/library.md').filter(({ language }) => language === 'text')
+  const blocks = blocksOutside(t.name, 'Next.js and NestJS')
+  await follow(t, project, stepsIn(blocks))
+  const [embedded, client] = blocks.filter(({ language }) => language === 'text')
   if (embedded === undefined || client === undefined)
     throw new Error('The page must show the output of both programs.')
 
@@ -58,7 +59,7 @@ t.test('docs/library.md', async t => {
       "  .when(lend, { time: '2026-01-28' }).thenRejected('lent')",
       "  .when(lend, { time: '2026-01-30' }).thenState({ due: '2026-02-27T00:00:00.000Z' })",
     ]
-    project.save('loan.ts', blockWith('docs/aggregates.md', '// config/aggregates/loan.ts').text)
+    project.save('loan.ts', blockWith('docs/build/aggregates.md', '// config/aggregates/loan.ts').text)
     project.save('use-loan.ts', program.join('\n'))
     await check(t, project, 'node use-loan.ts', { output: '' })
   })

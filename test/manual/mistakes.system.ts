@@ -1,7 +1,7 @@
 // Follows the pages about mistakes in application code, and how glyn-node reports them.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { blockWith, stepsOf } from './support/page.ts'
+import { blockWith, stepsOf, stepsOutside } from './support/page.ts'
 import { createProject } from './support/project.ts'
 import { quotedIn } from './support/prose.ts'
 
@@ -9,8 +9,8 @@ t.setTimeout(900_000)
 
 const socket = 'curl -s --unix-socket data/control.sock'
 
-t.test('docs/unknown-fields.md', async t => {
-  const page = 'docs/unknown-fields.md'
+t.test('docs/build/types.md#unknown-fields', async t => {
+  const page = 'docs/build/types.md#unknown-fields'
   const project = await createProject(t)
   await follow(t, project, stepsOf(page))
   const node = await project.start(quotedIn(page, 'npx glyn-node start --topic users'))
@@ -29,12 +29,12 @@ t.test('docs/unknown-fields.md', async t => {
   await check(t, project, 'node user.test.js', { output: /GLYN_UNKNOWN_FIELD/, exitCode: 1 })
 })
 
-t.test('docs/types.md', async t => {
-  const page = 'docs/types.md'
+t.test('docs/build/types.md', async t => {
+  const page = 'docs/build/types.md'
   const project = await createProject(t)
   const edit = (file: string, from: string, to: string): void =>
     project.save(file, project.read(file).replace(from, to))
-  await follow(t, project, stepsOf(page), {
+  await follow(t, project, stepsOutside(page, 'Unknown fields'), {
     'until=2030-05-03': { before: () => project.start(quotedIn(page, 'npx glyn-node dev --topic rooms')) },
   })
   const stays = 'npx glyn-node sql stays "select room, until from stays" --json'
@@ -78,13 +78,13 @@ t.test('docs/types.md', async t => {
   })
 })
 
-t.test('docs/check.md', async t => {
-  const page = 'docs/check.md'
+t.test('docs/operate/deploying.md#check-new-code-before-you-deploy-it', async t => {
+  const page = 'docs/operate/deploying.md#check-new-code-before-you-deploy-it'
   const project = await createProject(t)
   // The node also stands for the production cluster of "Run it in CI".
   project.replace('https://prod.example.org', 'http://127.0.0.1:8080')
   await project.succeed('export GLYN_HTTP=127.0.0.1:8080')
-  await follow(t, project, stepsOf(page, 'An example', 'Accept an intended change'), {
+  await follow(t, project, stepsOf(page, 'Check a first release', 'Accept an intended change'), {
     // The reader is slower than the process manager, which must have reserved the stock.
     'cp -R old new': {
       before: () =>

@@ -9,7 +9,7 @@ t.setTimeout(900_000)
 
 const hash = /sha256-sum:[\da-f]{64}/g
 
-t.test('docs/moving.md', async t => {
+t.test('docs/connect/import-and-export.md', async t => {
   const project = await createProject(t)
   project.copy('config')
   await Promise.all(['npx glyn-node start', 'npx glyn-node start --data-dir new'].map(project.start))
@@ -18,7 +18,10 @@ t.test('docs/moving.md', async t => {
   await client.execute('bank_account', 'acc-1', { type: 'DepositMoney', data: { amount: 100 } })
 
   const hashes: string[] = []
-  const steps = stepsOf('docs/moving.md', 'Export and import', 'Backup and restore')
+  const steps = [
+    ...stepsOf(t.name, 'Export and import'),
+    ...stepsOf('docs/operate/backups.md', 'Backup files'),
+  ]
   await follow(t, project, steps, {
     'glyn-node': { masks: [hash], after: output => hashes.push(...(output.match(hash) ?? [])) },
     'glyn-node restore': {
@@ -36,7 +39,7 @@ t.test('docs/moving.md', async t => {
   await follow(t, project, stepsOf('proto/README.md', 'CloudEvents'))
   t.match(project.read('bank.cloudevents'), /^\{"specversion":"1\.0","id":"bank_account\/acc-1\/1"/m)
 
-  const records = blocksOf('docs/moving.md', 'Records of your own')
+  const records = blocksOf('docs/connect/import-and-export.md', 'Records of your own')
   await follow(t, project, stepsIn(records.filter(({ headings }) => !headings.includes('Map columns'))))
   t.match(await client.loadEvents('bank_account', 'old-1'), [
     { type: 'AccountOpened', time: '2019-03-01T00:00:00.000Z' },
@@ -44,11 +47,16 @@ t.test('docs/moving.md', async t => {
   ])
 })
 
-t.test('docs/history-sql.md, after the import that it starts from', async t => {
-  const project = await createProject(t)
-  project.copy('config')
-  await project.start('npx glyn-node start')
-  await follow(t, project, stepsOf('docs/moving.md', 'Map columns'))
-  // The token lists every partition that has entries.
-  await follow(t, project, stepsOf('docs/history-sql.md'), { export: { masks: [/^token .*/gm] } })
-})
+t.test(
+  'docs/connect/import-and-export.md#sql-over-the-history, after the import that it starts from',
+  async t => {
+    const project = await createProject(t)
+    project.copy('config')
+    await project.start('npx glyn-node start')
+    await follow(t, project, stepsOf('docs/connect/import-and-export.md', 'Map columns'))
+    // The token lists every partition that has entries.
+    await follow(t, project, stepsOf('docs/connect/import-and-export.md#sql-over-the-history'), {
+      export: { masks: [/^token .*/gm] },
+    })
+  },
+)

@@ -27,11 +27,11 @@ import { blockWith, stepsIn, stepsOf } from './support/page.ts'
 
 t.setTimeout(900_000)
 
-const troubleshooting = 'docs/troubleshooting.md'
-const failedEvents = 'docs/failed-events.md'
-const replaceNode = 'docs/replace-node.md'
-const rotateSecrets = 'docs/rotate-secrets.md'
-const quorumLoss = 'docs/quorum-loss.md'
+const troubleshooting = 'docs/runbooks/troubleshooting.md'
+const failedEvents = 'docs/runbooks/failed-events.md'
+const replaceNode = 'docs/runbooks/node-and-disk-faults.md#replace-a-node'
+const rotateSecrets = 'docs/operate/security.md#rotate-secrets'
+const quorumLoss = 'docs/runbooks/quorum-loss.md'
 const partitions = 4
 const partition = (id: string): number => partitionOf({ type: 'bank_account', id }, partitions)
 const welcome = { output: /^Welcome!\n/, poll: true }
@@ -79,7 +79,9 @@ async function followOperations(t: Test, machine: Machine): Promise<void> {
   machine.replace('/srv/bank', machine.folder)
   const summary = /up [^,]+, version \S+|^disk .*|level \d+|leads \d/gm
   const members = /^node-\d( \(this\))?|(?<=full +)\d +[\da-f]{8}/gm
-  await follow(t, machine, stepsOf('docs/operations.md'), { status: { masks: [summary, members] } })
+  await follow(t, machine, stepsOf('docs/operate/production.md#routine-operations'), {
+    status: { masks: [summary, members] },
+  })
   await follow(t, machine, stepsOf(troubleshooting, 'Check an installation with doctor'), {
     doctor: { poll: true },
   })

@@ -6,7 +6,7 @@ import { createBankProject, quotedIn } from './support/prose.ts'
 
 t.setTimeout(900_000)
 
-const page = 'docs/process-versions.md'
+const page = 'docs/build/process-managers.md#change-a-running-process-manager'
 
 /** Each account is charged by exactly one process manager, and an account from before the cut-over can still be closed. */
 const cutOverTest = `

@@ -1,4 +1,4 @@
-// The messages and programs of docs/pubsub.md, and the listener of proto/README.md, on one node.
+// The messages and programs of docs/connect/subscriptions.md, and the listener of proto/README.md, on one node.
 import { mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -17,10 +17,10 @@ const programWith = (fragment: string): string => `
   import { connect } from 'glyn-node'
   const node = await connect('./data')
   const notify = event => console.log(event.type)
-  ${blockWith('docs/pubsub.md', fragment).text}
+  ${blockWith('docs/connect/subscriptions.md', fragment).text}
   await node.close()`
 
-t.test('docs/pubsub.md', async t => {
+t.test('docs/connect/subscriptions.md', async t => {
   const project = await createProject(t)
   project.copy('config')
   project.copy('examples/queries/exchange-rates.ts', 'config/queries/exchange-rates.ts')
@@ -40,7 +40,7 @@ t.test('docs/pubsub.md', async t => {
       async () => (await client.status()).queries.every(({ state }) => state === 'running'),
       'the queries run',
     )
-    await follow(t, project, stepsOf('docs/pubsub.md', 'Send messages to queries'), {
+    await follow(t, project, stepsOf('docs/connect/subscriptions.md', 'Send messages to queries'), {
       'publish RateChanged': { output: 'published RateChanged to this node alone…' },
       'query rates': { output: '1.08' },
       subscribers: { output: /^a +\w+ +rates +1 +running +0 +2 messages handled$/m },

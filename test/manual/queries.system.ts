@@ -3,7 +3,7 @@ import t from 'tap'
 import { eventually } from '../support/eventually.ts'
 import { clientOf } from './support/client.ts'
 import { follow } from './support/follow.ts'
-import { stepsOf } from './support/page.ts'
+import { stepsOf, stepsOutside } from './support/page.ts'
 import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
@@ -15,8 +15,8 @@ t.test('queries', async t => {
     project.save(`config/queries/${name}.ts`, text.replace("'../../config/", "'../"))
   }
 
-  await t.test('docs/queries.md', t =>
-    follow(t, project, stepsOf('docs/queries.md'), {
+  await t.test('docs/build/queries.md', t =>
+    follow(t, project, stepsOutside(t.name, 'Global order'), {
       'queries --watch': {
         output: /^turnover /m,
         after: async () => t.equal(await project.job('--watch').stop(), 0, 'Ctrl-C ends it'),
@@ -25,11 +25,13 @@ t.test('queries', async t => {
     }),
   )
 
-  await t.test('docs/global-order.md', t => follow(t, project, stepsOf('docs/global-order.md')))
+  await t.test('docs/build/queries.md#global-order', t =>
+    follow(t, project, stepsOf('docs/build/queries.md#global-order')),
+  )
 
-  await t.test('docs/failed-events.md: queries', async t => {
+  await t.test('docs/runbooks/failed-events.md: queries', async t => {
     addExample('rates')
-    await follow(t, project, stepsOf('docs/failed-events.md', 'Queries'), {
+    await follow(t, project, stepsOf('docs/runbooks/failed-events.md', 'Queries'), {
       // The entry fails again, because the table still refuses it.
       'queries retry': { exitCode: 1 },
     })

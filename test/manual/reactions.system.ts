@@ -7,14 +7,14 @@ import { join } from 'node:path'
 import t from 'tap'
 import { eventually } from '../support/eventually.ts'
 import { check, follow } from './support/follow.ts'
-import { blocksOf, blockWith, stepsOf } from './support/page.ts'
+import { blocksOf, blockWith, stepsOf, stepsOutside } from './support/page.ts'
 import { createProject } from './support/project.ts'
 import { createBankProject, quotedIn } from './support/prose.ts'
 
 t.setTimeout(900_000)
 
-t.test('docs/timers.md', async t => {
-  const page = 'docs/timers.md'
+t.test('docs/build/timers.md', async t => {
+  const page = 'docs/build/timers.md'
   const project = await createProject(t)
   await follow(t, project, stepsOf(page), {
     's1 Hold': { before: () => project.start(quotedIn(page, 'npx glyn-node start --topic seats')) },
@@ -25,10 +25,10 @@ t.test('docs/timers.md', async t => {
   })
 })
 
-t.test('docs/processes.md', async t => {
-  const page = 'docs/processes.md'
+t.test('docs/build/process-managers.md', async t => {
+  const page = 'docs/build/process-managers.md'
   const project = await createBankProject(t, page)
-  await follow(t, project, stepsOf(page), {
+  await follow(t, project, stepsOutside(page, 'Change a running process manager'), {
     OpenAccount: { before: () => project.start(quotedIn(page, 'npx glyn-node dev')) },
   })
   await check(t, project, `npx ${quotedIn(page, 'glyn-node state glyn.process.welcome acc-1')}`, {
@@ -36,10 +36,10 @@ t.test('docs/processes.md', async t => {
   })
 })
 
-t.test('docs/handlers.md', async t => {
-  const page = 'docs/handlers.md'
+t.test('docs/build/handlers.md', async t => {
+  const page = 'docs/build/handlers.md'
   const project = await createBankProject(t, page)
-  await follow(t, project, stepsOf(page), {
+  await follow(t, project, stepsOutside(page, 'Send events to a webhook or to Kafka'), {
     OpenAccount: {
       async before() {
         project.background(quotedIn(page, 'node report-service.js'))
@@ -65,8 +65,8 @@ const processNamed = (name: string): string => `
 
 const handlerNamed = (name: string): string => `export default { name: '${name}', handle() {} }`
 
-t.test('docs/reactions.md', async t => {
-  const page = 'docs/reactions.md'
+t.test('docs/build/reactions.md', async t => {
+  const page = 'docs/build/reactions.md'
   const project = await createBankProject(t, page)
   const dev = quotedIn(page, 'npx glyn-node dev')
   const file = 'config/handlers/mail.ts'
@@ -118,8 +118,8 @@ t.test('docs/reactions.md', async t => {
   await t.resolves(renamed, 'the renamed handler keeps its idempotency keys')
 })
 
-t.test('the webhook of docs/outbox.md', async t => {
-  const page = 'docs/outbox.md'
+t.test('the webhook of docs/build/handlers.md#send-events-to-a-webhook-or-to-kafka', async t => {
+  const page = 'docs/build/handlers.md#send-events-to-a-webhook-or-to-kafka'
   const keys: unknown[] = []
   const receiver = createServer((request, response) => {
     keys.push(request.headers['idempotency-key'])

@@ -7,14 +7,14 @@ import { createBankProject } from './support/prose.ts'
 
 t.setTimeout(900_000)
 
-t.test('docs/stores.md', async t => {
-  const project = await createBankProject(t, 'docs/stores.md')
-  await follow(t, project, stepsOf('docs/stores.md', 'An example'))
+t.test('docs/operate/stores.md', async t => {
+  const project = await createBankProject(t, 'docs/operate/stores.md')
+  await follow(t, project, stepsOf('docs/operate/stores.md', 'An example'))
 })
 
-t.test('docs/custom-store.md', async t => {
+t.test('docs/operate/stores.md#write-your-own-store', async t => {
   const project = await createProject(t)
   // The example leaves its databases in the temporary folder. Some Node.js releases warn that `node:sqlite` is experimental.
   await project.succeed('export TMPDIR="$PWD" NODE_OPTIONS=--disable-warning=ExperimentalWarning')
-  await follow(t, project, stepsOf('docs/custom-store.md'))
+  await follow(t, project, stepsOf('docs/operate/stores.md#write-your-own-store'))
 })

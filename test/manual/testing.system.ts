@@ -1,4 +1,4 @@
-// The tests that docs/testing.md shows or links to.
+// The tests that docs/build/testing.md shows or links to.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -9,14 +9,16 @@ import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
-t.test('docs/testing.md', async t => {
+t.test('docs/build/testing.md', async t => {
   const project = await createProject(t)
   for (const path of ['config', 'examples/testing', 'examples/orders']) project.copy(path)
   // The page leaves out the duration and the summary.
-  await follow(t, project, stepsOf('docs/testing.md'), { 'node --test': { masks: [/(?<=crashes)[\s\S]*/g] } })
+  await follow(t, project, stepsOf('docs/build/testing.md'), {
+    'node --test': { masks: [/(?<=crashes)[\s\S]*/g] },
+  })
   const body = project.read('examples/orders/test/orders.test.ts').replace(/^.*\n/, '')
   t.ok(
-    readFileSync(join(checkout, 'docs/testing.md'), 'utf8').includes(body),
+    readFileSync(join(checkout, 'docs/build/testing.md'), 'utf8').includes(body),
     'the page shows the whole test',
   )
 

@@ -1,4 +1,4 @@
-// Offloads events as docs/tiered-storage.md describes, and moves their archive as docs/archive-repair.md describes.
+// Offloads events as docs/operate/tiered-storage.md describes, and moves their archive as docs/operate/archive.md#verify-and-repair-an-archive describes.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
 import { waitForProblem, waitForStatus } from './support/node-api.ts'
@@ -7,7 +7,7 @@ import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
-const page = 'docs/tiered-storage.md'
+const page = 'docs/operate/tiered-storage.md'
 
 t.test('one node that offloads its events', async t => {
   const project = await createProject(t)
@@ -24,7 +24,7 @@ t.test('one node that offloads its events', async t => {
   await t.test('the archive moves, and no voter has a full copy', async t => {
     t.equal(await project.node().stop(), 0)
     const start = blockWith(page, '--keep-local 30d').text.trim().replace('/mnt/archive', '/mnt/new')
-    const refusal = blockWith('docs/archive-repair.md', 'were offloaded').text
+    const refusal = blockWith('docs/operate/archive.md#verify-and-repair-an-archive', 'were offloaded').text
     await check(t, project, start, { background: false, output: `…${refusal}…`, exitCode: 2 })
 
     await project.succeed('cp -r /mnt/archive/. /mnt/new')

@@ -15,14 +15,14 @@ const { devDependencies } = JSON.parse(readFileSync(join(checkout, 'package.json
 const timeoutMs = 600_000
 
 for (const version of ['22', '24']) {
-  t.test(`docs/tutorial.md on Node.js ${version}`, async t => {
+  t.test(`docs/start/tutorial.md on Node.js ${version}`, async t => {
     const project = await createProject(t, { isInstalled: false, node: await installNode(t, version) })
     await check(t, project, 'node --version', { output: `v${version}.…` })
     project.replace(/\S+\.tgz/g, (await sharedInstallation()).tarball)
     const tools = ['typescript', '@types/node']
     project.replace(tools.join(' '), tools.map(name => `${name}@${devDependencies[name]}`).join(' '))
 
-    await follow(t, project, stepsOf('docs/tutorial.md'), {
+    await follow(t, project, stepsOf('docs/start/tutorial.md'), {
       'npm install': { timeoutMs, after: output => t.notMatch(output, /npm warn/i) },
       'npm test': { output: /^\S* ?pass [1-9]/m },
       'npx tsc': { timeoutMs },

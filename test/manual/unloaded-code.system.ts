@@ -7,7 +7,7 @@ import { blockWith, stepsIn } from './support/page.ts'
 
 t.setTimeout(900_000)
 
-const page = 'docs/deploying.md'
+const page = 'docs/operate/deploying.md'
 
 t.test(`${page}: A node that cannot load its code`, async t => {
   const cluster = await createMachines(t)

@@ -18,7 +18,7 @@ const books = Array.from({ length: 6 }, (_, n) => `book-${n}`)
 
 /** Loads the tutorial's definitions, with these strings replaced. */
 async function load(folder: string, changes: Readonly<Record<string, string>> = {}) {
-  for (const { file, text } of snippetsOf('docs/tutorial.md')) {
+  for (const { file, text } of snippetsOf('docs/start/tutorial.md')) {
     if (file === null || !/^config\/(aggregates|processes)\//.test(file)) continue
     mkdirSync(dirname(join(folder, file)), { recursive: true })
     const changed = Object.entries(changes).reduce(

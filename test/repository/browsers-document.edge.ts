@@ -1,4 +1,4 @@
-// The example of docs/browsers.md, run as printed with the built package and a real Chromium. Only the ports differ.
+// The example of docs/connect/browsers.md, run as printed with the built package and a real Chromium. Only the ports differ.
 import { spawn } from 'node:child_process'
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,7 +23,7 @@ t.test('the page shows a live balance, survives a restart, and cannot see anothe
   const [nodePort, pagePort] = [await freePort(), await freePort()]
   const withPorts = (text: string): string =>
     text.replace(/\b(8080|3000)\b/g, port => String(port === '8080' ? nodePort : pagePort))
-  const snippets = snippetsOf('docs/browsers.md')
+  const snippets = snippetsOf('docs/connect/browsers.md')
   const textOf = (name: string): string => withPorts(snippets.find(({ file }) => file === name)?.text ?? '')
   for (const name of ['server.mjs', 'page.html']) writeFileSync(join(cwd, name), textOf(name))
   mkdirSync(join(cwd, 'node_modules'))

@@ -12,22 +12,19 @@ import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 /** The documents whose programs are files, each with its name. */
 const documents = [
   'README.md',
-  'docs/aggregates.md',
-  'docs/consumers.md',
-  'docs/global-order.md',
-  'docs/handlers.md',
-  'docs/history.md',
-  'docs/library.md',
-  'docs/processes.md',
-  'docs/queries.md',
-  'docs/retention.md',
-  'docs/snapshots.md',
-  'docs/stores.md',
-  'docs/testing.md',
-  'docs/timers.md',
-  'docs/tutorial.md',
-  'docs/types.md',
-  'docs/unique.md',
+  'docs/build/aggregates.md',
+  'docs/connect/subscriptions.md',
+  'docs/build/handlers.md',
+  'docs/build/changing-an-application.md',
+  'docs/connect/library.md',
+  'docs/build/process-managers.md',
+  'docs/build/queries.md',
+  'docs/build/retention.md',
+  'docs/operate/stores.md',
+  'docs/build/testing.md',
+  'docs/build/timers.md',
+  'docs/start/tutorial.md',
+  'docs/build/types.md',
 ]
 
 /** The folder as a reader has it at each moment: a file that the document changes begins another one. */
@@ -76,7 +73,7 @@ t.test('the programs of the documents compile', async t => {
         writeFileSync(join(folder, file), text)
       }
       // It stands among the files of the tutorial.
-      if (document === 'docs/tutorial.md')
+      if (document === 'docs/start/tutorial.md')
         cpSync(join(root, 'examples', 'tutorial', 'server.ts'), join(folder, 'server.ts'))
     }
   }

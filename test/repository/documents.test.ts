@@ -22,6 +22,7 @@ const documents = [
   join('examples', 'shop', 'README.md'),
   join('examples', 'subscriptions', 'README.md'),
   join('proto', 'README.md'),
+  join('test', 'chaos', 'history-format.md'),
   join('test', 'manual', 'README.md'),
   join('test', 'parity', 'README.md'),
   ...globSync('src/**/README.md', { cwd: root }),
@@ -47,10 +48,10 @@ interface Lock {
 }
 
 const { files } = JSON.parse(read('package.json')) as Package
+const isListed = (path: string): boolean =>
+  files.some(entry => path === entry || path.startsWith(`${entry}/`))
 /** Whoever has installed the package finds this file in it. */
-const isPacked = (path: string): boolean =>
-  path === 'README.md' ||
-  (!files.includes(`!${path}`) && files.some(entry => path === entry || path.startsWith(`${entry}/`)))
+const isPacked = (path: string): boolean => path === 'README.md' || (!isListed(`!${path}`) && isListed(path))
 
 t.test('links between documents lead to a page that is there, and to a heading of it', async t => {
   for (const document of documents) {

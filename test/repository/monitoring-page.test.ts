@@ -1,4 +1,4 @@
-// docs/monitoring.md lists the metrics and the health checks that exist, and each alert links to its runbook.
+// docs/operate/monitoring.md lists the metrics and the health checks that exist, and each alert links to its runbook.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import fastify from 'fastify'
@@ -11,7 +11,7 @@ import { startMemoryNode } from '../support/memory-node.ts'
 import { root } from '../support/snippets.ts'
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
-const page = read('docs/monitoring.md')
+const page = read('docs/operate/monitoring.md')
 
 /** Scrapes a node whose status has one of everything, because only a sample shows the labels of a metric. */
 async function scrape(t: Test): Promise<string> {
@@ -79,8 +79,8 @@ t.test('every alert links to a page and a heading that exist, and is listed for 
   t.ok(alerts.length > 20)
   for (const alert of alerts) {
     const [name] = alert.split('\n')
-    t.match(read('docs/troubleshooting.md'), `\`${name}\``)
-    const [, path, anchor] = /description: .* See (docs\/[\w-]+\.md)(?:#([\w-]+))?"$/m.exec(alert) ?? []
+    t.match(read('docs/runbooks/troubleshooting.md'), `\`${name}\``)
+    const [, path, anchor] = /description: .* See (docs\/[\w/-]+\.md)(?:#([\w-]+))?"$/m.exec(alert) ?? []
     if (path === undefined) t.fail(`${name} has no link`)
     else t.ok(['', ...anchorsOf(path)].includes(anchor ?? ''), `${name}: ${path}#${anchor}`)
   }

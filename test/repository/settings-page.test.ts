@@ -1,4 +1,4 @@
-// The generated pages, docs/settings.md and docs/cli-reference.md, match the code.
+// The generated pages, docs/reference/settings.md and docs/reference/cli-reference.md, match the code.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -7,13 +7,13 @@ import { settingsPage } from '../../tools/settings-page.ts'
 import { root } from '../support/snippets.ts'
 
 t.test('the page of settings is current; `npm run settings` writes it', async t => {
-  const page = readFileSync(join(root, 'docs/settings.md'), 'utf8')
+  const page = readFileSync(join(root, 'docs/reference/settings.md'), 'utf8')
   t.equal(page, settingsPage())
   t.match(page, '| `--data-dir` | `GLYN_DATA_DIR` | `dataDir` | `./data` |')
 })
 
 t.test('the command reference is current; `npm run settings` writes it', async t => {
-  const page = readFileSync(join(root, 'docs/cli-reference.md'), 'utf8')
+  const page = readFileSync(join(root, 'docs/reference/cli-reference.md'), 'utf8')
   t.equal(page, await commandsPage())
   t.match(page, /^#### queries retry\n\n```text\nUsage: glyn-node queries retry [^`]*--all[^`]*Examples:/m)
 })

@@ -1,7 +1,6 @@
 // Extracts the code blocks of a Markdown document.
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { readDocument } from './anchors.ts'
 
 export const root = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -13,9 +12,9 @@ export interface Snippet {
   readonly text: string
 }
 
-/** Returns the code blocks in order. `document` is relative to the root of the repository. */
+/** Returns the code blocks in order. `document` is relative to the root of the repository, and may end with the `#anchor` of a section. */
 export function snippetsOf(document: string): readonly Snippet[] {
-  const text = readFileSync(join(root, document), 'utf8')
+  const text = readDocument(document)
   return [...text.matchAll(/^ *```(\w+) *([^\n]*)\n([\s\S]*?)^ *```$/gm)].map(
     ([, language = '', name = '', body = '']) => ({
       language,

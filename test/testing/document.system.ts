@@ -1,4 +1,4 @@
-// The tests that docs/testing.md writes, and those of examples/testing, are run as they stand there.
+// The tests that docs/build/testing.md writes, and those of examples/testing, are run as they stand there.
 import { execFile } from 'node:child_process'
 import { cpSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,11 +8,11 @@ import { directoryOf } from '../support/directory-of.ts'
 import { root, snippetsOf } from '../support/snippets.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
-t.test('docs/testing.md: given, when, then', async t => {
+t.test('docs/build/testing.md: given, when, then', async t => {
   const folder = directoryOf(t)
   cpSync(join(root, 'config'), join(folder, 'config'), { recursive: true })
   const files: string[] = []
-  for (const { file, text } of snippetsOf('docs/testing.md')) {
+  for (const { file, text } of snippetsOf('docs/build/testing.md')) {
     if (file === null) continue
     writeFileSync(join(folder, file), text)
     files.push(file)

@@ -32,7 +32,7 @@ Examples:
   $ glyn-node archive delete-keys file:///mnt/keys --cluster 0199f0c1-…
 
 \`sync\` and \`repair\` work through any member of a cluster that runs with
---archive. See docs/archive.md.`
+--archive. See docs/operate/archive.md.`
 
 type Flags = TargetFlags & { readonly json?: boolean }
 
@@ -77,7 +77,7 @@ function createSkipErasuresCommand({ io }: CommandContext): Command {
     .description('After recover, lets the members decrypt although they cannot read the key copy.')
     .option('--yes', 'skip the confirmation prompt')
     .option('--json', 'print the result as JSON')
-    .addHelpText('after', `\nWARNING: ${risk}\nSee docs/quorum-loss.md.`)
+    .addHelpText('after', `\nWARNING: ${risk}\nSee docs/runbooks/quorum-loss.md.`)
   return addTargetOptions(command).action(async (flags: Flags & { readonly yes?: boolean }) => {
     if (flags.yes !== true) await confirm(io, 'skip', risk, { what: 'skipping erasures', done: 'skipped' })
     await withControlClient(io, flags, async client => {
@@ -121,7 +121,7 @@ function createRepairCommand({ io, setExitCode }: CommandContext): Command {
     .option('--json', 'print the result as JSON')
     .addHelpText(
       'after',
-      '\nExit code: 0 if the newest restore point can be restored afterwards, and 6\notherwise. See docs/archive-repair.md.',
+      '\nExit code: 0 if the newest restore point can be restored afterwards, and 6\notherwise. See docs/operate/archive.md#verify-and-repair-an-archive.',
     )
   return addTargetOptions(command).action(async (flags: Flags) => {
     await withControlClient(io, flags, async client => {

@@ -36,7 +36,7 @@ Examples:
 A backup covers every partition, including those without a replica on this node.
 It contains every command that was acknowledged before it began. It contains no
 read models, because queries rebuild them from the history. See
-docs/moving.md#backup-and-restore.`
+docs/operate/backups.md#backup-files.`
 
 interface BackupFlags extends TargetFlags {
   readonly keep?: string

@@ -38,7 +38,8 @@ Examples:
 
 --config names the new code. The check imports the definitions in both
 directories, but never calls a handler or a function query, and it does not
-change the history. See docs/check.md.
+change the history. See
+docs/operate/deploying.md#check-new-code-before-you-deploy-it.
 
 Exit code: 1 if a check fails.`
 

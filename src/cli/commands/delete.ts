@@ -23,7 +23,7 @@ The aggregate accepts no more commands, and its id cannot be used again.
 Queries, handlers, processes and consumers that read the aggregate must handle
 all of its events first. Until they have, nothing is deleted, and the command
 names them. Backups keep the events. To erase personal data there too, see
-docs/erasure.md.
+docs/build/erasure.md.
 
 Exit code: 0 if the aggregate is deleted, 4 if something blocks the deletion.`
 

@@ -34,7 +34,7 @@ subject. A node that is down destroys its keys when it returns, before it serves
 any data.
 
 The output ends with the copies that you must erase yourself, such as external
-read models and logs. See docs/erasure.md.
+read models and logs. See docs/build/erasure.md.
 
 Exit code: 0 if every member has confirmed and the keys are removed from the key
 copy (--keys-to), 4 while either is pending.`

@@ -32,7 +32,7 @@ The columns "events/s" and "busy" cover the last ten seconds. "busy" is the shar
 of that time in which at least one call was running, on the busiest node.
 
 A handler parks failed events if its definition has \`onError: 'park'\`. See
-docs/failed-events.md.`
+docs/runbooks/failed-events.md.`
 
 export function createHandlersCommand(context: CommandContext): Command {
   const { io } = context

@@ -60,7 +60,7 @@ To resume an interrupted import, run it again: no event is written twice.
 
 WARNING: Queries, handlers and processes receive the events of an export like
 new ones. If their side effects have already happened, start the cluster without
-the handler and process files. See docs/moving.md.`
+the handler and process files. See docs/connect/import-and-export.md.`
 
 const defaultTimeoutMs = 60_000
 

@@ -15,7 +15,7 @@ Examples:
   $ glyn-node start --topic bank_events --listen /ip4/0.0.0.0/tcp/4001 --secret-file swarm.key
 
 Copy the file to every node over a secure channel. Anyone who has it can join
-the cluster. See docs/security.md.`
+the cluster. See docs/operate/security.md.`
 
 export function createKeygenCommand({ io }: CommandContext): Command {
   return new Command('keygen')

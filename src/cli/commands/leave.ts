@@ -24,7 +24,7 @@ Ctrl-C stops only this command. The node continues to leave, even after a crash
 or a restart.
 
 To remove a node that is down permanently, use \`glyn-node members remove\`. See
-docs/replace-node.md.`
+docs/runbooks/node-and-disk-faults.md#replace-a-node.`
 
 interface LeaveFlags extends TargetFlags {
   readonly cancel?: boolean

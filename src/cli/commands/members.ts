@@ -20,7 +20,8 @@ Examples:
 Remove a member only if it will never return. Its identity is refused
 permanently, and its replicas move to other members. If the removal is risky,
 the command warns you and asks for confirmation. For a running node, use
-\`glyn-node leave\` instead. See docs/replace-node.md.`
+\`glyn-node leave\` instead. See
+docs/runbooks/node-and-disk-faults.md#replace-a-node.`
 
 type MembersFlags = TargetFlags & { readonly all?: boolean; readonly json?: boolean }
 

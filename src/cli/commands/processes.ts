@@ -36,7 +36,7 @@ Examples:
 A command is listed as refused if its aggregate rejected it or could not accept
 it, and the process did not handle that itself. The same list has the events for
 which the process threw an error. Such an instance waits until you retry or drop
-the event. See docs/failed-events.md.
+the event. See docs/runbooks/failed-events.md.
 
 The table covers all members. A count with a "+" lacks some partitions, which a
 line below the table names. With --json, these totals are in the field "cluster",

@@ -15,7 +15,8 @@ Examples:
 
 Every query with an \`onMessage\` function receives the message, on every
 reachable node. Messages are not stored, have no order, and are delivered at
-most once. Use an event for anything that must not be lost. See docs/pubsub.md.`
+most once. Use an event for anything that must not be lost. See
+docs/connect/subscriptions.md.`
 
 interface PublishFlags extends TargetFlags {
   readonly data?: string

@@ -39,7 +39,7 @@ the query has not processed. "seconds" is the age of the oldest of them. "busy" 
 the share of the last ten seconds in which the query worked.
 
 Each node has its own read models, so the list, rebuild, pause and resume concern
-one node. See docs/queries.md.`
+one node. See docs/build/queries.md.`
 
 type QueriesFlags = TargetFlags & { readonly json?: boolean; readonly watch?: boolean }
 

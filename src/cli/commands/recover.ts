@@ -39,7 +39,7 @@ A partition in which the survivors are a quorum is not changed. Any other
 partition continues from its most advanced replica. Afterwards, start the
 survivors as usual, and add new nodes to restore the replicas.
 
-Follow the steps in docs/quorum-loss.md.`
+Follow the steps in docs/runbooks/quorum-loss.md.`
 
 export interface RecoverFlags {
   readonly dataDir: readonly string[]

@@ -47,7 +47,7 @@ WARNING: Stop the old cluster permanently before clients use the new one,
 because the two are independent.
 
 No node starts on the directory of an interrupted restore, so run the restore
-again. See docs/restore.md.`
+again. See docs/runbooks/restore.md.`
 
 interface RestoreFlags extends ArchivedFlags {
   readonly dataDir: string

@@ -38,7 +38,7 @@ Each line of a batch is one command:
 
 A line may also have "commandId", "expectedSequence", "unless", "after" and
 "metadata". The commands of one aggregate are sent in the order of their lines.
-See docs/commands.md.
+See docs/build/commands.md.
 
 Exit code: 0 if accepted, 3 if the aggregate rejects the command, 4 if the
 cluster is unavailable. After 4, resend the command with its --id and --retry.`

@@ -18,7 +18,8 @@ Examples:
   # Rebuild all snapshots of a type from the first event
   $ glyn-node snapshot rebuild bank_account
 
-A snapshot is only a cache of the events. See docs/snapshots.md.
+A snapshot is only a cache of the events. See
+docs/build/aggregates.md#snapshots.
 
 Exit code: 5 if the aggregate has no snapshot.`
 

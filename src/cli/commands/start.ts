@@ -49,7 +49,7 @@ data directory that belongs to a cluster always rejoins that cluster.
 Stop the node with Ctrl-C or SIGTERM. It transfers its leaderships first.
 
 You can also set these options as GLYN_* variables or in glyn.yaml. See
-docs/settings.md.`
+docs/reference/settings.md.`
 
 const devExamples = `
 Examples:

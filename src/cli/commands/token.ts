@@ -21,7 +21,8 @@ reads it from GLYN_HTTP_TOKEN or --http-token-file. Creating or revoking a token
 takes effect on all members.
 
 A permission is a verb, optionally followed by what it applies to. * matches any
-characters, and an omitted part matches everything. See docs/access.md.
+characters, and an omitted part matches everything. See
+docs/operate/security.md#access-control.
 
   execute <type>/<id> <command>  send commands
   load <type>/<id>               read states

@@ -1,5 +1,5 @@
 /**
- * `glyn-node/client`: a client for browsers and edge functions that needs only `fetch`. See docs/browsers.md.
+ * `glyn-node/client`: a client for browsers and edge functions that needs only `fetch`. See docs/connect/browsers.md.
  *
  * @module client
  */

@@ -1,9 +1,9 @@
 // The sections of the manual to which remedies refer. A test checks that each exists.
 
-export const answerRecipe = 'docs/check.md#call-answers-with-examples'
-export const applyRecipe = 'docs/check.md#states-in-between'
-export const clientRecipes = 'docs/check.md#keep-running-clients-working'
-export const versionsPage = 'docs/process-versions.md'
+export const answerRecipe = 'docs/operate/deploying.md#call-answers-with-examples'
+export const applyRecipe = 'docs/operate/deploying.md#states-in-between'
+export const clientRecipes = 'docs/operate/deploying.md#keep-running-clients-working'
+export const versionsPage = 'docs/build/process-managers.md#change-a-running-process-manager'
 export const stateRecipe = `${versionsPage}#add-or-rename-a-state-field`
 export const timerRecipe = `${versionsPage}#rename-a-timer`
 export const correlateRecipe = `${versionsPage}#change-correlate`

@@ -28,7 +28,7 @@ export async function checkThreads(
     notOk('threads', `${files} files have a thread each, which takes about ${mib} MiB of memory`, {
       state: 'warning',
       remedy:
-        'start the node with --shared-threads 2 to save most of it; docs/concepts.md describes the isolation that remains',
+        'start the node with --shared-threads 2 to save most of it; docs/start/guarantees.md describes the isolation that remains',
       details: { files, estimatedBytes: mib * 1024 ** 2 },
     }),
   ]

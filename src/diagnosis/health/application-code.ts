@@ -69,7 +69,7 @@ const checkConfigFiles = ({ pluginProblems }: StatusSources): Finding[] =>
 export const filtersCheck: HealthCheck<StatusSources> = {
   name: 'filters',
   holds: 'Each name in a filter is a known aggregate type or event type',
-  promisedIn: ['queries.md', 'reactions.md', 'consumers.md'],
+  promisedIn: ['queries.md', 'reactions.md', 'subscriptions.md'],
   kind: 'plugin',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -79,7 +79,7 @@ export const filtersCheck: HealthCheck<StatusSources> = {
 export const aggregatesCheck: HealthCheck<StatusSources> = {
   name: 'aggregates',
   holds: 'Each aggregate can be loaded, and accepts commands',
-  promisedIn: ['G2', 'history.md'],
+  promisedIn: ['G2', 'changing-an-application.md'],
   kind: 'aggregate',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -89,7 +89,7 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
 export const historyCheck: HealthCheck<StatusSources> = {
   name: 'history',
   holds: 'The aggregate code can read each stored event',
-  promisedIn: ['history.md'],
+  promisedIn: ['changing-an-application.md'],
   kind: 'history',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

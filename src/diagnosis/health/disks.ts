@@ -51,7 +51,7 @@ const checkDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[] =>
 export const ownStoreCheck: HealthCheck<StatusSources> = {
   name: 'own-store',
   holds: 'The data directory of each node is intact, and no other program locks, moves or deletes it',
-  promisedIn: ['G1', 'stores.md', 'data-directory.md'],
+  promisedIn: ['G1', 'stores.md', 'node-and-disk-faults.md'],
   kind: 'disk',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
@@ -61,7 +61,7 @@ export const ownStoreCheck: HealthCheck<StatusSources> = {
 export const diskSpaceCheck: HealthCheck<StatusSources> = {
   name: 'disk-space',
   holds: 'Each disk has enough free space',
-  promisedIn: ['G1', 'production.md', 'disk-full.md'],
+  promisedIn: ['G1', 'production.md', 'node-and-disk-faults.md'],
   kind: 'disk',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

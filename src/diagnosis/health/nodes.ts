@@ -203,7 +203,7 @@ export const nodeCheck: HealthCheck<StatusSources> = {
 export const membersCheck: HealthCheck<StatusSources> = {
   name: 'members',
   holds: 'Each member is reachable',
-  promisedIn: ['production.md', 'operations.md'],
+  promisedIn: ['production.md'],
   kind: 'member',
   severity: 'warning',
   reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
@@ -238,7 +238,7 @@ export const answersCheck: HealthCheck<StatusSources> = {
 export const linksCheck: HealthCheck<StatusSources> = {
   name: 'links',
   holds: 'Each member can reach every other member',
-  promisedIn: ['production.md', 'operations.md'],
+  promisedIn: ['production.md'],
   kind: 'member',
   severity: 'warning',
   reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
@@ -249,7 +249,7 @@ export const linksCheck: HealthCheck<StatusSources> = {
 export const clocksCheck: HealthCheck<StatusSources> = {
   name: 'clocks',
   holds: 'The clocks of the members agree to within a second, so that timestamps and timers are accurate',
-  promisedIn: ['operations.md'],
+  promisedIn: ['production.md'],
   kind: 'clock',
   severity: 'warning',
   reportedWithinMs: 60_000,
@@ -269,7 +269,7 @@ export const certificateCheck: HealthCheck<StatusSources> = {
 export const releasesCheck: HealthCheck<StatusSources> = {
   name: 'releases',
   holds: 'Each member runs a release that supports the cluster level',
-  promisedIn: ['ARCHITECTURE.md', 'upgrading.md'],
+  promisedIn: ['architecture.md', 'upgrading.md'],
   kind: 'upgrade',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,

@@ -36,7 +36,7 @@ function checkPartitionQuorums(sources: StatusSources): Finding[] {
       id: 'majority',
       what: `${node} ${names.join(', ')} cannot be reached, and without ${them} there is no quorum for ${formatPartitions(stopped, { all: partitions, inWords: 'any partition' })}`,
       because: waiting,
-      todo: `restart ${them}. If ${theyAre} permanently lost, see docs/quorum-loss.md and glyn-node recover --help${replaced}`,
+      todo: `restart ${them}. If ${theyAre} permanently lost, see docs/runbooks/quorum-loss.md and glyn-node recover --help${replaced}`,
     },
   ]
 }
@@ -187,7 +187,7 @@ export const commandsCheck: HealthCheck<StatusSources> = {
 export const copiesCheck: HealthCheck<StatusSources> = {
   name: 'copies',
   holds: 'The cluster has enough nodes for the `replicas` setting',
-  promisedIn: ['G1', 'production.md', 'replace-node.md'],
+  promisedIn: ['G1', 'production.md', 'node-and-disk-faults.md'],
   kind: 'replica',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -197,7 +197,7 @@ export const copiesCheck: HealthCheck<StatusSources> = {
 export const placementCheck: HealthCheck<StatusSources> = {
   name: 'placement',
   holds: 'Replicas and leaderships move to their assigned nodes',
-  promisedIn: ['production.md', 'operations.md'],
+  promisedIn: ['production.md'],
   kind: 'replica',
   severity: 'warning',
   // A move may take hours. This limit applies to the time without progress.
@@ -209,7 +209,7 @@ export const placementCheck: HealthCheck<StatusSources> = {
 export const replicasCheck: HealthCheck<StatusSources> = {
   name: 'replicas',
   holds: 'Each replica keeps up with its leader',
-  promisedIn: ['G1', 'operations.md'],
+  promisedIn: ['G1', 'production.md'],
   kind: 'replica',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

@@ -155,7 +155,7 @@ const checkTimeZones = ({ reactions }: StatusSources): Finding[] =>
 export const reactionsCheck: HealthCheck<StatusSources> = {
   name: 'reactions',
   holds: 'Each handler and process manager keeps up with its events',
-  promisedIn: ['reactions.md', 'handlers.md', 'processes.md'],
+  promisedIn: ['reactions.md', 'handlers.md', 'process-managers.md'],
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

@@ -10,7 +10,7 @@ import { checkOffloadedEvents } from './health/offloaded-events.ts'
 export const archiveCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'archive',
   holds: 'The archive and the key copy are up to date',
-  promisedIn: ['key-copies.md', 'object-storage.md', 'archive.md'],
+  promisedIn: ['backups.md', 'archive.md'],
   kind: 'backup',
   severity: 'warning',
   gracePeriodMs: 60_000,
@@ -22,7 +22,7 @@ export const archiveCheck: HealthCheck<ArchiveHealthSources> = {
 export const archiveConfiguredCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'archive-configured',
   holds: 'A cluster that had an archive or a key copy still writes it',
-  promisedIn: ['archive.md', 'key-copies.md'],
+  promisedIn: ['archive.md', 'backups.md'],
   kind: 'backup',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -67,7 +67,7 @@ export const sameArchiveCheck: HealthCheck<ArchiveHealthSources> = {
 export const oldEventsCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'old-events',
   holds: 'Offloaded events are intact and readable in the archive',
-  promisedIn: ['archive-repair.md', 'tiered-storage.md'],
+  promisedIn: ['archive.md', 'tiered-storage.md'],
   kind: 'backup',
   severity: 'warning',
   reportedWithinMs: clusterCheckIntervalMs,

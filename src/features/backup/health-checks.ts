@@ -70,7 +70,7 @@ function createdAt(clusterId: string): number | undefined {
 export const backupsCheck: HealthCheck<BackupHealthSources> = {
   name: 'backups',
   holds: 'The newest backup is not overdue',
-  promisedIn: ['moving.md'],
+  promisedIn: ['backups.md'],
   kind: 'backup',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

@@ -67,7 +67,7 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
 export const consumersCheck: HealthCheck<ConsumerHealthSources> = {
   name: 'consumers',
   holds: 'Each named consumer keeps up with its events',
-  promisedIn: ['consumers.md'],
+  promisedIn: ['subscriptions.md'],
   kind: 'consumer',
   severity: 'warning',
   reportedWithinMs: 300_000 + healthCheckIntervalMs,

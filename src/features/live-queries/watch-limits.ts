@@ -1,4 +1,4 @@
-// The limits of live queries. docs/live-queries.md states them for users.
+// The limits of live queries. docs/connect/live-queries.md states them for users.
 
 export const watchLimits = {
   /** The maximum number of watches per node, including identical ones. */

@@ -37,7 +37,7 @@ function checkCausalOrder({ self, unordered }: OrderingHealthSources): Finding[]
 export const causesCheck: HealthCheck<OrderingHealthSources> = {
   name: 'causes',
   holds: "With `order: 'cluster'`, an effect is ordered after its cause",
-  promisedIn: ['global-order.md'],
+  promisedIn: ['queries.md'],
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: 2000 + healthCheckIntervalMs,

@@ -76,7 +76,7 @@ function findQueryProblem(query: QueryStatus): Finding | null {
 export const queriesCheck: HealthCheck<QueryHealthSources> = {
   name: 'queries',
   holds: 'Each query keeps up with its events on every node',
-  promisedIn: ['G4', 'G6', 'queries.md', 'pubsub.md'],
+  promisedIn: ['G4', 'G6', 'queries.md', 'subscriptions.md'],
   kind: 'query',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

@@ -9,7 +9,7 @@ import type { UnsentBytes } from '../../core/unsent-bytes.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { largeAnswerBytes, refusedBytesOf } from '../../readers/query/thread/size-guard.ts'
 
-/** docs/limits.md states these for users. */
+/** docs/reference/limits.md states these for users. */
 const largeAnswerLimits = {
   /** The size of the large answers that are being computed or sent. A larger answer has its turn alone. */
   bytesMax: 128 * 1024 ** 2,

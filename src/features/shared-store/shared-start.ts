@@ -139,7 +139,7 @@ function checkUnclaimed({ location }: Located, forming: string | undefined): (fo
     if (found === null || found === forming) return
     throw new GlynError(
       'CLUSTER_MISMATCH',
-      `store ${location}: it belongs to cluster ${found}, but this node has no --bootstrap and no data of that cluster, so it would form ${forming === undefined ? 'a new one' : `cluster ${forming}`}. Join with --bootstrap, use the original data directory, or choose another --store or ?schema=. If all nodes of cluster ${found} are permanently lost, see docs/stores.md, "One cluster, one store"`,
+      `store ${location}: it belongs to cluster ${found}, but this node has no --bootstrap and no data of that cluster, so it would form ${forming === undefined ? 'a new one' : `cluster ${forming}`}. Join with --bootstrap, use the original data directory, or choose another --store or ?schema=. If all nodes of cluster ${found} are permanently lost, see docs/operate/stores.md, "One cluster, one store"`,
       { details: { found, wanted: forming ?? null } },
     )
   }

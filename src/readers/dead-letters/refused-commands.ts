@@ -16,7 +16,7 @@ export interface RefusedCommand {
   readonly command: string
   /** Set if the entry is an event at which the process failed. `command` and `aggregate` then describe that event. */
   readonly event?: string
-  /** A domain rejection code, or an error code from docs/errors.md. */
+  /** A domain rejection code, or an error code from docs/reference/errors.md. */
   readonly code: string
   readonly message: string
   /** The time of the last refusal, in ISO 8601. */

@@ -14,7 +14,7 @@ export interface HandlerContext {
   /**
    * The idempotency key in UUID form. Pass it as the `Idempotency-Key` of an API, or store it in a unique column. It is the same for
    * every attempt, also after a restore, and differs between unrelated clusters. For money, use `deriveUuid`, and see "Late retries
-   * can charge twice" in docs/handlers.md.
+   * can charge twice" in docs/build/handlers.md.
    *
    * Every call receives it. It is optional only for tests that build a context themselves; see {@link WithUuid}.
    */

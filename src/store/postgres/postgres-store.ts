@@ -1,4 +1,4 @@
-// A shared store in PostgreSQL. The database provides ordering, durability and replication. See docs/stores.md.
+// A shared store in PostgreSQL. The database provides ordering, durability and replication. See docs/operate/stores.md.
 
 import { GlynError } from '../../core/errors.ts'
 import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'

@@ -1,4 +1,4 @@
-// examples/erasure, of which docs/erasure.md shows parts, does what is said there.
+// examples/erasure, of which docs/build/erasure.md shows parts, does what is said there.
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

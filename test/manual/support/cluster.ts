@@ -1,4 +1,4 @@
-// Three machines on loopback, each a project of its own, that form a cluster as docs/production.md describes.
+// Three machines on loopback, each a project of its own, that form a cluster as docs/operate/production.md describes.
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
@@ -16,8 +16,8 @@ export interface Machine extends Project {
 
 export type Cluster = readonly [Machine, Machine, Machine]
 
-const production = 'docs/production.md'
-const readiness = stepsIn([blockWith('docs/deploying.md', '--retry-all-errors')])
+const production = 'docs/operate/production.md'
+const readiness = stepsIn([blockWith('docs/operate/deploying.md', '--retry-all-errors')])
 
 /** Each machine has the bank example and its own ports. They share `/mnt`, and reach each other by name. */
 export async function createMachines(t: Test): Promise<Cluster> {
@@ -64,7 +64,7 @@ export async function stopNode(t: Test, machine: Machine): Promise<void> {
   t.equal(await machine.node().stop('SIGTERM'), 0, `${machine.name} stops`)
 }
 
-/** Starts the node, and waits for `/readyz` as docs/deploying.md describes. */
+/** Starts the node, and waits for `/readyz` as docs/operate/deploying.md describes. */
 export async function startNode(t: Test, machine: Machine): Promise<void> {
   await machine.start(machine.command)
   await follow(t, machine, readiness)

@@ -1,11 +1,9 @@
 // Finds the commands that a page mentions in its sentences and tables.
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { checkout } from '../../support/test-files.ts'
+import { readDocument } from '../../support/anchors.ts'
 
 /** Returns the first command in backticks that contains the fragment. The text of the manual leaves out `npx`. */
 export function mentioned(page: string, fragment: string): string {
-  const spans = readFileSync(join(checkout, page), 'utf8').matchAll(/`(?:npx )?(glyn-node [^`\n]+)`/g)
+  const spans = readDocument(page).matchAll(/`(?:npx )?(glyn-node [^`\n]+)`/g)
   const command = [...spans].map(([, each = '']) => each).find(each => each.includes(fragment))
   if (command === undefined) throw new Error(`${page} mentions no command with "${fragment}".`)
   return `npx ${command}`

@@ -1,10 +1,9 @@
 // Reads a page of the manual as the steps that its reader takes: files to save, and commands to run.
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { checkout } from '../../support/test-files.ts'
+// Wherever a function takes a page, `page#anchor` selects one section of it.
+import { readDocument } from '../../support/anchors.ts'
 
 export interface Block {
-  /** The page and the line, such as `docs/unique.md:12`. */
+  /** The page and the line, such as `docs/build/timers.md:12`. */
   readonly location: string
   /** The headings of the enclosing sections, from the outermost. */
   readonly headings: readonly string[]
@@ -34,7 +33,7 @@ export type Step = FileStep | CommandStep
 
 /** Returns the code blocks of a page, or of the sections with these headings, in the order of the page. */
 export function blocksOf(page: string, ...sections: string[]): Block[] {
-  const blocks = parseBlocks(page, readFileSync(join(checkout, page), 'utf8'))
+  const blocks = parseBlocks(page.replace(/#.*/, ''), readDocument(page))
   for (const section of sections) {
     if (!blocks.some(({ headings }) => headings.includes(section)))
       throw new Error(`${page} has no code block under the heading "${section}".`)
@@ -42,6 +41,12 @@ export function blocksOf(page: string, ...sections: string[]): Block[] {
   return blocks.filter(
     ({ headings }) => sections.length === 0 || sections.some(each => headings.includes(each)),
   )
+}
+
+/** Returns the code blocks of a page, except those of the sections with these headings. */
+export function blocksOutside(page: string, ...sections: string[]): Block[] {
+  const excluded = new Set(blocksOf(page, ...sections).map(({ location }) => location))
+  return blocksOf(page).filter(({ location }) => !excluded.has(location))
 }
 
 /** Returns the only code block of a page that contains the fragment. */
@@ -54,6 +59,10 @@ export function blockWith(page: string, fragment: string): Block {
 
 /** Returns the steps of a page, or of the sections with these headings. */
 export const stepsOf = (page: string, ...sections: string[]): Step[] => stepsIn(blocksOf(page, ...sections))
+
+/** Returns the steps of a page, except those of the sections with these headings, which start from a project of their own. */
+export const stepsOutside = (page: string, ...sections: string[]): Step[] =>
+  stepsIn(blocksOutside(page, ...sections))
 
 /**
  * A block with a file name is saved. A `console` block has commands after `$`, each followed by its output. An `sh` block has
@@ -88,7 +97,8 @@ export function parseBlocks(page: string, markdown: string): Block[] {
   for (const match of markdown.matchAll(/^(#+) ([^\n]+)$|^( *)```(\w*) *([^\n]*)\n(.*?)^ *```$/gms)) {
     const [whole, level, heading = '', indent = '', language = '', name = '', body = ''] = match
     if (level !== undefined) {
-      headings = [...headings.slice(0, level.length - 1), heading]
+      // A section that is read alone lacks its outer headings.
+      headings = [...Array.from({ length: level.length - 1 }, (_, index) => headings[index] ?? ''), heading]
       continue
     }
     const text = body.replaceAll(new RegExp(`^${indent}`, 'gm'), '')

@@ -1,13 +1,11 @@
 // Takes the commands that a page gives in a sentence instead of a code block.
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import type { Test } from 'tap'
-import { checkout } from '../../support/test-files.ts'
+import { readDocument } from '../../support/anchors.ts'
 import { createProject, type Project } from './project.ts'
 
 /** Returns the command, and throws unless the page quotes it. */
 export function quotedIn(page: string, command: string): string {
-  if (!readFileSync(join(checkout, page), 'utf8').includes(`\`${command}\``))
+  if (!readDocument(page).includes(`\`${command}\``))
     throw new Error(`${page} does not quote \`${command}\`.`)
   return command
 }

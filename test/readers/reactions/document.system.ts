@@ -1,5 +1,5 @@
-// The examples of docs/handlers.md and docs/processes.md behave as those pages say.
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+// The examples of docs/build/handlers.md and docs/build/process-managers.md behave as those pages say.
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
@@ -11,14 +11,18 @@ import { installPluginResolution } from '../../../src/plugin/resolve-hook.ts'
 import { idempotencyUuidOf } from '../../../src/readers/handler/idempotency-uuid.ts'
 import type { AnyProcess } from '../../../src/readers/process/define-process.ts'
 import { simulate } from '../../../src/testing/simulate.ts'
+import { readDocument } from '../../support/anchors.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { eventually } from '../../support/eventually.ts'
 
 t.setTimeout(300_000)
 installPluginResolution()
 const root = fileURLToPath(new URL('../../..', import.meta.url))
-const document = ['handlers.md', 'processes.md']
-  .map(page => readFileSync(join(root, 'docs', page), 'utf8'))
+const document = [
+  'docs/build/handlers.md#write-a-handler',
+  'docs/build/process-managers.md#write-a-process-manager',
+]
+  .map(readDocument)
   .join('\n')
 
 /** Each example under the path that its first line names, beside a copy of the bank. */

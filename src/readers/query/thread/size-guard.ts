@@ -1,7 +1,7 @@
 // Checks the size of an answer before it is encoded and leaves the query's thread.
 import { GlynError, hasCode } from '../../../core/errors.ts'
 
-/** A larger answer needs a turn in the node's queue of large answers. docs/limits.md states it for users. */
+/** A larger answer needs a turn in the node's queue of large answers. docs/reference/limits.md states it for users. */
 export const largeAnswerBytes = 4 * 1024 ** 2
 /** The number of large answers whose size is remembered. */
 const rememberedMax = 32
