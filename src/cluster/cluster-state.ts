@@ -29,6 +29,11 @@ export interface ClusterSettings {
    */
   readonly store?: 'shared'
   /**
+   * Set if a database commits the log (see `src/log-engine`). Every full node then caches every partition, and
+   * `replicas` has no effect. If omitted, Raft commits the log.
+   */
+  readonly engine?: 'database'
+  /**
    * The list of cuts that defines the global order (see `core/event-order.ts`). Absent until a reader asks for that
    * order.
    */

@@ -14,6 +14,8 @@ export interface ClusterRow {
   readonly settings: ClusterSettings
   /** Why the cluster must not write until an operator decides, or null. */
   readonly halt: string | null
+  /** The id of the key store that the cluster uses, or null if it has never had one. */
+  readonly keyStore: string | null
 }
 
 /** A partition's row. Partition 0 is the controller. */
@@ -34,6 +36,8 @@ export interface NodeReport {
   readonly lag: Readonly<Record<string, number>>
   /** True if the cluster has other live nodes, and this node reaches none of them over the mesh. */
   readonly isCutOff: boolean
+  /** The permanent error with which the database currently refuses this node's statements. */
+  readonly refusal?: string
 }
 
 export interface NodeRow {
@@ -50,6 +54,13 @@ export interface NodeRow {
 export interface ConfirmedView {
   readonly clusterId: string
   readonly halt: string | null
+  /**
+   * The server's system identifier and timeline: as recorded at formation or by `confirmServer`, and as they are now.
+   * Null if the role may not read them.
+   */
+  readonly server: { readonly recorded: string | null; readonly current: string | null }
+  /** The age of the oldest snapshot that any session holds, or null if there is none or it is unknown. */
+  readonly oldestSnapshotMs: number | null
   /** Ordered by partition. */
   readonly partitions: readonly PartitionRow[]
   /** The caller's own row may be as it was before the heartbeat, so it may be missing after the first one. */
@@ -146,6 +157,10 @@ export interface LogStore {
   removeEntries(partition: number, removed: readonly Entry[]): Promise<void>
   /** Halts the cluster if it has this id. An earlier reason is kept. */
   halt(clusterId: string, reason: string): Promise<void>
+  /** Records that this server has the cluster's complete log. */
+  confirmServer(server: string): Promise<void>
+  /** Records the id of the key store unless the cluster has one, and returns the recorded id. */
+  bindKeyStore(id: string): Promise<string>
   /** Rejects the pending calls, and closes the connections. It is idempotent. */
   close(): Promise<void>
 }
