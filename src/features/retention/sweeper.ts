@@ -197,9 +197,10 @@ class Sweeper {
 
   /** Returns the time until an event expires, or until a rule may take its next sample. */
   #dueInMs(): number {
-    const { clock, rules } = this.#needs
+    const { clock } = this.#needs
+    const rules = this.#needs.rules()
     const delaysMs = [...this.#leaderships.values()].flatMap(led =>
-      rules().flatMap(rule => {
+      rules.flatMap(rule => {
         const agesMs = led.state?.rules[rule.key]?.seen.map(([, atMs]) => atMs) ?? []
         const expiriesMs = agesMs.map(atMs => atMs + (rule.keepMs ?? 0))
         const nextSampleMs = agesMs.slice(-1).map(atMs => atMs + stepMsOf(rule))

@@ -81,9 +81,9 @@ export interface PartitionReactions {
   left(): LeftBehindInit | undefined
   /**
    * Returns the owners whose positions predate this leadership and still exist (see {@link ownersOf}), or undefined
-   * until that is known.
+   * until that is known. Only those that `isWanted` accepts are looked up.
    */
-  formerOwners(): readonly string[] | undefined
+  formerOwners(isWanted: (owner: string) => boolean): readonly string[] | undefined
   /** Returns undefined until the reaction's position is known. */
   cursor(reaction: string): Cursor | undefined
   /** Returns the index up to which all entries are done or unwanted, or undefined until that is known. */
@@ -214,10 +214,12 @@ class LedPartition implements PartitionReactions {
     return this.#active && { ...this.#scope(), timers: this.#timers, checkpointer: this.#active.checkpointer }
   }
 
-  formerOwners(): readonly string[] | undefined {
+  formerOwners(isWanted: (owner: string) => boolean): readonly string[] | undefined {
     if (this.#running === undefined) return undefined
+    const wanted = this.#running.owners.filter(isWanted)
+    if (wanted.length === 0) return []
     const now = new Set(ownersOf(this.#running.checkpointer.positions()))
-    return this.#running.owners.filter(owner => now.has(owner))
+    return wanted.filter(owner => now.has(owner))
   }
 
   cursor(key: string): Cursor | undefined {

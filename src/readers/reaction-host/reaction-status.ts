@@ -135,12 +135,12 @@ export function createStatusOf({
   /** The event's own time is preferred, because a new leader has no history of commit times. */
   function lagSecondsOf(led: PartitionReactions, keys: readonly string[]): number {
     const { partition } = led
-    const commitIndex = heads().get(partition) ?? 0
     const ages = keys.map(key => {
       const lag = led.lag(key)
       if (lag === 0) return 0
       const waitingSinceMs = led.cursor(key)?.status().waitingSinceMs ?? null
       if (waitingSinceMs !== null) return clock.wallTime() - waitingSinceMs
+      const commitIndex = heads().get(partition) ?? 0
       return clock.now() - (headHistory.firstSeenAt(partition, commitIndex - lag) ?? headHistory.since)
     })
     return Math.max(0, Math.round(Math.max(...ages) / 100) / 10)

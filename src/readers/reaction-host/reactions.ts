@@ -288,7 +288,9 @@ export function createReactions(init: ReactionsInit): Reactions {
         .sort((a, b) => a.kind.localeCompare(b.kind) || byName(a, b))
       // A file that has not loaded may own any of the orphaned state.
       if (all.some(({ state }) => state === 'loading' || state === 'failed')) return all
-      return withLeftBehind(all, new Set([...led.values()].flatMap(one => one.formerOwners() ?? [])))
+      return withLeftBehind(all, isWanted =>
+        [...led.values()].flatMap(one => one.formerOwners(isWanted) ?? []),
+      )
     },
     processNames: () =>
       hosted

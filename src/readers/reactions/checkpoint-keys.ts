@@ -253,9 +253,11 @@ export interface StandIn {
 
 /** `by` is the checkpoint key of the handler that took over. All its versions share the same stand-ins. */
 export function standInsOf(positions: CheckpointPositions, by: string): readonly StandIn[] {
+  const standIns = entriesOfType(positions, 'stand-in')
+  if (standIns.length === 0) return []
   const handler = parseCheckpointKey(by)
   if (handler.type !== 'handler') return []
-  return entriesOfType(positions, 'stand-in')
+  return standIns
     .filter(([key]) => key.by === handler.name)
     .map(([{ of }, through]) => ({ of, key: formatCheckpointKey(of), through }))
 }

@@ -41,17 +41,19 @@ export const ownersOf = (positions: CheckpointPositions): readonly string[] => {
   })
 }
 
-/** Annotates each new reaction with the orphaned owners in `before`, because one of them may be its original name. */
+/** Annotates each new reaction with the orphaned owners among `formerOwners`, because one of them may be its original name. */
 export function withLeftBehind<
   Named extends Pick<ReactionNames, 'kind' | 'name'> & { readonly formerly?: string },
 >(
   all: readonly Named[],
-  before: ReadonlySet<string>,
+  formerOwners: (isWanted: (owner: string) => boolean) => readonly string[],
 ): readonly (Named & { readonly leftBehind?: readonly string[] })[] {
   const known = new Set(
     all.flatMap(({ kind, name, formerly = name }) => [`${kind} ${name}`, `${kind} ${formerly}`]),
   )
-  const unowned = [...before].filter(owner => !known.has(owner))
+  const unowned = [...new Set(formerOwners(owner => !known.has(owner)))]
+  if (unowned.length === 0) return all
+  const before = new Set(formerOwners(owner => known.has(owner)))
   return all.map(one => {
     const { kind, name, formerly = name } = one
     const leftBehind = unowned.flatMap(owner => (owner.startsWith(kind) ? owner.slice(kind.length + 1) : []))

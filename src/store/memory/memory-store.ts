@@ -440,9 +440,12 @@ interface CountedKind extends Omit<EventKind, 'first'> {
 /** Counts events per partition. Only a log's end can be truncated, so the first event of a kind is the last to go. */
 function createEventKinds() {
   const counted = new Map<string, CountedKind>()
+  /** The result of `list`, until the counts change. */
+  let listed: readonly EventKind[] | undefined
   return {
     /** The events must be in log order. */
     count(events: readonly StoredEvent[], sign: 1 | -1): void {
+      if (events.length > 0) listed = undefined
       const first = new Set(beginnings(events))
       for (const event of events) {
         const { partition, index, aggregateType, type: eventType, version } = event
@@ -463,6 +466,7 @@ function createEventKinds() {
       }
     },
     list(): readonly EventKind[] {
+      if (listed !== undefined) return listed
       const kinds = new Map<string, EventKind>()
       for (const { partition, index, ...kind } of counted.values()) {
         const key = [kind.aggregateType, kind.eventType, kind.version].join('\u0000')
@@ -475,12 +479,13 @@ function createEventKinds() {
           first: isLower ? { partition, index } : known.first,
         })
       }
-      return [...kinds.values()].sort(
+      listed = [...kinds.values()].sort(
         (a, b) =>
           byBytes(a.aggregateType, b.aggregateType) ||
           byBytes(a.eventType, b.eventType) ||
           a.version - b.version,
       )
+      return listed
     },
   }
 }
