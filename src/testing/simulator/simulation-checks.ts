@@ -1,0 +1,266 @@
+// Connects the oracle with the checks that compare what they observe against it.
+
+import { claimAggregate } from '../../aggregates/claims.ts'
+import { keptOutcomeAggregate } from '../../aggregates/outcomes.ts'
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import { cutsAggregate } from '../../core/event-order.ts'
+import { secretAggregate } from '../../features/claims/index.ts'
+import { retentionAggregate } from '../../features/retention/index.ts'
+import { activityAggregate, activityProcess } from '../../readers/activity/activity-steps.ts'
+import { consumersAggregate } from '../../readers/consumer/consumer.ts'
+import { parkedAggregate } from '../../readers/dead-letters/parked-events.ts'
+import { refusedAggregate } from '../../readers/dead-letters/refused-commands.ts'
+import { instanceType, processAggregate } from '../../readers/process/process-aggregate.ts'
+import { checkpointAggregate } from '../../readers/reactions/checkpoint-aggregate.ts'
+import { restoredAggregate } from '../../readers/reactions/restores.ts'
+import { ActivityWatch } from './activities/activity-watch.ts'
+import { createArchiveWorld } from './archive/archive-world.ts'
+import { customer } from './archive/customers.ts'
+import { createCauseWatch } from './cause-watch.ts'
+import { CommitOracle } from './commit-oracle.ts'
+import { createCutWatch } from './cut-watch.ts'
+import { createErasureWatch, type ErasureWatch } from './erasure-watch.ts'
+import type { Fleet } from './fleet.ts'
+import { statesOf } from './invariant.ts'
+import { Ledger } from './ledger.ts'
+import { clocksApartMs } from './phases.ts'
+import { RaftWatch } from './raft-watch.ts'
+import { ReactionWatch } from './reaction-watch.ts'
+import { createIdleMigrations } from './releases/idle-instances.ts'
+import { createMigrationWatch } from './releases/migration-watch.ts'
+import { createRollouts } from './releases/rollouts.ts'
+import { createRemovalWatch } from './removal-watch.ts'
+import type { SimulatedCluster } from './simulated-cluster.ts'
+import { createSimulatedConsumers, type SimulatedConsumers } from './simulated-consumers.ts'
+import { firstWallTimeMs } from './simulated-node.ts'
+import type { SimulationInit } from './simulation-plan.ts'
+import { type SimulationRun, scope } from './simulation-run.ts'
+
+export interface Checks {
+  /** The application's aggregates and those of the system, by type. */
+  readonly aggregates: ReadonlyMap<string, AnyAggregate>
+  readonly oracle: CommitOracle
+  readonly watch: RaftWatch
+  readonly ledger: Ledger
+  readonly activities: ActivityWatch
+  readonly reactions: ReactionWatch
+  readonly causes: ReturnType<typeof createCauseWatch>
+  readonly rollouts: ReturnType<typeof createRollouts>
+  readonly migrations: ReturnType<typeof createMigrationWatch>
+  readonly idleMigrations: ReturnType<typeof createIdleMigrations>
+  readonly consumers: SimulatedConsumers
+  readonly erasure: ErasureWatch
+  readonly ends: ReturnType<typeof createRemovalWatch>
+  readonly cuts: ReturnType<typeof createCutWatch>
+  readonly archive: ReturnType<typeof createArchiveWorld> | null
+  /** Whether anything reads events in global order. */
+  readonly isOrdered: boolean
+  /** Checks the caller's own invariants. */
+  checkInvariants(): void
+}
+
+/** `cluster` is a function because the nodes report to the checks, and are therefore built after them. */
+export function createChecks(run: SimulationRun, cluster: () => SimulatedCluster): Checks {
+  const { init, time, trace, stage, violated, isViolated, isRestored, mayThrow } = run
+  const { plan, dice, restored } = init
+  const fleet = (): Fleet => cluster().fleet
+  const aggregates = new Map(
+    [...init.aggregates, ...ownAggregates(init)].map(definition => [definition.type, definition]),
+  )
+  const oracle: CommitOracle = new CommitOracle({
+    aggregates,
+    restoredThrough: restored?.positions,
+    releasedBefore: restored?.released,
+    mayBeForgotten: aggregate =>
+      erasure.mayBeForgotten(aggregate) || archive?.mayBeForgotten(aggregate) === true,
+    onRelease: release => ends.released(release),
+    wasAsked: (aggregate, commandId) =>
+      restored?.wasAsked(aggregate, commandId) === true ||
+      ledger.wasAsked(aggregate, commandId) ||
+      reactions.wasDecided(aggregate, commandId),
+    violated,
+    onCommand(history, rows, isWhole) {
+      reactions.committed(rows)
+      migrations.committed(history, rows)
+      ledger.committed(history, rows)
+      cuts.committed(rows)
+      causes.committed(rows)
+      ends.committed(history, rows)
+      consumers.committed(rows)
+      erasure.committed(rows)
+      if (isWhole) checkInvariants()
+    },
+  })
+  const watch = new RaftWatch({
+    oracle,
+    trace,
+    violated,
+    elected: peerId => cluster().nemesis.elected(peerId),
+  })
+  const ledger: Ledger = new Ledger({
+    oracle,
+    aggregates,
+    disk: storageId => fleet().nodes.find(node => node.disk.storageId === storageId)?.disk.durable,
+    disks: () => fleet().nodes.map(node => node.disk.durable),
+    configurationsFrom: (partition, index) => watch.configurationsFrom(partition, index),
+    violated,
+  })
+  const olderMember = (): string | undefined =>
+    fleet()
+      .present()
+      .find(({ isOlder }) => isOlder)?.peerId
+  init.connectOutside({ time, violated, isHealed: () => stage.isEnding })
+  const activities = new ActivityWatch({
+    oracle: () => oracle,
+    activities: init.activities,
+    mayStartLate: plan.upgrades || restored !== undefined,
+    olderMember,
+    isHealed: () => stage.isEnding,
+    mayThrow,
+    record: trace.record,
+    violated,
+    restored,
+  })
+  const reactions = new ReactionWatch({
+    activities,
+    oracle: () => oracle,
+    handlers: init.handlers,
+    processes: init.processes,
+    isGrouped: type => aggregates.get(type)?.grouped === true,
+    violated,
+    mayThrow,
+    latestDateMs: () => firstWallTimeMs + time.turnedMs() + time.now() + clocksApartMs,
+    restored,
+  })
+  const causes = createCauseWatch({
+    oracle: () => oracle,
+    now: time.now,
+    parts: () => [...fleet().nodes, ...fleet().copies].flatMap(({ parts }) => parts ?? []),
+    refusedBecauseOf: reactions.refusedBecauseOf,
+    afterOf: ledger.afterOf,
+    violated,
+  })
+  const releases = [...init.earlierReleases, init.processes]
+  const rollouts = createRollouts({
+    // A restored cluster has the last release from the start, although its instances may be older.
+    releases: (restored === undefined ? releases : [init.processes]).map(release =>
+      reactions.processes(release),
+    ),
+    time,
+    dice: dice.apart('rollouts'),
+    trace,
+    fleet,
+  })
+  const migrations = createMigrationWatch({ releases, oracle: () => oracle, rollouts, isRestored, violated })
+  const outside = {
+    time,
+    trace,
+    violated,
+    isViolated,
+    isRestored,
+    oracle: () => oracle,
+    nodes: () => fleet().ready(),
+    phases: () => cluster().phases,
+  }
+  const idleMigrations = createIdleMigrations({
+    ...outside,
+    dice: dice.apart('idle instances'),
+    processes: releases.length === 1 ? [] : init.processes,
+  })
+  const consumers: SimulatedConsumers = createSimulatedConsumers({
+    ...outside,
+    plan,
+    dice: dice.apart('consumers'),
+  })
+  const erasure: ErasureWatch = createErasureWatch({
+    ...outside,
+    dice: dice.apart('erasure'),
+    forgets: plan.forgets,
+    scope,
+    // The archive world checks the keys of its own customers.
+    aggregates: new Map([...aggregates].filter(([type]) => type !== customer.type)),
+    fleet,
+    restoredKeys: restored?.keys ?? [],
+  })
+  const ends = createRemovalWatch({
+    aggregates: init.aggregates,
+    queries: init.queries,
+    processes: init.processes,
+    activities: init.activities,
+    reactions,
+    violated,
+    oracle: () => oracle,
+    nodes: () => fleet().present(),
+    now: time.now,
+    clockDriftMax: plan.clockDriftMax,
+    consumers,
+    isRestored,
+  })
+  const isOrdered = plan.ordered || init.queries.some(({ order }) => order !== undefined)
+  const cuts = createCutWatch({
+    oracle: () => oracle,
+    now: time.now,
+    violated,
+    isAskedFor: isOrdered,
+    olderMember,
+  })
+  const archive =
+    plan.archive &&
+    createArchiveWorld(plan.archive, {
+      plan,
+      time,
+      trace,
+      oracle,
+      ledger,
+      violated,
+      dice: dice.apart('archive'),
+      scope,
+      isRestored,
+      fleet,
+      converge: (...wait) => cluster().phases.converge(...wait),
+      findUnhealthy: state => cluster().findUnhealthy(state),
+    })
+
+  function checkInvariants(): void {
+    for (const { name, check } of init.invariants) {
+      const wrong = check({ states: type => statesOf(oracle, type), isOver: stage.isOver })
+      if (wrong !== null) violated(`${name}: ${wrong}`)
+    }
+  }
+
+  return {
+    aggregates,
+    oracle,
+    watch,
+    ledger,
+    activities,
+    reactions,
+    causes,
+    rollouts,
+    migrations,
+    idleMigrations,
+    consumers,
+    erasure,
+    ends,
+    cuts,
+    archive,
+    isOrdered,
+    checkInvariants,
+  }
+}
+
+/** The system aggregates that the nodes host, including those of process managers and activities. */
+const ownAggregates = ({ processes, activities }: SimulationInit): readonly AnyAggregate[] => [
+  checkpointAggregate,
+  consumersAggregate,
+  refusedAggregate,
+  parkedAggregate,
+  keptOutcomeAggregate,
+  claimAggregate,
+  secretAggregate,
+  restoredAggregate,
+  cutsAggregate,
+  retentionAggregate,
+  ...processes.map(process => processAggregate(process)),
+  ...activities.flatMap(({ name }) => activityAggregate(instanceType(activityProcess(name))) ?? []),
+]
