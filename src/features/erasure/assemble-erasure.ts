@@ -12,12 +12,15 @@ import type { LogCopy } from '../../readers/log-copy.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore } from '../../store/key-store.ts'
+import type { ExternalKeys } from './database/database-exchange.ts'
 import { createErasure, type Erasure } from './erasure.ts'
 
 export interface ErasureNeeds {
   readonly mesh: Pick<Mesh, 'peerId' | 'isConnected'>
   readonly members: Pick<MemberCalls, 'method'>
   readonly keys: KeyStore
+  /** Undefined if the members' disks make the keys durable. */
+  readonly externalKeys?: ExternalKeys | undefined
   /** Generates encryption keys. The default uses `node:crypto`. */
   readonly createSubjectKey?: CreateSubjectKey | undefined
   readonly clock: Clock
@@ -39,6 +42,7 @@ export function assembleErasure(init: ErasureNeeds): Erasure {
     self: mesh.peerId,
     scope,
     store: init.keys,
+    externalKeys: init.externalKeys,
     createSubjectKey: init.createSubjectKey,
     members: init.members,
     clock,

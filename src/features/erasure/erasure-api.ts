@@ -50,13 +50,15 @@ export function createErasureApi(
   const { clock, erasure, claimsSubject } = needs
   const notReached = createRemainingCopies({
     ...needs,
-    here: reference =>
-      listLocalRemainingCopies({
+    async here(reference) {
+      const lines = await listLocalRemainingCopies({
         aggregates: erasure.aggregatesOf(reference),
         ended: keys => findEndedAggregates(needs, needs.store, keys),
         readers: needs.readers,
         plainReasons: needs.findPlainReasons,
-      }),
+      })
+      return lines.length === 0 ? [] : [...erasure.remainingCopies(), ...lines]
+    },
   })
 
   /** Adds the key copy and the remaining copies of the data to the members' report on a subject. */

@@ -6,9 +6,10 @@ import type { Log } from '../../core/log.ts'
 import type { CreateSubjectKey } from '../../store/event-cipher.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import { createDatabaseExchange, type ExternalKeys } from './database/database-exchange.ts'
 import { createForgetting, type Forgetting } from './forgetting.ts'
 import { type GatherKeysInit, gatherKeys } from './gather-keys.ts'
-import { createKeyExchange, type KeyExchange } from './key-exchange.ts'
+import { createKeyExchange, type KeyExchange, type KeyExchangeInit } from './key-exchange.ts'
 import { createKeyGate, type KeyGate } from './key-gate.ts'
 import { createLostKeySearch, type LostKeySearch, type LostKeySearchInit } from './lost-keys.ts'
 import type { MemberMethodNeeds } from './member-methods.ts'
@@ -20,6 +21,8 @@ export interface ErasureInit extends MemberMethodNeeds {
   readonly self: string
   readonly scope: string
   readonly store: KeyStore
+  /** Undefined if the members' disks make the keys durable. */
+  readonly externalKeys?: ExternalKeys | undefined
   /** Generates encryption keys. The default uses `node:crypto`. */
   readonly createSubjectKey?: CreateSubjectKey | undefined
   readonly clock: Clock
@@ -41,7 +44,7 @@ export interface ErasureInit extends MemberMethodNeeds {
   readonly pendingErasures: () => PendingErasures | null
 }
 
-export interface Erasure extends Forgetting {
+export interface Erasure extends Forgetting, Pick<KeyExchange, 'problem' | 'remainingCopies'> {
   readonly lostKeys: LostKeySearch
   readonly cipher: SubjectCipher
   /** Returns the aggregates for which the subject with this reference has, or had, keys. */
@@ -70,7 +73,7 @@ export function createErasure(init: ErasureInit): Erasure {
   const tombstones = createTombstones(init)
   const listeners: (() => void)[] = []
   const newKeyListeners: ((keys: readonly SubjectKey[]) => void)[] = []
-  const exchange = createKeyExchange({
+  const exchangeInit: KeyExchangeInit = {
     ...init,
     onDestroyed(keys) {
       init.onForgotten(keys.map(({ aggregate }) => aggregate))
@@ -80,7 +83,11 @@ export function createErasure(init: ErasureInit): Erasure {
     onNewKeys(keys) {
       for (const listener of newKeyListeners) listener(keys)
     },
-  })
+  }
+  const exchange =
+    init.externalKeys === undefined
+      ? createKeyExchange(exchangeInit)
+      : createDatabaseExchange(exchangeInit, init.externalKeys)
   const isUsed = (): boolean => init.hasSubjects || !store.isEmpty()
   const gate = createKeyGate({ self, exchange, clock, isUsed })
   const forgetting = createForgetting({ ...init, exchange, tombstones })
@@ -97,6 +104,8 @@ export function createErasure(init: ErasureInit): Erasure {
     }),
     recoveryGate,
     join: exchange.join,
+    problem: exchange.problem,
+    remainingCopies: exchange.remainingCopies,
     haveAllAgreedSince: sinceMs =>
       init.listMembers().filter(({ peerId }) => peerId !== self && !exchange.hasAgreedSince(peerId, sinceMs))
         .length === 0,

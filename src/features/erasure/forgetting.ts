@@ -145,12 +145,14 @@ export function createForgetting(
       if (!force) {
         const survey = (waitMs: number): Promise<readonly MemberMemory[]> =>
           askAll(statusMethod, reference, { timeoutMs: Math.min(waitMs, leftMs()), signal })
+        const hasAllKeys = await exchange.loadAll()
+        const isProof = (known: readonly MemberMemory[]): boolean => hasAllKeys || isMajority(known)
         let known = await survey(2000)
         // The other members, or this node, may only have been busy.
-        if (isUnknownSubject(known) && !isMajority(known)) known = await survey(5000)
+        if (isUnknownSubject(known) && !isProof(known)) known = await survey(5000)
         if (isUnknownSubject(known)) {
           const count = answerCount(known)
-          if (!isMajority(known)) {
+          if (!isProof(known)) {
             throw new GlynError(
               'UNAVAILABLE',
               `only ${count} of ${known.length} members reported whether anything is encrypted for the subject ${JSON.stringify(subject)}. Start the others, or use --force`,

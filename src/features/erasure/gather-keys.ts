@@ -12,7 +12,7 @@ const majorityMsMax = 30_000
 
 export interface GatherKeysInit {
   readonly self: string
-  readonly exchange: Pick<KeyExchange, 'hasAgreedSince'>
+  readonly exchange: Pick<KeyExchange, 'hasAgreedSince' | 'loadAll'>
   readonly clock: Clock
   readonly listMembers: () => readonly Member[]
   readonly isConnected: (peerId: string) => boolean
@@ -24,6 +24,7 @@ export interface GatherKeysInit {
 export async function gatherKeys(init: GatherKeysInit, signal: AbortSignal): Promise<void> {
   const { self, exchange, clock, isConnected } = init
   const since = clock.now()
+  if (await exchange.loadAll()) return
   for (;;) {
     const missing = init
       .listMembers()

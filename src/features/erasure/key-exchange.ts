@@ -2,18 +2,18 @@
 // (anti-entropy) repair whatever a member missed.
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
-import type { KeyStore, KnownKeys, SubjectKey } from '../../store/key-store.ts'
+import type { KnownKeys } from '../../store/key-store.ts'
 import { serveKeyCalls } from './key-calls.ts'
 import { createKeyComparer, type KeyComparer } from './key-comparer.ts'
 import { createKeyPusher, type KeyPusher } from './key-pusher.ts'
 import type { MemberMethodNeeds } from './member-methods.ts'
+import { type MergeKeysInit, mergeKeys } from './merge-keys.ts'
 
 /** How long a restarted node waits for unreachable members to report the erasures that it missed. */
 const firstCompareMsMax = 30_000
 
-export interface KeyExchangeInit extends MemberMethodNeeds {
+export interface KeyExchangeInit extends MemberMethodNeeds, MergeKeysInit {
   readonly self: string
-  readonly store: KeyStore
   readonly clock: Clock
   readonly log: Log
   readonly isConnected: (peerId: string) => boolean
@@ -21,14 +21,9 @@ export interface KeyExchangeInit extends MemberMethodNeeds {
   readonly votersOf: (partition: number) => readonly string[]
   /** Whether this node's code declares any subjects. */
   readonly hasSubjects: boolean
-  /** Called with keys that this node has just destroyed, before it confirms that to any caller. */
-  readonly onDestroyed: (keys: readonly SubjectKey[]) => void
-  /** Called when more keys need a tombstone, including keys that arrived already destroyed. */
-  readonly onTombstonesNeeded?: () => void
-  /** Called with the keys that this node did not have before, once they are durable. */
-  readonly onNewKeys?: (keys: readonly SubjectKey[]) => void
 }
 
+/** How keys and erasures become durable and reach every member. `database/database-exchange.ts` is the other implementation. */
 export interface KeyExchange
   extends Pick<KeyPusher, 'isDurable' | 'makeDurable'>,
     Pick<KeyComparer, 'hasAgreedSince'> {
@@ -39,6 +34,15 @@ export interface KeyExchange
   join(known: KnownKeys): Promise<void>
   /** Requests the key from the reachable members, and returns whether this node has it now. */
   fetch(key: string): Promise<boolean>
+  /**
+   * Loads all durable keys and erasures, if one location has them all. Returns false if the caller must ask a majority of
+   * the members instead.
+   */
+  loadAll(): Promise<boolean>
+  /** Why the location of the keys cannot be read, or null. */
+  problem(): string | null
+  /** Lists where destroyed keys may remain outside the members. */
+  remainingCopies(): readonly string[]
   /** Whether this node has asked the other members for missed erasures since it started. */
   isReady(): boolean
   /** Resolves once this node is ready, which takes at most `firstCompareMsMax`. */
@@ -52,6 +56,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
   const members = (): readonly string[] => init.listMembers().map(({ peerId }) => peerId)
   const others = (): readonly string[] => members().filter(peerId => peerId !== self)
   const isUsed = (): boolean => init.hasSubjects || !store.isEmpty()
+  const join = (known: KnownKeys): Promise<void> => mergeKeys(init, known)
   const calls = serveKeyCalls(init, join)
   const comparer = createKeyComparer({ ...init, calls, others, isUsed, join, onRound: maybeReady })
   const pusher = createKeyPusher({ ...init, calls, others, join, onFailure: comparer.invalidate })
@@ -60,15 +65,6 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
   let hasCompared = false
   const waiting: (() => void)[] = []
   const isReady = (): boolean => hasCompared || !isUsed()
-
-  async function join(known: KnownKeys): Promise<void> {
-    const fresh = known.keys.filter(({ id }) => store.find(id) === undefined)
-    const destroyed = await store.join(known)
-    if (destroyed.length > 0) init.onDestroyed(destroyed)
-    if (fresh.length > 0) init.onNewKeys?.(fresh)
-    const isGone = ({ key, subject }: SubjectKey): boolean => key === null || store.isForgotten(subject)
-    if (destroyed.length > 0 || fresh.some(isGone)) init.onTombstonesNeeded?.()
-  }
 
   /** A node is ready once it has compared with a majority and with every connected member, or after a timeout. */
   function maybeReady(): void {
@@ -111,6 +107,9 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
     isDurable: pusher.isDurable,
     makeDurable: pusher.makeDurable,
     fetch,
+    loadAll: async () => false,
+    problem: () => null,
+    remainingCopies: () => [],
     isReady,
     whenReady: () => (isReady() ? Promise.resolve() : new Promise(resolve => waiting.push(resolve))),
     hasAgreedSince: comparer.hasAgreedSince,

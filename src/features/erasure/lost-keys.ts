@@ -58,6 +58,7 @@ export function createLostKeySearch(init: LostKeySearchInit): LostKeySearch {
    */
   async function gatherKeys(signal: AbortSignal): Promise<readonly string[]> {
     const since = clock.now()
+    await exchange.loadAll()
     for (;;) {
       const silent = listMembers().filter(
         ({ peerId }) => peerId !== self && !exchange.hasAgreedSince(peerId, since),

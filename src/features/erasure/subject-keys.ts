@@ -84,13 +84,12 @@ export function createSubjectKeys(init: {
     if (findUsable(key) === undefined) await recoveryGate.pass({ key })
     if (store.find(key) !== undefined) return
     await pause(clock, fetchRetryMs)
-    throw new GlynError(
-      'KEY_UNAVAILABLE',
-      `key ${key} is not on this node or on any member that answered. Start the members that are down. If the key is permanently lost, see glyn-node forget --lost-keys`,
-      {
-        details: { key },
-      },
-    )
+    const problem = exchange.problem()
+    const text =
+      problem === null
+        ? `key ${key} is not on this node or on any member that answered. Start the members that are down. If the key is permanently lost, see glyn-node forget --lost-keys`
+        : `key ${key} is not on this node, and cannot be loaded: ${problem}`
+    throw new GlynError('KEY_UNAVAILABLE', text, { details: { key } })
   }
 
   function open(row: StoredEvent): StoredEvent {

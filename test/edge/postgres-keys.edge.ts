@@ -1,0 +1,55 @@
+// The key database on a real PostgreSQL.
+import pg from 'pg'
+import t from 'tap'
+import { type KeyDatabase, openKeyDatabase } from '../../src/features/erasure/index.ts'
+import { keyOf, testKeyDatabase } from '../features/erasure/key-database-conformance.ts'
+import { eventually } from '../support/eventually.ts'
+import { startPostgres } from '../support/postgres-server.ts'
+
+const server = await startPostgres()
+t.teardown(() => server.stop())
+const open = (schema: string): Promise<KeyDatabase> =>
+  openKeyDatabase(`${server.connectionString}?schema=${schema}`)
+const owner = { id: 'store-1', clusterId: 'ours' }
+const everything = { after: 0, limit: 10 }
+
+await t.test('the PostgreSQL adapter conforms', t => testKeyDatabase(t, open))
+
+await t.test('foreign tables and a newer format are refused', async t => {
+  server.sql('create schema taken; create table taken.subject_keys (id integer)')
+  const [taken, newer] = [await open('taken'), await open('newer')]
+  t.teardown(() => Promise.all([taken.close(), newer.close()]))
+  await t.rejects(taken.create(owner), { code: 'STORE_FORMAT', message: /tables of another program/ })
+  await newer.create(owner)
+  server.sql('update newer.key_store set format = 2')
+  await t.rejects(newer.owner(), { code: 'STORE_FORMAT', message: /Use a newer glyn-node/ })
+})
+
+await t.test('a writer that freezes before the end of its statement does not block an erasure', async t => {
+  const database = await open('frozen')
+  t.teardown(() => database.close())
+  await database.create(owner)
+  const frozen = new pg.Client({ connectionString: server.connectionString })
+  frozen.on('error', () => {})
+  await frozen.connect()
+  t.teardown(() => frozen.end())
+  // The driver's last message of a statement is withheld.
+  Object.assign(frozen.connection, { sync() {} })
+  const ended = t.rejects(frozen.query('update frozen.key_store set id = $1', [1]))
+  const lockers = `select count(*) from pg_locks where relation = 'frozen.key_store'::regclass`
+  await eventually(() => server.sql(lockers).trim() === '1', 'the frozen writer has the lock')
+  const forgotten = [keyOf('ann').subject]
+  t.same(await database.join('ours', { keys: [], forgotten }), { forgotten, added: 1 })
+  await ended
+})
+
+await t.test('the epoch changes when the server restarts', async t => {
+  const database = await open('restarted')
+  t.teardown(() => database.close())
+  await database.create(owner)
+  const { epoch } = await database.changes('ours', everything)
+  t.equal((await database.changes('ours', everything)).epoch, epoch)
+  await server.shutDown()
+  await server.start()
+  t.not((await database.changes('ours', everything)).epoch, epoch)
+})
