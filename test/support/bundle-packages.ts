@@ -2,7 +2,8 @@
 // process. test-process.ts redirects the imports to the bundles.
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { build } from 'esbuild'
+import { pathToFileURL } from 'node:url'
+import { build, type Plugin } from 'esbuild'
 
 /**
  * The packages that are slowest to load. Only ES modules qualify, because the bundler cannot detect the named exports
@@ -30,6 +31,16 @@ const bundled = [
   'uint8arraylist',
 ]
 
+/** This module of tap loads its own version of React, which it finds only from its original folder. */
+const leaveInPlace: Plugin = {
+  name: 'leave-in-place',
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /\/react-element-to-jsx-string\.js$/ }, ({ resolveDir, path }) => ({
+      path: pathToFileURL(join(resolveDir, path)).href,
+      external: true,
+    })),
+}
+
 /**
  * Writes `@libp2p/tcp` to `<folder>/@libp2p+tcp.js`, and so on. Shared code goes to `chunks`, so that each module is
  * loaded once.
@@ -44,7 +55,8 @@ export async function bundlePackages(folder: string): Promise<void> {
     splitting: true,
     chunkNames: 'chunks/[hash]',
     alias: { 'async-hook-domain': './test/support/light-domain.ts' },
-    external: ['@opentelemetry/api', 'react', 'react-element-to-jsx-string'],
+    external: ['@opentelemetry/api'],
+    plugins: [leaveInPlace],
     platform: 'node',
     format: 'esm',
     target: 'node22.18',
