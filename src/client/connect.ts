@@ -8,7 +8,7 @@ import { controlSocketName } from '../api/control-socket.ts'
 import { type TypedCalls, type TypedInspection, withDefinitions } from '../api/glyn-node.ts'
 import type { MemberApi, NodeApi } from '../api/node-api.ts'
 import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
-import { GlynError, hasCode, messageOf } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { type Log, silentLog } from '../core/log.ts'
 import { type FieldNames, findUnknownFields } from '../core/unknown-fields.ts'
@@ -16,6 +16,7 @@ import { systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 import { consumeEvents } from './consume.ts'
 import type { ClientTls } from './http-calls.ts'
+import { type HttpOnlyCalls, refusedOverMesh } from './http-only-calls.ts'
 import type { PeerClient } from './peer-client.ts'
 import { createProject } from './projection/run-projection.ts'
 import { callRetrying } from './retrying.ts'
@@ -71,7 +72,8 @@ const connectOptions: FieldNames<ConnectOptions> = {
 export interface Client
   extends Omit<MemberApi, keyof TypedCalls | keyof TypedInspection>,
     TypedCalls,
-    TypedInspection {
+    TypedInspection,
+    HttpOnlyCalls {
   /** Works as on a node. */
   readonly consume: NodeApi['consume']
   /** Keeps a read model in your own database, in which each event counts exactly once. As on a node. */
@@ -133,7 +135,7 @@ async function openClient(target: string | readonly string[], options: ConnectOp
   const { token, tls, batch = true } = options
   // Imported lazily, so that embedding a node does not load HTTP code.
   const { createHttpClient } = await import('./http-client.ts')
-  const opened = createHttpClient(
+  const { reach, ...opened } = createHttpClient(
     kind.type === 'socket'
       ? { socketPath: kind.path }
       : { url: targets, ...(token === undefined ? {} : { token }), ...(tls === undefined ? {} : { tls }) },
@@ -141,14 +143,10 @@ async function openClient(target: string | readonly string[], options: ConnectOp
   )
   if (lazy) return toClient(name, opened, options)
   try {
-    await inTime(() => opened.status(signal === undefined ? { timeoutMs } : { timeoutMs, signal }))
+    await inTime(() => reach(signal === undefined ? { timeoutMs } : { timeoutMs, signal }))
   } catch (error) {
-    // FORBIDDEN means that the node responded and authenticated the caller.
-    const isKnown = hasCode(error, 'FORBIDDEN')
-    if (!isKnown) {
-      await opened.close()
-      throw error
-    }
+    await opened.close()
+    throw error
   }
   return toClient(name, opened, options)
 }
@@ -159,6 +157,8 @@ const processWarnings: Pick<Log, 'warn'> = { warn: (_, message) => process.emitW
 function toClient(target: string, { close, ...calls }: PeerClient, { log }: ConnectOptions): Client {
   const closed = new AbortController()
   return {
+    // An HTTP client replaces these.
+    ...refusedOverMesh,
     ...withDefinitions(calls),
     consume: (name, handle, { signal, ...options } = {}) =>
       consumeEvents(calls.consumers, name, handle, {

@@ -76,6 +76,8 @@ export interface ControlClient extends RemoteNode {
   /** The socket path or URL, for messages. */
   readonly name: string
   openBatch(): BatchConnection
+  /** Makes one attempt at a route that has no method of a node. */
+  readonly call: HttpCalls['call']
   /** See {@link HttpCalls}. */
   readonly onSilence: HttpCalls['onSilence']
   isClosed(): boolean
@@ -134,6 +136,7 @@ export function createControlClient(
       })
     },
     openBatch: () => openBatchConnection(calls),
+    call: calls.call,
     onSilence: calls.onSilence,
     isClosed: calls.isClosed,
     async close() {

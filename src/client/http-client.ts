@@ -1,18 +1,22 @@
 // The HTTP client that `connect` returns. Each call is retried until it succeeds or times out, even across node
 // restarts.
 
-import type { MemberApi } from '../api/node-api.ts'
+import type { MemberApi, ReadOptions } from '../api/node-api.ts'
 import { callNode } from '../api/operation.ts'
-import { defaultEventsLimit } from '../api/timeouts.ts'
-import type { GlynError } from '../core/errors.ts'
+import { callTimeoutMs, defaultEventsLimit, graceMs } from '../api/timeouts.ts'
+import type { OwnAccess } from '../api/tokens-api.ts'
+import { GlynError, hasCode } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
+import { typeOf } from './call-arguments.ts'
 import { type ControlClient, type ControlOptions, createControlClient } from './control-client.ts'
 import type { HttpTarget } from './http-calls.ts'
+import type { HttpOnlyCalls } from './http-only-calls.ts'
 import { createLeadingNodes } from './leading-nodes.ts'
 import { createMemberApi } from './member-api.ts'
 import type { PeerClient } from './peer-client.ts'
 import { retryRead } from './retry-policy.ts'
 import { executeRetrying } from './retrying.ts'
+import { createTicketCalls } from './ticket-calls.ts'
 
 /** Wraps the calls that any member answers with retries. */
 export const createRetryingCalls = (node: ControlClient): MemberApi =>
@@ -22,15 +26,44 @@ export const createRetryingCalls = (node: ControlClient): MemberApi =>
     { isClosed: node.isClosed, onSilence: node.onSilence },
   )
 
+/** How long `forgetStatus` waits for each member by default. */
+const forgetStatusMs = 2000
+
+export interface HttpClient extends PeerClient, HttpOnlyCalls {
+  /** Resolves when a node has accepted the client's credentials and has started. */
+  reach(options: ReadOptions): Promise<void>
+}
+
+/** Asks for the caller's permissions, because a refused request for the status would be a warning in the audit log. */
+async function mayReadStatus(node: ControlClient, options: ReadOptions): Promise<boolean> {
+  const { timeoutMs = callTimeoutMs, signal } = options
+  try {
+    const access = await node.call({ method: 'GET', path: '/v1/access', timeoutMs, signal })
+    return (access as Partial<OwnAccess> | null)?.verbs?.includes('status') !== false
+  } catch (error) {
+    // An older node lacks the route, and a proxy or a restricted ticket may not allow it.
+    if (hasCode(error, 'INVALID_ARGUMENT', 'FORBIDDEN')) return true
+    throw error
+  }
+}
+
+const withPermittedStatus = (node: ControlClient): ControlClient => ({
+  ...node,
+  async status(options = {}) {
+    if (await mayReadStatus(node, options)) return await node.status(options)
+    throw new GlynError('FORBIDDEN', 'the access token has no permission to read the status')
+  },
+})
+
 /** Connects on first use. Throws INVALID_ARGUMENT for an invalid URL. */
-export function createHttpClient(target: HttpTarget, options: ControlOptions = {}): PeerClient {
+export function createHttpClient(target: HttpTarget, options: ControlOptions = {}): HttpClient {
   const node = createControlClient(target, options)
   const urls = [...new Set([target.url ?? []].flat())]
   const leading =
     urls.length < 2
       ? undefined
       : createLeadingNodes({
-          nodes: urls.map(url => createControlClient({ ...target, url }, options)),
+          nodes: urls.map(url => withPermittedStatus(createControlClient({ ...target, url }, options))),
           usual: node,
           clock: systemClock,
         })
@@ -49,6 +82,30 @@ export function createHttpClient(target: HttpTarget, options: ControlOptions = {
         own => node.loadEvents(type, id, own),
         hooks,
       ),
+    // These calls can be repeated safely. They wait for other members, so silence is no reason for a second attempt.
+    forget: (subject, options = {}) =>
+      retryRead(systemClock, options, own => node.forget(subject, own), { mayRetry }),
+    forgetStatus: (subject, { timeoutMs = forgetStatusMs, ...options } = {}) =>
+      retryRead(systemClock, { ...options, timeoutMs }, own => node.forgetStatus(subject, own), { mayRetry }),
+    deleteAggregate: (aggregate, id, options = {}) =>
+      retryRead(systemClock, options, own => node.deleteAggregate(typeOf(aggregate), id, own), { mayRetry }),
+    ...createTicketCalls((path, body, options) =>
+      retryRead(
+        systemClock,
+        options,
+        ({ timeoutMs = callTimeoutMs, signal }) =>
+          node.call({ method: 'POST', path, body, timeoutMs: timeoutMs + graceMs, signal }),
+        hooks,
+      ),
+    ),
+    async reach(options) {
+      try {
+        await retryRead(systemClock, options, withPermittedStatus(node).status, hooks)
+      } catch (error) {
+        // Only a node that has started can know a token with limited permissions.
+        if (!hasCode(error, 'FORBIDDEN')) throw error
+      }
+    },
     watch: node.watch,
     subscribe: options => node.subscribe(options),
     async close() {

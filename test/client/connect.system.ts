@@ -43,6 +43,12 @@ t.test('through each kind of target the same things are done', async t => {
       const id = `by-${kind}`
       t.match((await client.status()).cluster.id, node.clusterId)
 
+      const issuing = client.createEventsTicket(bankAccount, id)
+      if (kind === 'multiaddr') {
+        await t.rejects(issuing, { code: 'INVALID_ARGUMENT', message: /not available over the mesh/ })
+        await t.rejects(client.forget('ann'), { code: 'INVALID_ARGUMENT' })
+      } else t.match(await issuing, { ticket: String })
+
       const opened = await client.execute(bankAccount, id, open, { metadata: { user: 'ann' } })
       t.match(opened, { type: 'accepted', sequence: 1 })
       const commandId = `deposit-${kind}`

@@ -3,7 +3,7 @@
 import type { LoadEventsOptions, QueryOptions, TypedCalls } from '../../api/glyn-node.ts'
 import { streamHeartbeatMs } from '../../api/media-types.ts'
 import type { ExecuteOptions, LoadOptions, ReadOptions } from '../../api/node-api.ts'
-import type { Ticket, TicketScope } from '../../api/ticket-api.ts'
+import type { TicketScope } from '../../api/ticket-api.ts'
 import { callTimeoutMs, defaultEventsLimit, graceMs } from '../../api/timeouts.ts'
 import type { WatchOptions } from '../../api/watch-api.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
@@ -11,12 +11,13 @@ import type { Command } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { SubscriptionFilter } from '../../core/event-filter.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
-import type { ParametersOf, QuestionOf } from '../../readers/query/query-types.ts'
 import { aggregatePath, requestEvents, sendCommand } from '../aggregate-calls.ts'
+import { checkNames, nameOf, toPath, typeOf } from '../call-arguments.ts'
 import type { HttpCall, HttpTransport } from '../http-calls.ts'
 import { retryCommands, retryRead } from '../retry-policy.ts'
 import { createHttpSource, openStream, readServerSentEvents } from '../server-sent-events.ts'
 import { type SubscribeOptions, subscribeResuming } from '../subscribe-resuming.ts'
+import { createTicketCalls, type TicketCalls } from '../ticket-calls.ts'
 import {
   explainUnsupported,
   toWatchMessages,
@@ -42,52 +43,14 @@ export interface FetchClientOptions {
   readonly fetch?: Fetch
 }
 
-/** Options of a new restricted ticket. */
-export interface TicketOptions extends ReadOptions {
-  /** How long the ticket is valid. The default is ten minutes, and the maximum is one day. */
-  readonly validForMs?: number
-}
-
 /** A client from {@link createClient}. Its calls work as those of a node, and throw GlynError with the same codes. */
-export interface FetchClient extends TypedCalls {
-  /**
-   * Issues a restricted ticket with which a page can ask and watch this question, with exactly these parameters. The client's
-   * access token needs the permission `query <name> <question>`.
-   */
-  createAnswerTicket<Definition extends AnyQuery, Question extends QuestionOf<Definition>>(
-    query: Definition,
-    question: Question,
-    parameters: ParametersOf<Definition, Question>,
-    options?: TicketOptions,
-  ): Promise<Ticket>
-  /** The same, by the name of the query. */
-  createAnswerTicket(
-    query: string,
-    question: string,
-    parameters: Readonly<Record<string, unknown>>,
-    options?: TicketOptions,
-  ): Promise<Ticket>
-  /**
-   * Issues a restricted ticket with which a page can load and subscribe to the events of this aggregate. The client's access
-   * token needs the permission `events <type>/<id>`.
-   */
-  createEventsTicket(aggregate: AnyAggregate | string, id: string, options?: TicketOptions): Promise<Ticket>
-}
+export interface FetchClient extends TypedCalls, TicketCalls {}
 
 type Parameters = Readonly<Record<string, unknown>>
 type Aggregate = AnyAggregate | string
 type Query = AnyQuery | string
 
-const typeOf = (aggregate: Aggregate): string => (typeof aggregate === 'string' ? aggregate : aggregate.type)
-const nameOf = (query: Query): string => (typeof query === 'string' ? query : query.name)
-const toPath = (...names: readonly string[]): string => names.map(encodeURIComponent).join('/')
 const invalid = (message: string): GlynError => new GlynError('INVALID_ARGUMENT', message)
-
-/** A misspelt option, such as `afer`, must not be ignored silently. */
-function checkNames(call: string, options: object, allowed: string): void {
-  const unknown = Object.keys(options).find(name => !allowed.split(', ').includes(name))
-  if (unknown !== undefined) throw invalid(`${unknown} is not an option of ${call}; allowed: ${allowed}`)
-}
 
 /** Creates a client. It makes no request yet, and needs no closing: a watch or subscription ends with its loop or signal. */
 export function createClient(options: FetchClientOptions): FetchClient {
@@ -127,13 +90,6 @@ export function createClient(options: FetchClientOptions): FetchClient {
       },
       hooks,
     )
-
-  async function createTicket(path: string, parameters: Parameters | undefined, own: TicketOptions = {}) {
-    checkNames('a ticket', own, 'validForMs, timeoutMs, signal')
-    const { validForMs, ...others } = own
-    const request = { method: 'POST', path: `/v1/tickets/${path}`, body: { parameters, validForMs } } as const
-    return await read(transport(), request, others)
-  }
 
   const execute = retryCommands(
     { clock, createCommandId },
@@ -224,19 +180,9 @@ export function createClient(options: FetchClientOptions): FetchClient {
       return subscribeResuming(clock, source, own)
     },
 
-    async createAnswerTicket(query: Query, question: string, parameters: Parameters, own?: TicketOptions) {
-      // JSON would drop such a value or turn it into null, and the question might then answer for all users.
-      // The replacer visits the values at every depth.
-      JSON.stringify({ parameters }, (name, value: unknown) => {
-        if (value === undefined || (typeof value === 'number' && !Number.isFinite(value)))
-          throw invalid(`the value ${name} of the ticket is ${value}; allowed: JSON`)
-        return value
-      })
-      return await createTicket(`queries/${toPath(nameOf(query), question)}`, parameters, own)
-    },
-
-    createEventsTicket: async (aggregate: Aggregate, id: string, own?: TicketOptions) =>
-      await createTicket(`aggregates/${toPath(typeOf(aggregate), id)}`, undefined, own),
+    ...createTicketCalls(
+      async (path, body, own) => await read(transport(), { method: 'POST', path, body }, own),
+    ),
   }
   // The cast is needed because a definition's types exist only at compile time.
   return client as FetchClient

@@ -9,13 +9,13 @@ export type { WatchHistory, WatchOptions, WatchUpdate } from '../../api/watch-ap
 export { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
 export { coversToken } from '../../core/token.ts'
 export type { AnswerOf, ParametersOf } from '../../readers/query/query-types.ts'
+export type { TicketCalls, TicketOptions } from '../ticket-calls.ts'
 export {
   aggregateNamed,
   createClient,
   type FetchClient,
   type FetchClientOptions,
   queryNamed,
-  type TicketOptions,
 } from './create-client.ts'
 export type { GetTicket } from './credentials.ts'
 export type { Fetch } from './fetch-transport.ts'

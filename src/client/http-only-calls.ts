@@ -1,0 +1,30 @@
+// The calls of `connect` that need HTTP or a control socket. The mesh does not serve them, because it has no permissions:
+// any peer could destroy data or issue tickets.
+
+import type { Deletion } from '../api/deletion.ts'
+import type { NodeApi, ReadOptions } from '../api/node-api.ts'
+import type { AnyAggregate } from '../core/aggregate.ts'
+import { GlynError } from '../core/errors.ts'
+import type { TicketCalls } from './ticket-calls.ts'
+
+/** The calls of a {@link Client} that is connected over HTTP or a socket. With a member as target, they throw INVALID_ARGUMENT. */
+export interface HttpOnlyCalls extends TicketCalls, Pick<NodeApi, 'forget' | 'forgetStatus'> {
+  /** Permanently removes the events of an aggregate, as on a node. The access token needs the permission `delete`. */
+  deleteAggregate(aggregate: AnyAggregate | string, id: string, options?: ReadOptions): Promise<Deletion>
+}
+
+const refuse = (call: keyof HttpOnlyCalls) => (): Promise<never> =>
+  Promise.reject(
+    new GlynError(
+      'INVALID_ARGUMENT',
+      `${call} is not available over the mesh. Connect to the HTTP address or the control socket of a node`,
+    ),
+  )
+
+export const refusedOverMesh: HttpOnlyCalls = {
+  createAnswerTicket: refuse('createAnswerTicket'),
+  createEventsTicket: refuse('createEventsTicket'),
+  forget: refuse('forget'),
+  forgetStatus: refuse('forgetStatus'),
+  deleteAggregate: refuse('deleteAggregate'),
+}
