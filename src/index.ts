@@ -127,6 +127,7 @@ export type {
   StoryLane,
   StoryTimer,
 } from './api/story-api.ts'
+export type { Ticket } from './api/ticket-api.ts'
 export type { NewToken, TokenStatus, TokensApi } from './api/tokens-api.ts'
 export type {
   JsonUpdate,
@@ -139,6 +140,7 @@ export type {
 export { type Client, type ConnectOptions, connect } from './client/connect.ts'
 export { createPeerClient } from './client/create-peer-client.ts'
 export type { ClientTls } from './client/http-calls.ts'
+export type { HttpOnlyCalls } from './client/http-only-calls.ts'
 export type { PeerClient, PeerClientOptions } from './client/peer-client.ts'
 export {
   type PostgresConnection,
@@ -146,6 +148,7 @@ export {
   postgresCheckpoints,
 } from './client/projection/postgres-checkpoints.ts'
 export { waitForProjection } from './client/projection/wait-for-projection.ts'
+export type { TicketCalls, TicketOptions } from './client/ticket-calls.ts'
 export {
   type Aggregate,
   type AnyAggregate,
