@@ -70,6 +70,20 @@ tests:
           - { labels: '{alertname="GlynCommandsFail"}', value: 1 }
           - { labels: '{alertname="GlynCommandsSlow"}', value: 1 }
 
+  - name: the database that holds the log is unreachable
+    interval: 1m
+    input_series:
+      - { series: 'up{job="glyn-node",instance="a"}', values: 1x10 }
+      - { series: 'glyn_database_problem{instance="a",kind="unreachable"}', values: 1x10 }
+      - { series: 'glyn_database_problem{instance="a",kind="halted"}', values: 0x10 }
+      - { series: 'glyn_partitions_without_leader{instance="a"}', values: 33x10 }
+      - { series: 'glyn_promise_lost{instance="a",promise="database",severity="critical"}', values: 1x10 }
+    promql_expr_test:
+      - eval_time: 9m
+        expr: count by (alertname, kind) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="GlynDatabaseFails",kind="unreachable"}', value: 1 }
+
   - name: all nodes are down
     interval: 1m
     input_series:

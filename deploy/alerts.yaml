@@ -29,12 +29,19 @@ groups:
           summary: "The node {{ $labels.instance }} is running, but is not ready"
           description: "GET /readyz on that node returns the reason, and `glyn-node status` shows the fix. See docs/operate/production.md#health-checks"
       - alert: GlynPartitionsWithoutLeader
-        expr: max(glyn_partitions_without_leader) > 0
+        expr: max(glyn_partitions_without_leader) > 0 unless on () max(glyn_database_problem) > 0
         for: 30s
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions have no leader, and accept no commands"
           description: "They have probably lost their quorum. Start the unreachable nodes, which `glyn-node status` names. See docs/runbooks/quorum-loss.md"
+      - alert: GlynDatabaseFails
+        expr: sum by (kind) (glyn_database_problem) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} nodes cannot commit to the database: {{ $labels.kind }}"
+          description: "`glyn-node status` on such a node shows the error and the fix. See docs/runbooks/postgresql.md"
       - alert: GlynReplicasMissing
         expr: max(glyn_replicas_missing) > 0
         for: 15m
@@ -205,7 +212,7 @@ groups:
       - alert: GlynPromiseLost
         expr: |
           max by (promise, severity) (
-            glyn_promise_lost{promise!~"commands|members|clocks|disk-space|aggregates|process-commands|queries|questions|reactions|backups|archive"}
+            glyn_promise_lost{promise!~"commands|database|members|clocks|disk-space|aggregates|process-commands|queries|questions|reactions|backups|archive"}
           ) > 0
         for: 3m
         annotations:

@@ -68,6 +68,7 @@ export type {
 export type { LeftBehind, LeftBehindApi } from './api/left-behind-api.ts'
 export type {
   CommandUnderWay,
+  DatabaseStatus,
   DiskStatus,
   ExecuteOptions,
   FinishedBackup,

@@ -92,6 +92,25 @@ export interface DiskStatus {
   readonly daysLeft: number | null
 }
 
+/** The database that commits the log (`postgresLog`), as the responding node sees it. Contains no secrets. */
+export interface DatabaseStatus {
+  readonly location: string
+  /** Null while the node can commit. */
+  readonly problem: {
+    /**
+     * - `unreachable`: the node gets no commit confirmed. It resumes automatically.
+     * - `refused`: statements fail until an operator acts, for example because a privilege is missing.
+     * - `halted`: the database has lost confirmed data, and no node writes until an operator decides.
+     */
+    readonly kind: 'unreachable' | 'refused' | 'halted'
+    readonly message: string
+    /** ISO 8601. */
+    readonly since: string
+  } | null
+  /** The age of the oldest snapshot that a session holds, or null if it is unknown. A long one slows commits. */
+  readonly oldestSnapshotMs: number | null
+}
+
 /** The status of the responding node, its cluster and its queries, including problems. */
 export interface NodeStatus {
   readonly node: {
@@ -137,6 +156,8 @@ export interface NodeStatus {
      */
     readonly isSlow?: boolean
   }
+  /** Present if a database commits the log. `store` then describes this node's cache. */
+  readonly database?: DatabaseStatus
   /** The disk of the data directory. Null in memory, or if the operating system does not report it. */
   readonly disk: DiskStatus | null
   readonly cluster: {

@@ -35,6 +35,7 @@ import type { WatchApi, WatchJsonApi } from './watch-api.ts'
 
 export type { LeaveProgress } from '../cluster/decommission/leaving.ts'
 export type {
+  DatabaseStatus,
   DiskStatus,
   MemberStatus,
   NodeStatus,

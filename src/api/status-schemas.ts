@@ -84,6 +84,24 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         )
         .exactOptional(),
     }),
+    database: z
+      .object({
+        location: z.string(),
+        problem: z
+          .object({
+            kind: z.enum(['unreachable', 'refused', 'halted']),
+            message: z.string(),
+            since: z.string(),
+          })
+          .nullable()
+          .describe('Null while the node can commit.'),
+        oldestSnapshotMs: z
+          .number()
+          .nullable()
+          .describe('The age of the oldest snapshot that a session holds. A long one slows commits.'),
+      })
+      .describe('Present if a database commits the log. `store` then describes the cache of this node.')
+      .exactOptional(),
     disk: z
       .object({
         path: z.string(),

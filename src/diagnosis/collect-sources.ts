@@ -51,7 +51,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
   readonly table: LeaderTable
-  readonly engine: Pick<PartitionEngine, 'status' | 'leaderships'>
+  readonly engine: Pick<PartitionEngine, 'status' | 'leaderships' | 'quorumOf' | 'database'>
   readonly contacts: Contacts
   readonly memberContacts: Pick<MemberContacts, 'lostLinks'>
   readonly membership: Pick<
@@ -132,6 +132,8 @@ export function createSourceCollector(
     statusOf: partition => engine.status(partition),
     leaderships: engine.leaderships(),
     missingOf: needs.missingOf,
+    quorumOf: voters => engine.quorumOf(voters),
+    database: engine.database(),
     stalledMoves: needs.reconciler.stalled(),
     contacts: needs.contacts,
     shutdownReasonOf: peerId => needs.membership.shutdownReasonOf(peerId),

@@ -17,6 +17,7 @@ import { formatDuration } from '../core/format.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { RaftStatus } from '../raft/raft.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { RoleRecord } from '../replication/role-history.ts'
 
 const viewMethod = 'node.partition-view'
@@ -41,6 +42,7 @@ export interface PartitionView {
 
 export interface ExplainerInit {
   readonly members: MemberCalls
+  readonly engine: Pick<PartitionEngine, 'database'>
   readonly clock: Clock
   readonly state: () => ClusterState
   readonly contacts: Contacts
@@ -77,6 +79,7 @@ export function createExplainer(init: ExplainerInit): Explainer {
         partition,
         state,
         views: answersOf(replies),
+        isCached: init.engine.database() !== null,
         contacts: init.contacts,
         nowMs: init.clock.wallTime(),
         problems: init.problemsOf(partition),
@@ -90,6 +93,8 @@ interface ExplanationInput {
   readonly partition: number
   readonly state: ClusterState
   readonly views: readonly PartitionView[]
+  /** True if a database holds the log, so that the replicas are only caches. */
+  readonly isCached?: boolean
   readonly contacts: Contacts
   readonly nowMs: number
   readonly problems: readonly string[]
@@ -211,16 +216,26 @@ function replicasOf(
   })
 }
 
-function explainPlacement({ state, partition }: ExplanationInput, ranking: Explanation['ranking']): string[] {
+function explainPlacement(
+  { state, partition, isCached }: ExplanationInput,
+  ranking: Explanation['ranking'],
+): string[] {
   const chosen = ranking.filter(({ isChosen }) => isChosen)
   const [first] = chosen
   if (first === undefined) return ['The controller has not placed this partition yet.']
   const replicas = state.settings?.replicas ?? chosen.length
   const [leader = ''] = state.wanted.get(partition)?.voters ?? []
   const preferred = chosen.find(({ peerId }) => peerId === peerIdOf(leader)) ?? first
-  const why = [
+  const ranks =
     `Partition ${partition} ranks the nodes by a hash of its number and their ids (rendezvous hashing): ` +
-      `${ranking.map(({ rank, name }) => `${rank} ${name}`).join(', ')}.`,
+    `${ranking.map(({ rank, name }) => `${rank} ${name}`).join(', ')}.`
+  const leads =
+    preferred === first
+      ? `${first.name} ranks first, and is the preferred leader.`
+      : `${first.name} ranks first, but ${preferred.name} is the preferred leader, so that all nodes lead about as many partitions.`
+  if (isCached === true) return [ranks, 'The database holds the log, and every full node caches it.', leads]
+  const why = [
+    ranks,
     chosen.length < replicas
       ? `The partition has ${chosen.length} of ${replicas} replicas, because only ${ranking.length === 1 ? '1 node' : `${ranking.length} nodes`} can hold one.`
       : `The first ${chosen.length} hold a replica: ${chosen.map(({ name }) => name).join(', ')}.`,
@@ -230,9 +245,7 @@ function explainPlacement({ state, partition }: ExplanationInput, ranking: Expla
     ...(placesFullCopies(state) && members(state).some(({ oldEvents }) => oldEvents === 'offloaded')
       ? ['If no voter would keep all events, the first node without --keep-local replaces one of the voters.']
       : []),
-    preferred === first
-      ? `${first.name} ranks first, and is the preferred leader.`
-      : `${first.name} ranks first, but ${preferred.name} is the preferred leader, so that all nodes lead about as many partitions.`,
+    leads,
   ]
   if (chosen.length % 2 === 0)
     why.push(

@@ -22,6 +22,7 @@ import { endsAllowedCheck, endsCheck } from '../features/retention/index.ts'
 import { sharedStoreCheck } from '../features/shared-store/index.ts'
 import { aggregatesCheck, filesCheck, filtersCheck, historyCheck } from './health/application-code.ts'
 import { sameCodeCheck } from './health/code-versions.ts'
+import { databaseCheck, databaseSnapshotsCheck } from './health/database.ts'
 import { diskSpaceCheck, diskSpeedCheck, ownStoreCheck } from './health/disks.ts'
 import {
   addressesCheck,
@@ -47,6 +48,8 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   diskSpaceCheck,
   diskSpeedCheck,
   sharedStoreCheck,
+  databaseCheck,
+  databaseSnapshotsCheck,
   commandsCheck,
   membersCheck,
   addressesCheck,

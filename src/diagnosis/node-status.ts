@@ -10,6 +10,7 @@ import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import { oldEventsOf } from '../features/archive/index.ts'
 import { majorityOf } from '../raft/quorum.ts'
+import { databaseStatusOf } from './health/database.ts'
 import type { StatusSources } from './status-sources.ts'
 
 /**
@@ -175,6 +176,7 @@ export function nodeStatus(
   return {
     node,
     store: { ...store, isSlow: sources.slowDisk !== null },
+    ...(sources.database === null ? {} : { database: databaseStatusOf(sources.database) }),
     disk: sources.disk,
     cluster: {
       id: settings?.clusterId ?? '',
@@ -184,7 +186,7 @@ export function nodeStatus(
       partitions: settings?.partitions ?? 0,
       replicas: settings?.replicas ?? 0,
       replaceAfterMs: settings?.replaceAfterMs ?? replaceAfterMsDefault,
-      zones: zonesOf(members, partitions),
+      zones: zonesOf(members, partitions, sources.quorumOf),
       level: sources.state.level,
       levelRisesInMs: sources.levelLeftMs ?? null,
       ...(levelHeldBy.length === 0 ? {} : { levelHeldBy }),
@@ -212,6 +214,7 @@ export function nodeStatus(
 export function zonesOf(
   members: readonly Pick<MemberStatus, 'peerId' | 'state' | 'zone'>[],
   partitions: readonly Pick<PartitionStatus, 'id' | 'voters'>[],
+  quorumOf: (voters: number) => number = majorityOf,
 ): NodeStatus['cluster']['zones'] {
   const present = members.filter(({ state }) => state !== 'removed')
   const names = [...new Set(present.flatMap(({ zone }) => zone ?? []))].sort()
@@ -219,7 +222,7 @@ export function zonesOf(
   return names.map(name => {
     const inside = new Set(present.filter(({ zone }) => zone === name).map(({ peerId }) => peerId))
     const isStopped = ({ voters }: Pick<PartitionStatus, 'voters'>): boolean =>
-      voters.filter(peerId => !inside.has(peerId)).length < majorityOf(voters.length)
+      voters.filter(peerId => !inside.has(peerId)).length < quorumOf(voters.length)
     return { name, stops: partitions.filter(isStopped).map(({ id }) => id) }
   })
 }

@@ -1,11 +1,13 @@
 // Keeps a starting node unready while its changed queries are being built, or while it cannot run a part of its code, so
 // that a rolling deployment waits, and a broken release stops at its first node. One file must never take commands away
-// from the whole cluster (G6), so the gate stays closed only while at least half of the voting members are ready.
+// from the whole cluster (G6), so the gate stays closed only while enough other members are ready: half of the voting
+// members, or one if a database commits the log.
 import { type ClusterNode, type ClusterState, members } from '../cluster/cluster-state.ts'
 import type { MemberCalls, MemberReply } from '../cluster/member-calls.ts'
 import type { Clock } from '../core/clock.ts'
 import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 
 const surveyIntervalMs = 1000
 const surveyTimeoutMs = 2000
@@ -18,6 +20,7 @@ export interface RolloutGateNeeds {
   readonly clock: Clock
   readonly log: Log
   readonly members: MemberCalls
+  readonly engine: Pick<PartitionEngine, 'quorumOf'>
   readonly state: () => ClusterState
   /** The names of the queries that are not deployed yet. See `undeployed` of the query host. */
   readonly undeployedQueries: () => readonly string[]
@@ -50,7 +53,9 @@ export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolea
   const voters = (): readonly ClusterNode[] => members(needs.state()).filter(({ role }) => role === 'full')
   const otherVoters = (): readonly ClusterNode[] =>
     voters().filter(({ peerId }) => peerId !== needs.members.self)
-  const isHalf = (count: number): boolean => 2 * count >= voters().length
+  /** With Raft, a majority of all voters but one is half of all voters. */
+  const isEnough = (count: number): boolean =>
+    count >= needs.engine.quorumOf(Math.max(0, voters().length - 1))
 
   /** An older release cannot report its readiness, but it responds, and no query keeps it from being ready. */
   const isReadyBy = (reply: MemberReply<{ readonly isReady: boolean }>): boolean =>
@@ -62,9 +67,9 @@ export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolea
   async function survey(): Promise<void> {
     const peerIds = otherVoters().map(({ peerId }) => peerId)
     const replies = await askReady.onAll(undefined, { peerIds, timeoutMs: surveyTimeoutMs })
-    const hasEnough = isHalf(replies.filter(isReadyBy).length)
+    const hasEnough = isEnough(replies.filter(isReadyBy).length)
     tooFewSinceMs = hasEnough ? undefined : (tooFewSinceMs ?? clock.now())
-    const mayHaveEnough = isHalf(replies.filter(reply => reply.failure !== null || isReadyBy(reply)).length)
+    const mayHaveEnough = isEnough(replies.filter(reply => reply.failure !== null || isReadyBy(reply)).length)
     isNeeded = tooFewSinceMs !== undefined && (!mayHaveEnough || clock.now() - tooFewSinceMs >= silenceMsMax)
   }
 
@@ -85,7 +90,7 @@ export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolea
     reason() {
       if (isOpen) return null
       const obstacle = findObstacle(needs)
-      if (obstacle !== null && !isNeeded && isHalf(otherVoters().length)) {
+      if (obstacle !== null && !isNeeded && isEnough(otherVoters().length)) {
         maybeSurvey()
         return `${obstacle.what}; ${obstacle.advice}`
       }
@@ -93,7 +98,7 @@ export function createRolloutGate(needs: RolloutGateNeeds, isReady: () => boolea
       if (obstacle !== null && isNeeded)
         log.warn(
           obstacle.fields,
-          `node: it reports ready although ${obstacle.what}, because fewer than half of the voting members are ready`,
+          `node: it reports ready although ${obstacle.what}, because too few other members are ready`,
         )
       return null
     },

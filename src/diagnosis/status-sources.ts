@@ -21,6 +21,7 @@ import type { SharedStoreHealthSources } from '../features/shared-store/index.ts
 import type { StuckTimers } from '../readers/process/timers.ts'
 import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
+import type { DatabaseHealth } from '../replication/partition-engine.ts'
 import type { FilterNameIssues } from './filter-names.ts'
 
 /** The sources that the features declare, and those of the kernel's checks and of `status` itself. */
@@ -49,6 +50,10 @@ export interface StatusSources
   readonly announcedLevel: (peerId: string) => number | undefined
   /** Returns the voters that this node cannot reach, or null if there are none. */
   readonly missingOf: (partition: number) => MissingReplicas | null
+  /** Returns how many of a partition's voters must run for it to commit. */
+  readonly quorumOf: (voters: number) => number
+  /** The database that commits the log, or null if the nodes commit it. */
+  readonly database: DatabaseHealth | null
   /** Stalled replica moves in the partitions that this node leads. */
   readonly stalledMoves: readonly StalledMove[]
   readonly disk: NodeStatus['disk']

@@ -10,10 +10,10 @@ import { confirm, Failure, Section, useDoing } from './elements.tsx'
 import { formatCount, formatNumber, formatSince, formatTime } from './format.ts'
 import { useMay } from './rights.ts'
 import { hrefOf } from './routes.ts'
-import { adviceOf, describeFaultTolerance, failingIn } from './words.ts'
+import { adviceOf, describeDatabaseTolerance, describeFaultTolerance, failingIn } from './words.ts'
 
 export function ClusterView({ status }: { readonly status: NodeStatus }): JSX.Element {
-  const { node, cluster, store } = status
+  const { node, cluster } = status
   const members = membersOf(status.members)
   const gone = members.filter(({ reachable }) => !reachable).length
   return (
@@ -30,7 +30,8 @@ export function ClusterView({ status }: { readonly status: NodeStatus }): JSX.El
         }
       >
         <Members status={status} members={members} />
-        {gone > 0 && <FaultTolerance status={status} members={members} />}
+        {gone > 0 && status.database === undefined && <FaultTolerance status={status} members={members} />}
+        {gone > 0 && status.database?.problem === null && <DatabaseTolerance members={members} />}
       </Section>
       <Activity />
       <Section id="partitions" title="Partitions" wide>
@@ -38,10 +39,15 @@ export function ClusterView({ status }: { readonly status: NodeStatus }): JSX.El
       </Section>
       <p class="dim wide">
         glyn-node {node.version}, up for {formatDuration(node.uptimeSeconds * 1000)}, topic {cluster.topic},{' '}
-        {store.type === 'shared' ? `events in ${store.location}` : (node.dataDirectory ?? 'all in memory')}
+        {describeStorage(status)}
       </p>
     </main>
   )
+}
+
+function describeStorage({ node, store, database }: NodeStatus): string {
+  if (database !== undefined) return `log in ${database.location}, cache in ${node.dataDirectory ?? 'memory'}`
+  return store.type === 'shared' ? `events in ${store.location}` : (node.dataDirectory ?? 'all in memory')
 }
 
 function Problems({ status }: { readonly status: NodeStatus }): JSX.Element | null {
@@ -184,6 +190,19 @@ function FaultTolerance({ status, members }: PartitionProps): JSX.Element {
           </p>
         ))}
       {doing.said}
+    </div>
+  )
+}
+
+/** Takes the place of `FaultTolerance` if a database commits the log. No operator needs to remove a node then. */
+function DatabaseTolerance({ members }: Pick<PartitionProps, 'members'>): JSX.Element {
+  const full = members.filter(({ role, reachable }) => role === 'full' && reachable).length
+  const { isBad, words } = describeDatabaseTolerance(full)
+  return (
+    <div class="tolerance">
+      <h3>Fault tolerance</h3>
+      <p class={isBad ? 'bad' : ''}>{words}</p>
+      <p>The database has all events. A node is removed a minute after its last heartbeat.</p>
     </div>
   )
 }

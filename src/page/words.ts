@@ -59,3 +59,20 @@ export function describeFaultTolerance(
     }
   return { isBad: false, words: 'The cluster accepts commands, and tolerates the failure of another node.' }
 }
+
+/** The same for a cluster whose log is in a database, where any one full node can lead every partition. */
+export function describeDatabaseTolerance(fullNodes: number): {
+  readonly isBad: boolean
+  readonly words: string
+} {
+  if (fullNodes === 0)
+    return {
+      isBad: true,
+      words: 'No full node is reachable: commands are blocked until one starts. Act now.',
+    }
+  const more =
+    fullNodes === 1
+      ? '. If its last full node fails, they will be blocked until another starts'
+      : ', and tolerates the failure of another node'
+  return { isBad: false, words: `The cluster accepts commands${more}.` }
+}

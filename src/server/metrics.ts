@@ -229,6 +229,25 @@ async function metricsOfNode(seen: {
     ({ node }) => (node.certificateEnds === null ? null : Date.parse(node.certificateEnds) / 1000),
   )
 
+  // The database that commits the log.
+  gauge(
+    'glyn_database_problem',
+    '1 for the reason why this node cannot commit to the database that holds the log: unreachable, refused or halted',
+    ['kind'],
+    ({ database }) =>
+      database === undefined
+        ? []
+        : ['unreachable', 'refused', 'halted'].map(kind => [
+            { kind },
+            Number(database.problem?.kind === kind),
+          ]),
+  )
+  single(
+    'glyn_database_snapshot_seconds',
+    'Age of the oldest snapshot that a session holds in the database that holds the log',
+    ({ database }) => (database?.oldestSnapshotMs == null ? null : database.oldestSnapshotMs / 1000),
+  )
+
   // Disk.
   single(
     'glyn_disk_free_bytes',

@@ -18,6 +18,14 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
   'disk-space': { disk: { path: '/data', freeBytes: 1, totalBytes: 1024 ** 3, daysLeft: 0 } },
   'disk-speed': { slowDisk: { sinceMs: nowMs - 60_000, syncMs: 1300 } },
   'shared-store': { store: { type: 'shared', location: 'postgres://', bytes: 1, problem: 'it is away' } },
+  database: {
+    database: {
+      location: 'db',
+      problem: { kind: 'halted', message: 'lost', sinceMs: nowMs },
+      oldestSnapshotMs: 0,
+    },
+  },
+  'database-snapshots': { database: { location: 'db', problem: null, oldestSnapshotMs: 600_000 } },
   commands: { gone: 'bc' },
   members: { gone: 'b' },
   addresses: { undialable: { here: ['peer-b'], there: [] } },

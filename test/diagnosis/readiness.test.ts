@@ -6,6 +6,7 @@ import { placementChanges } from '../../src/cluster/wanted-placement.ts'
 import { silentLog } from '../../src/core/log.ts'
 import type { Placement } from '../../src/core/placement.ts'
 import { watchReadiness } from '../../src/diagnosis/readiness.ts'
+import { majorityOf } from '../../src/raft/quorum.ts'
 import type { QueryState } from '../../src/readers/query/query.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
@@ -56,7 +57,12 @@ function watch(t: Test, store = createMemoryStore()) {
     clock,
     log: silentLog,
     store,
-    engine: { id: self, status: (id: number) => ({ configuration: facts.seats.get(id) }) as never },
+    engine: {
+      id: self,
+      status: (id: number) => ({ configuration: facts.seats.get(id) }) as never,
+      quorumOf: majorityOf,
+      database: () => null,
+    },
     state: () => facts.state,
     table: {
       leaderOf(id: number) {

@@ -5,6 +5,7 @@ import { type ClusterNode, type ClusterState, emptyClusterState } from '../../sr
 import { missingReplicas } from '../../src/cluster/missing-replicas.ts'
 import { createCallCounts } from '../../src/diagnosis/call-counts.ts'
 import type { StatusSources } from '../../src/diagnosis/status-sources.ts'
+import { majorityOf } from '../../src/raft/quorum.ts'
 import type { FollowerProgress, RaftStatus } from '../../src/raft/raft.ts'
 
 export const nowMs = Date.parse('2026-01-31T12:00:00Z')
@@ -98,6 +99,8 @@ export function sources(
         nowMs,
       }),
     disk: { path: '/data', freeBytes: 1024 ** 4, totalBytes: 2 * 1024 ** 4, daysLeft: 400 },
+    quorumOf: majorityOf,
+    database: null,
     diskProblems: [],
     truncations: [],
     slowDisk: null,

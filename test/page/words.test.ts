@@ -1,7 +1,13 @@
 // Sentences of the page that depend on several things.
 import t from 'tap'
 import { hrefOf, hrefOfEvent, parseRoute } from '../../src/page/routes.ts'
-import { adviceOf, describeBlocked, describeFaultTolerance, failingIn } from '../../src/page/words.ts'
+import {
+  adviceOf,
+  describeBlocked,
+  describeDatabaseTolerance,
+  describeFaultTolerance,
+  failingIn,
+} from '../../src/page/words.ts'
 
 t.test('the fault tolerance says whether commands are accepted now, and after the next failure', t => {
   const partition = (...voters: readonly string[]) => ({ voters })
@@ -66,4 +72,13 @@ t.test('an address names what it shows, whatever characters are in a name', t =>
   )
   t.equal(hrefOfEvent('order/a/1'), '#/events/order/a/1')
   t.end()
+})
+
+t.test('with the log in a database, one full node is enough', async t => {
+  t.match(describeDatabaseTolerance(0), { isBad: true, words: /^No full node is reachable/ })
+  t.match(describeDatabaseTolerance(1), {
+    isBad: false,
+    words: /accepts commands. If its last full node fails/,
+  })
+  t.match(describeDatabaseTolerance(2), { isBad: false, words: /tolerates the failure of another node/ })
 })

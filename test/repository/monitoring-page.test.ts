@@ -26,6 +26,7 @@ async function scrape(t: Test): Promise<string> {
     node: { ...real.node, certificateEnds: time },
     cluster: { ...real.cluster, lastBackup: time },
     store: { ...real.store, syncs },
+    database: { location: 'db', problem: null, oldestSnapshotMs: 1 },
     disk: { path: '/data', freeBytes: 1, totalBytes: 2, daysLeft: 90 },
     archive: { isWriter: true, completeUntil: time, left: { entries: 1 } },
     queries: real.queries.map(query => ({

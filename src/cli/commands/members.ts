@@ -101,12 +101,14 @@ async function warnOfLastFullCopy(
  * Describes the risks of removing a member. The node itself refuses a removal that would stop a partition immediately.
  */
 export function removalWarnings(
-  status: Pick<NodeStatus, 'cluster' | 'members' | 'partitions'>,
+  status: Pick<NodeStatus, 'cluster' | 'members' | 'partitions' | 'database'>,
   peerId: string,
 ): string[] {
   const { members, partitions } = status
   const member = members.find(one => one.peerId === peerId)
   if (member === undefined || member.state === 'removed') return []
+  // The database has every event, so nothing is lost with a node.
+  if (status.database !== undefined) return []
   const { name } = member
   /** Other members may reach a member that this node cannot. Older releases do not report that. */
   const isReachable = (id: string): boolean =>

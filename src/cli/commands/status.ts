@@ -49,15 +49,20 @@ function formatStatus(io: Io, status: NodeStatus): string {
   const names = new Map(status.members.map(member => [member.peerId, member.name]))
   const leaderless = partitions.filter(partition => partition.leader === null)
   const led = partitions.filter(partition => partition.leader === node.peerId)
+  const replicas =
+    status.database === undefined
+      ? `up to ${counted(cluster.replicas, 'voter')} each`
+      : 'cached on every full node'
   const summary = [
     `node       ${paint('bold', node.name)} ${node.peerId}, ${node.state}, up ${formatSeconds(node.uptimeSeconds)}, version ${node.version}\n`,
+    formatDatabase(status),
     formatStore(status),
     formatDisk(status),
     `cluster    ${cluster.id}, topic ${cluster.topic}, scope ${cluster.scope}, level ${levelOf(cluster)}\n`,
     formatArchive(status),
     formatKeyCopy(status),
     formatUpgrade(status),
-    `partitions ${cluster.partitions} and the controller, up to ${counted(cluster.replicas, 'voter')} each; this node leads ${led.length}; ` +
+    `partitions ${cluster.partitions} and the controller, ${replicas}; this node leads ${led.length}; ` +
       (leaderless.length === 0
         ? 'all have a leader\n'
         : `${paint('red', `without a leader: ${leaderless.map(({ id }) => id).join(' ')}`)}\n`),
@@ -112,12 +117,24 @@ function formatProblems(io: Io, status: NodeStatus): string {
   return formatLines([...problems, ...fine, ...notes])
 }
 
-function formatStore({ store }: NodeStatus): string {
+function formatDatabase({ database }: NodeStatus): string {
+  if (database === undefined) return ''
+  const { location, problem, oldestSnapshotMs } = database
+  const state = problem === null ? 'commits the log' : `${problem.kind} since ${problem.since}`
+  // Every statement holds a snapshot for a moment.
+  const snapshot =
+    oldestSnapshotMs === null || oldestSnapshotMs < 10_000
+      ? ''
+      : `; its oldest snapshot is ${formatDuration(oldestSnapshotMs)} old`
+  return `database   ${location}, ${state}${snapshot}\n`
+}
+
+function formatStore({ store, database }: NodeStatus): string {
   const shared = store.type === 'shared' ? ', shared by all nodes' : ''
   const saved = Math.round((store.savesBytes ?? 0) / 1024 ** 2)
   const advice =
     saved === 0 ? '' : `; --compress-after 1000000 would free about ${saved} MiB of it for new events`
-  return `store      ${store.location}${shared}${advice}\n`
+  return `${database === undefined ? 'store' : 'cache'}      ${store.location}${shared}${advice}\n`
 }
 
 /** A node of the first release does not report its disk. */

@@ -1,5 +1,6 @@
 // The result of one `doctor` check, and helpers that build results.
 import { messageOf } from '../../core/errors.ts'
+import type { LogStoreChoice } from '../../log-engine/log-choice.ts'
 
 export interface DoctorCheck {
   /** The subject of the check, such as `history` or `disk`. */
@@ -34,6 +35,8 @@ export interface DoctorOptions {
   readonly deep: boolean
   /** Whether the environment or glyn.yaml sets `shared-threads`. */
   readonly sharesThreads?: boolean
+  /** The database that commits the log, if the environment or glyn.yaml names one. */
+  readonly database?: LogStoreChoice | undefined
   readonly onProgress?: (progress: DoctorProgress) => void
 }
 

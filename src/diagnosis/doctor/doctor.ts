@@ -26,6 +26,7 @@ import {
   skipped,
   textOf,
 } from './doctor-check.ts'
+import { checkConfiguredDatabase, checkReportedDatabase } from './doctor-database.ts'
 import { checkConfig, checkDisk, checkNodeVersion, checkPermissions } from './doctor-files.ts'
 import { checkChains, checkClock, checkCoverage, checkReplay, type EndIndexes } from './doctor-history.ts'
 import { checkThreads } from './doctor-threads.ts'
@@ -47,9 +48,19 @@ export async function examine(
     ...(await checkConfig(options, loaded)),
     ...(await checkThreads(options, running instanceof Error ? undefined : running)),
     checkDisk(options),
+    ...(await checkDatabase(options, running)),
     ...(await checkStore(options, { loaded, running })),
     ...checkRunningNode(options, running),
   ]
+}
+
+async function checkDatabase(
+  { database }: DoctorOptions,
+  running: NodeStatus | Error | undefined,
+): Promise<DoctorCheck[]> {
+  if (running !== undefined && !(running instanceof Error))
+    return running.database === undefined ? [] : [checkReportedDatabase(running.database)]
+  return database === undefined ? [] : [await checkConfiguredDatabase(database)]
 }
 
 async function checkStore(
@@ -123,12 +134,16 @@ async function checkCluster(
   const settings = readClusterSettings(store)
   if (settings === undefined) return [skipped('cluster', 'this node has not joined a cluster yet')]
   const { clusterId, topic, scope, partitions, replicas } = settings
-  const text = `${clusterId}, topic ${topic}, scope ${scope}, ${counted(partitions, 'partition')}, up to ${counted(replicas, 'replica')}`
-  const members =
-    running !== undefined && !(running instanceof Error)
-      ? membersOfStatus(running)
-      : await dialMembers(store, store.settings().get('peer-id'))
-  return [ok('cluster', text), members]
+  const isCache = settings.engine === 'database'
+  const copies = isCache ? 'log in a database' : `up to ${counted(replicas, 'replica')}`
+  const cluster = ok(
+    'cluster',
+    `${clusterId}, topic ${topic}, scope ${scope}, ${counted(partitions, 'partition')}, ${copies}`,
+  )
+  if (running !== undefined && !(running instanceof Error)) return [cluster, membersOfStatus(running)]
+  // The members that a cache lists may all have been replaced since.
+  if (isCache) return [cluster, skipped('members', 'the node learns them from the database when it starts')]
+  return [cluster, await dialMembers(store, store.settings().get('peer-id'))]
 }
 
 function checkRunningNode(options: DoctorOptions, running: NodeStatus | Error | undefined): DoctorCheck[] {
@@ -187,7 +202,7 @@ function checkRunningNode(options: DoctorOptions, running: NodeStatus | Error | 
 
 const dialMsMax = 2000
 
-function membersOfStatus({ members, node }: NodeStatus): DoctorCheck {
+function membersOfStatus({ members, node, database }: NodeStatus): DoctorCheck {
   const others = members.filter(({ peerId, state }) => peerId !== node.peerId && state !== 'removed')
   const unreachable = others.filter(({ reachable }) => !reachable)
   if (others.length === 0) return ok('members', 'this node is the only one')
@@ -196,8 +211,7 @@ function membersOfStatus({ members, node }: NodeStatus): DoctorCheck {
     'members',
     `not reachable: ${unreachable.map(({ name, peerId }) => `${name} (${peerId})`).join(', ')}`,
     {
-      remedy:
-        'start them, or check the network. If a node is permanently lost, run glyn-node members remove <peer id>',
+      remedy: `start them, or check the network. ${database === undefined ? 'If a node is permanently lost, run glyn-node members remove <peer id>' : 'A node is removed a minute after its last heartbeat'}`,
       details: { unreachable: unreachable.map(({ peerId }) => peerId) },
     },
   )

@@ -47,11 +47,15 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
         : without.length > 0
           ? `. Until then, a replica of ${formatPartitions(without, { all: partitions, inWords: 'every partition' })} is missing`
           : ''
+      const todo =
+        sources.database === null
+          ? `restart the node. If it is permanently lost, run glyn-node members remove ${peerId}${replicas}`
+          : 'start a node in its place. The database has all events, and the cluster removes a node a minute after its last heartbeat. If it is still running, check the network between the nodes'
       return [
         {
           id: peerId,
           what: `node ${name} (${peerId}) cannot be reached, ${formatAbsence(sources, peerId, unreachableSince ?? '')}`,
-          todo: `restart the node. If it is permanently lost, run glyn-node members remove ${peerId}${replicas}`,
+          todo,
           sinceMs: sources.contacts.of(peerId).sinceMs,
         },
       ]

@@ -31,14 +31,26 @@ function checkPartitionQuorums(sources: StatusSources): Finding[] {
     sources.noContact === null
       ? ''
       : '. If the other members were replaced while this node was down, restart it with --bootstrap <address of a member>'
+  const todo =
+    sources.database === null
+      ? `restart ${them}. If ${theyAre} permanently lost, see docs/runbooks/quorum-loss.md and glyn-node recover --help${replaced}`
+      : 'start a full node, which reads the history from the database, or check the network between the nodes'
   return [
     {
       id: 'majority',
       what: `${node} ${names.join(', ')} cannot be reached, and without ${them} there is no quorum for ${formatPartitions(stopped, { all: partitions, inWords: 'any partition' })}`,
       because: waiting,
-      todo: `restart ${them}. If ${theyAre} permanently lost, see docs/runbooks/quorum-loss.md and glyn-node recover --help${replaced}`,
+      todo,
     },
   ]
+}
+
+function leaderAdvice({ database }: StatusSources): string {
+  if (database === null)
+    return 'an election takes a second or two; if this persists, check the logs of the replicas'
+  return database.problem === null
+    ? 'a takeover takes a few seconds; if this persists, check the logs of the nodes'
+    : 'fix the problem of the database; the partitions then get leaders automatically'
 }
 
 function checkPartitionLeaders(sources: StatusSources): Finding[] {
@@ -49,7 +61,7 @@ function checkPartitionLeaders(sources: StatusSources): Finding[] {
     {
       id: 'leader',
       what: `no leader is known for ${formatPartitions(electing, { all: partitions, inWords: 'any partition' })}`,
-      todo: 'an election takes a second or two; if this persists, check the logs of the replicas',
+      todo: leaderAdvice(sources),
     },
   ]
 }
@@ -97,12 +109,12 @@ const replicasDefault = 3
  * Reports fewer copies of each event than `replicas` requires. A new cluster of one or two nodes gets only a note. It
  * is a problem if the cluster once had more nodes, or if an operator chose the replication factor.
  */
-function checkReplicaCount({ state, store }: StatusSources): Finding[] {
+function checkReplicaCount({ state, store, database }: StatusSources): Finding[] {
   const wanted = state.settings?.replicas ?? 0
   const holding = placeableNodes(state)
   const count = holding.length
-  // A shared store does its own replication, and a new node does not know its cluster yet.
-  if (store.type === 'shared' || count === 0 || count >= wanted) return []
+  // A shared store or a database does its own replication, and a new node does not know its cluster yet.
+  if (store.type === 'shared' || database !== null || count === 0 || count >= wanted) return []
   const id = 'copies'
   const hadMore = [...state.nodes.values()].some(({ role, state }) => role === 'full' && state !== 'active')
   const nodes = wanted - count === 1 ? 'another node' : `${wanted - count} more nodes`

@@ -1,0 +1,95 @@
+// Health checks for the database that commits the log. `status`, the dashboard and `doctor` show the same findings.
+import type { DatabaseStatus } from '../../api/cluster-status.ts'
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { formatDuration } from '../../core/format.ts'
+import type { DatabaseHealth } from '../../replication/partition-engine.ts'
+import type { StatusSources } from '../status-sources.ts'
+
+type Problem = NonNullable<DatabaseStatus['problem']>
+
+const runbook = 'docs/runbooks/postgresql.md'
+/** Most reports and dumps end sooner. */
+const snapshotMsMax = 5 * 60_000
+
+const descriptions: Readonly<Record<Problem['kind'], { what(location: string): string; todo: string }>> = {
+  unreachable: {
+    what: location => `this node cannot commit to the database ${location}, and leads no partition`,
+    todo: `check the server, its synchronous standbys and the network. The node resumes automatically. See ${runbook}#the-database-is-unreachable`,
+  },
+  refused: {
+    what: location => `the database ${location} refuses the statements of this node`,
+    todo: `correct the cause in the database, such as a missing privilege. The node then resumes automatically. See ${runbook}#the-database-refuses-statements`,
+  },
+  halted: {
+    what: location => `the cluster is halted, because the database ${location} has lost confirmed data`,
+    todo: `keep the data directories, which may hold the only copy, and follow ${runbook}#the-cluster-is-halted`,
+  },
+}
+
+export function describeDatabaseProblem(
+  location: string,
+  { kind, message }: Pick<Problem, 'kind' | 'message'>,
+): { readonly what: string; readonly because: string; readonly todo: string } {
+  const { what, todo } = descriptions[kind]
+  return { what: what(location), because: message, todo }
+}
+
+/** Returns null unless the oldest snapshot is old enough to slow commits. */
+export function describeLongSnapshot({
+  location,
+  oldestSnapshotMs,
+}: Pick<DatabaseStatus, 'location' | 'oldestSnapshotMs'>): {
+  readonly what: string
+  readonly todo: string
+} | null {
+  if (oldestSnapshotMs === null || oldestSnapshotMs < snapshotMsMax) return null
+  return {
+    what: `a session of the database ${location} has held a snapshot for ${formatDuration(oldestSnapshotMs)}, which makes commits slower and slower`,
+    todo: `let the dump or the transaction finish, or end it. See ${runbook}#a-long-snapshot-slows-commits`,
+  }
+}
+
+export function databaseStatusOf({ location, problem, oldestSnapshotMs }: DatabaseHealth): DatabaseStatus {
+  return {
+    location,
+    problem: problem && {
+      kind: problem.kind,
+      message: problem.message,
+      since: new Date(problem.sinceMs).toISOString(),
+    },
+    oldestSnapshotMs,
+  }
+}
+
+function checkDatabase({ self, database }: StatusSources): Finding[] {
+  if (database === null || database.problem === null) return []
+  const { location, problem } = database
+  // A halt concerns the whole cluster, whereas each node has its own connections.
+  const id = problem.kind === 'halted' ? problem.kind : `${self} ${problem.kind}`
+  return [{ id, ...describeDatabaseProblem(location, problem), sinceMs: problem.sinceMs }]
+}
+
+function checkSnapshots({ database }: StatusSources): Finding[] {
+  const found = database && describeLongSnapshot(database)
+  return found === null ? [] : [{ id: 'snapshot', ...found }]
+}
+
+export const databaseCheck: HealthCheck<StatusSources> = {
+  name: 'database',
+  holds: 'The database that holds the log commits, and has lost no confirmed data',
+  promisedIn: ['G1', 'stores.md', 'postgresql.md'],
+  kind: 'store',
+  severity: 'critical',
+  reportedWithinMs: healthCheckIntervalMs,
+  find: checkDatabase,
+}
+
+export const databaseSnapshotsCheck: HealthCheck<StatusSources> = {
+  name: 'database-snapshots',
+  holds: 'No session of the database that holds the log keeps a snapshot for five minutes',
+  promisedIn: ['postgresql.md'],
+  kind: 'store',
+  severity: 'warning',
+  reportedWithinMs: 60_000,
+  find: checkSnapshots,
+}
