@@ -229,7 +229,7 @@ function findBinaries(): string | null {
 }
 
 /** Returns the user to run as when we are root: `postgres`, or otherwise `nobody`. */
-function unprivilegedUser(): { readonly uid: number; readonly gid: number } | null {
+export function unprivilegedUser(): { readonly uid: number; readonly gid: number } | null {
   for (const name of ['postgres', 'nobody']) {
     const id = (flag: string): number =>
       Number(spawnSync('id', [flag, name], { encoding: 'utf8' }).stdout.trim() || 'x')

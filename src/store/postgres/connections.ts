@@ -46,6 +46,8 @@ export interface Connections {
   run<T>(action: (session: Session) => Promise<T>, options?: { readonly isRepeatable?: boolean }): Promise<T>
   /** Waits for running actions, then closes the pool. */
   close(): Promise<void>
+  /** Rejects the running actions with UNAVAILABLE, and closes the pool without waiting for the server. */
+  abandon(): Promise<void>
 }
 
 /** If a transaction is aborted this often, contention is too high for retries to help. */
@@ -67,7 +69,9 @@ export function createConnections(settings: PostgresSettings): Connections {
   const names = new Map<string, string>()
   /** False once a pooler has proved unable to handle named statements. */
   let mayName = true
-  const running = new Set<Promise<unknown>>()
+  /** Each running action, with the function that rejects its caller. */
+  const running = new Map<Promise<unknown>, (error: Error) => void>()
+  let isAbandoned = false
   let closing: Promise<void> | null = null
   let failures = 0
   /**
@@ -231,31 +235,40 @@ export function createConnections(settings: PostgresSettings): Connections {
         const mayTry = isSerializationFailure(error)
           ? number < attemptsMax
           : isOutage && performance.now() + pauseMs < deadline
-        if (!mayTry) throw storeError
+        if (!mayTry || isAbandoned) throw storeError
         await pause(realTimers, pauseMs)
       }
     }
   }
 
+  async function endPool(): Promise<void> {
+    // A pool that failed to open needs no closing, and its callers already got the error.
+    const server = await opening?.catch(() => null)
+    await server?.end()
+  }
+
   return {
     location,
-    async run(action, options = {}) {
+    async run<T>(action: (session: Session) => Promise<T>, options = {}) {
       if (closing !== null) throw new GlynError('SHUTTING_DOWN', `store ${location}: it is closed`)
-      const work = runAll(action, options)
-      running.add(work)
+      const { promise, resolve, reject } = Promise.withResolvers<T>()
+      runAll(action, options).then(resolve, reject)
+      running.set(promise, reject)
       try {
-        return await work
+        return await promise
       } finally {
-        running.delete(work)
+        running.delete(promise)
       }
     },
     async close() {
-      closing ??= (async () => {
-        await Promise.allSettled(running)
-        // A pool that failed to open needs no closing, and its callers already got the error.
-        const server = await opening?.catch(() => null)
-        await server?.end()
-      })()
+      closing ??= Promise.allSettled(running.keys()).then(endPool)
+      await closing
+    },
+    async abandon() {
+      isAbandoned = true
+      for (const reject of running.values())
+        reject(new GlynError('UNAVAILABLE', `store ${location}: it was closed during the call`))
+      closing ??= endPool()
       await closing
     },
   }

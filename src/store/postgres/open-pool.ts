@@ -195,9 +195,10 @@ function noPrimary(location: string, failures: ReadonlyMap<PostgresHost, Error>)
 
 /**
  * An acknowledged append is durable regardless of the database's `synchronous_commit`. `enable_seqscan` is
- * off because every statement has an index, and a plan made for a small table must not scan it once it is large. A
- * pooler is recognized by its different process id. Behind one, no session setting is changed, because other clients
- * get the session next.
+ * off because every statement has an index, and a plan made for a small table must not scan it once it is large. `jit`
+ * is off because compiling takes far longer than any of our statements. A stricter isolation level would only cause
+ * retries. A pooler is recognized by its different process id. Behind one, no session setting is changed, because other
+ * clients get the session next.
  */
 const handshakeSql = `
 select pg_is_in_recovery() as "isStandby",
@@ -206,6 +207,7 @@ select pg_is_in_recovery() as "isStandby",
   pg_postmaster_start_time()::text as "started",
   case when pg_backend_pid() = $3::integer then
     set_config('statement_timeout', $1::text, false) || set_config('idle_in_transaction_session_timeout', $2::text, false) ||
-    set_config('enable_seqscan', 'off', false) ||
+    set_config('enable_seqscan', 'off', false) || set_config('jit', 'off', false) ||
+    set_config('default_transaction_isolation', 'read committed', false) ||
     ${durableCommitSettings('session')}
   end as "settings"`

@@ -20,6 +20,15 @@ export const isReadOnly = (error: unknown): boolean => codeOf(error) === '25006'
  */
 export const isForeignName = (error: unknown): boolean => ['26000', '42P05'].includes(codeOf(error))
 
+/** Detects name conflicts. Either another node has just created the objects, or they belong to another program. */
+export function isNameConflict(error: unknown): boolean {
+  const cause = error instanceof GlynError ? error.cause : error
+  const isTuple = cause instanceof Error && cause.message.includes('concurrently updated')
+  return (
+    ['23505', '42P07', '42P06', '42710'].includes(codeOf(cause)) || isSerializationFailure(cause) || isTuple
+  )
+}
+
 /** An append that a constraint refused. */
 export const isUniqueViolation = (error: unknown): boolean => codeOf(error) === '23505'
 

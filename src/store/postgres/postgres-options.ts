@@ -1,5 +1,6 @@
 // Validates the PostgreSQL options and derives the store's name for logs and errors.
 import { GlynError } from '../../core/errors.ts'
+import type { FieldNames } from '../../core/unknown-fields.ts'
 import { decoded, hostsOf, type PostgresHost } from './postgres-hosts.ts'
 
 /** The connection options of a PostgreSQL store. */
@@ -19,6 +20,14 @@ export interface PostgresOptions {
   readonly connectTimeoutMs?: number
   /** The timeout of one statement, on both server and client. Defaults to 30,000. */
   readonly statementTimeoutMs?: number
+}
+
+export const postgresOptionFields: FieldNames<PostgresOptions> = {
+  connectionString: true,
+  schema: true,
+  poolSize: true,
+  connectTimeoutMs: true,
+  statementTimeoutMs: true,
 }
 
 /** The options with defaults applied, and values derived from them. */

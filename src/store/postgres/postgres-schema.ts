@@ -2,7 +2,7 @@
 import { GlynError } from '../../core/errors.ts'
 import type { StoreBinding } from '../shared-store.ts'
 import type { Connections, Session } from './connections.ts'
-import { codeOf, isSerializationFailure } from './postgres-errors.ts'
+import { codeOf, isNameConflict } from './postgres-errors.ts'
 import { quoteSchema } from './postgres-options.ts'
 
 export interface PostgresMigration {
@@ -68,6 +68,8 @@ export const postgresMigrations: readonly PostgresMigration[] = [{ version: 1, s
 
 interface Found extends StoreBinding {
   readonly format: number
+  /** Only the tables of the log have this column. */
+  readonly mode: string | null
 }
 
 /** How often a node may lose the race when many open the store at once. */
@@ -75,7 +77,7 @@ const racesMax = 20
 
 /**
  * Creates the tables or migrates them to the newest format, and writes nothing if they are current. Throws STORE_FORMAT
- * for a newer format or another program's tables, and CLUSTER_MISMATCH for a different binding.
+ * for a log, a newer format or another program's tables, and CLUSTER_MISMATCH for a different binding.
  */
 export async function openSchema(
   connections: Connections,
@@ -88,14 +90,10 @@ export async function openSchema(
   const { location } = connections
   const { schemaName, binding, migrations } = options
   const schema = quoteSchema(schemaName)
+  const where = { schemaName, location }
   const newest = migrations.at(-1)?.version ?? 0
   for (let race = 1; ; race += 1) {
-    const found = await connections
-      .run(session => findStore(session, schemaName), { isRepeatable: true })
-      .catch(error => {
-        // A table with this name exists but has other columns.
-        throw error instanceof GlynError && codeOf(error.cause) === '42703' ? occupied(error) : error
-      })
+    const found = await connections.run(session => findStore(session, where), { isRepeatable: true })
     if (found !== null) checkFound(found)
     if (found?.format === newest) return
     try {
@@ -103,12 +101,13 @@ export async function openSchema(
         session.transaction(() => (found === null ? create(session) : upgrade(session))),
       )
     } catch (error) {
-      const isRace = isRaceOf(error)
+      const isRace = isNameConflict(error)
       if (!isRace || race >= racesMax) {
-        if (isRace && found === null) throw occupied(error)
+        if (isRace && found === null) throw occupiedError(where, error)
         throw error
       }
-      if (found === null && race > 3 && (await hasTables(connections, schemaName))) throw occupied(error)
+      if (found === null && race > 3 && (await hasTables(connections, schemaName)))
+        throw occupiedError(where, error)
     }
   }
 
@@ -145,6 +144,12 @@ export async function openSchema(
   }
 
   function checkFound(found: Found): void {
+    if (found.mode === 'log') {
+      throw new GlynError(
+        'STORE_FORMAT',
+        `store ${location}: the schema ${schemaName} holds a log, not a shared store. Start a node on it with mode=log in the URL (in a program, use postgresLog), or name another schema`,
+      )
+    }
     if (found.format > newest) {
       throw new GlynError(
         'STORE_FORMAT',
@@ -159,17 +164,23 @@ export async function openSchema(
       { details: { found: { scope: found.scope, partitions: found.partitions }, wanted: binding } },
     )
   }
-
-  function occupied(error: unknown): GlynError {
-    return new GlynError(
-      'STORE_FORMAT',
-      `store ${location}: the schema ${schemaName} has tables of another program, or from an interrupted setup; use an empty schema`,
-      { cause: error },
-    )
-  }
 }
 
-async function findStore(session: Session, schemaName: string): Promise<Found | null> {
+interface SchemaLocation {
+  readonly schemaName: string
+  readonly location: string
+}
+
+export const occupiedError = ({ schemaName, location }: SchemaLocation, cause: unknown): GlynError =>
+  new GlynError(
+    'STORE_FORMAT',
+    `store ${location}: the schema ${schemaName} has tables of another program, or from an interrupted setup; use an empty schema`,
+    { cause },
+  )
+
+/** Reads the row that says what a schema holds, in either mode. Returns null if the schema has none. */
+export async function findStore(session: Session, where: SchemaLocation): Promise<Found | null> {
+  const { schemaName } = where
   const [environment] = await session.query<{ encoding: string; known: boolean }>(
     `select current_setting('server_encoding') as encoding,
        exists (select 1 from pg_tables where schemaname = $1 and tablename = 'store') as known`,
@@ -182,25 +193,21 @@ async function findStore(session: Session, schemaName: string): Promise<Found | 
     )
   }
   if (environment?.known !== true) return null
-  const [found] = await session.query<Found>(
-    `select format, scope, partitions from ${quoteSchema(schemaName)}.store where id = 1`,
-  )
+  const [found] = await session
+    .query<Found>(
+      `select format, scope, partitions, to_json(s) ->> 'mode' as mode from ${quoteSchema(schemaName)}.store s where id = 1`,
+    )
+    .catch((error: unknown) => {
+      // A table with this name exists but has other columns.
+      throw codeOf(error) === '42703' ? occupiedError(where, error) : error
+    })
   return found ?? null
-}
-
-/** Detects name conflicts. Either another node has just created the objects, or they belong to another program. */
-function isRaceOf(error: unknown): boolean {
-  const cause = error instanceof GlynError ? error.cause : error
-  const isTuple = cause instanceof Error && cause.message.includes('concurrently updated')
-  return (
-    ['23505', '42P07', '42P06', '42710'].includes(codeOf(cause)) || isSerializationFailure(cause) || isTuple
-  )
 }
 
 async function hasTables(connections: Connections, schemaName: string): Promise<boolean> {
   return connections.run(
     async session =>
-      (await findStore(session, schemaName)) === null &&
+      (await findStore(session, { schemaName, location: connections.location })) === null &&
       (await session.query('select 1 as one from pg_tables where schemaname = $1 limit 1', [schemaName]))
         .length > 0,
     { isRepeatable: true },

@@ -1,7 +1,7 @@
 // A shared store in PostgreSQL. The database provides ordering, durability and replication. See docs/operate/stores.md.
 
 import { GlynError } from '../../core/errors.ts'
-import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
+import { findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
 import { checkAppends } from '../check-append.ts'
 import type { SharedStore, StoreBinding } from '../shared-store.ts'
 import { clusterOf } from './cluster-of.ts'
@@ -9,7 +9,12 @@ import { createConfirmations } from './confirmations.ts'
 import { createConnections, type Session } from './connections.ts'
 import { readSequences } from './judge-appends.ts'
 import { toUnknownOutcome } from './postgres-errors.ts'
-import { checkPostgresOptions, type PostgresOptions, quoteSchema } from './postgres-options.ts'
+import {
+  checkPostgresOptions,
+  type PostgresOptions,
+  postgresOptionFields,
+  quoteSchema,
+} from './postgres-options.ts'
 import { openSchema, type PostgresMigration, postgresMigrations } from './postgres-schema.ts'
 import { readCommand, readLog, readStream } from './read-events.ts'
 import { latestSnapshot, writeSnapshots } from './snapshots.ts'
@@ -21,15 +26,7 @@ import { writeAppends } from './write-appends.ts'
  */
 export function postgresStore(options: PostgresOptions): SharedStore {
   const store = createPostgresStore(options)
-  return noteDroppedFields(store, findUnknownFields(options, optionFields, 'postgresStore()'))
-}
-
-const optionFields: FieldNames<PostgresOptions> = {
-  connectionString: true,
-  schema: true,
-  poolSize: true,
-  connectTimeoutMs: true,
-  statementTimeoutMs: true,
+  return noteDroppedFields(store, findUnknownFields(options, postgresOptionFields, 'postgresStore()'))
 }
 
 /** Like `postgresStore`, with replaceable migrations. */

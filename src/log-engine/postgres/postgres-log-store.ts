@@ -1,0 +1,168 @@
+// The LogStore in PostgreSQL. See README.md in this folder for what each statement relies on.
+import { GlynError, isGlynError } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import { createConnections } from '../../store/postgres/connections.ts'
+import { isUniqueViolation } from '../../store/postgres/postgres-errors.ts'
+import { type PostgresSettings, quoteSchema } from '../../store/postgres/postgres-options.ts'
+import type { ClusterRow, ConfirmedView, LogStore, NodeReport, PartitionRow } from '../log-store.ts'
+import { createDurableStatements } from './durable-statements.ts'
+import { decodePage, entryValues, numberArray, readPagesSql } from './entry-rows.ts'
+import { checkLogSchema, openLogSchema } from './log-schema.ts'
+import { logStatements, type PartitionJson, type StatementName, type ViewColumns } from './log-statements.ts'
+import { createSnapshotAge, serverIdentitySql } from './server-facts.ts'
+
+/** A heartbeat that hangs on a dead connection delays the next one, so it gets less time than other statements. */
+const heartbeatTimeoutMsMax = 5000
+
+/** Connects at the first call. */
+export function createPostgresLogStore(settings: PostgresSettings, log: Log): LogStore {
+  const { location, schema: schemaName } = settings
+  const schema = quoteSchema(schemaName)
+  const connections = createConnections(settings)
+  // Heartbeats have a connection of their own, so that they never wait behind commits and reads.
+  const heartbeatConnection = createConnections({
+    ...settings,
+    poolSize: 1,
+    statementTimeoutMs: Math.min(settings.statementTimeoutMs, heartbeatTimeoutMsMax),
+  })
+  const statements = createDurableStatements(connections, { schemaName, log })
+  const heartbeats = createDurableStatements(heartbeatConnection, { schemaName, log })
+  const readPages = readPagesSql(schema)
+  const snapshotAge = createSnapshotAge()
+  /** Undefined until the first write, because the statements depend on the role's privileges. */
+  let sql: ReturnType<typeof logStatements> | undefined
+
+  async function write<Row>(name: StatementName, values: readonly unknown[]): Promise<Row> {
+    sql ??= logStatements(schema, await connections.run(serverIdentitySql, { isRepeatable: true }))
+    return await (name === 'heartbeat' ? heartbeats : statements).write<Row>(sql[name], values)
+  }
+
+  const select = <Row>(text: string, values: readonly unknown[] = []): Promise<readonly Row[]> =>
+    connections.run(session => session.query<Row>(text, values), { isRepeatable: true })
+
+  async function readCluster(): Promise<ClusterRow | undefined> {
+    const [row] = await select<ClusterRow>(
+      `select settings, halt, key_store as "keyStore" from ${schema}.cluster where id = 1`,
+    )
+    return row
+  }
+
+  async function view(name: 'confirm' | 'heartbeat', values: readonly unknown[]): Promise<ConfirmedView> {
+    const asksForSnapshot = snapshotAge.isDue()
+    const columns = await write<ViewColumns>(name, [asksForSnapshot, ...values])
+    const { clusterId, halt, partitions, nodes } = columns
+    if (clusterId === null) throw noClusterError(location)
+    if (asksForSnapshot) snapshotAge.update(columns.oldestSnapshot)
+    return {
+      clusterId,
+      halt,
+      server: { recorded: columns.recordedServer, current: columns.currentServer },
+      oldestSnapshotMs: snapshotAge.ageMs(),
+      partitions: (partitions ?? []).map(toPartitionRow),
+      nodes: (nodes ?? []).map(([id, counter, text]) => ({
+        id,
+        counter,
+        report: JSON.parse(text) as NodeReport,
+      })),
+    }
+  }
+
+  return {
+    location,
+    cluster: async () => ((await checkLogSchema(connections, schemaName)) ? await readCluster() : undefined),
+    async form(clusterSettings, first) {
+      await openLogSchema(connections, schemaName)
+      const logs = Array.from({ length: clusterSettings.partitions + 1 }, (_, partition) => ({
+        partition,
+        entries: [first],
+      }))
+      await write('form', [...entryValues(logs), JSON.stringify(clusterSettings)]).catch((error: unknown) => {
+        throw isGlynError(error) && isUniqueViolation(error.cause) ? noClusterError(location) : error
+      })
+      // This needs a separate statement, because one that waited for the winner does not see the winner's row.
+      const row = await readCluster()
+      if (row === undefined) throw noClusterError(location)
+      return row
+    },
+    confirm: () => view('confirm', []),
+    heartbeat: (clusterId, id, report) => view('heartbeat', [clusterId, id, JSON.stringify(report)]),
+    async deleteNodes(ids) {
+      await write('deleteNodes', [ids])
+    },
+    async commit(leader, appends) {
+      const ends = appends.map(({ after, entries }) => ({ after, last: entries.at(-1) ?? after }))
+      const { advanced } = await write<{ advanced: readonly number[] | null }>('commit', [
+        ...entryValues(appends),
+        leader,
+        numberArray(appends.map(({ partition }) => partition)),
+        numberArray(appends.map(({ term }) => term)),
+        numberArray(ends.map(({ after }) => after.index)),
+        numberArray(ends.map(({ last }) => last.index)),
+        Buffer.concat(ends.flatMap(({ after, last }) => [after.hash, last.hash])),
+      ])
+      return new Set(advanced)
+    },
+    async assign({ clusterId, partition, term, leader }) {
+      const { assigned } = await write<{ assigned: PartitionJson | null }>('assign', [
+        clusterId,
+        partition,
+        term,
+        leader,
+      ])
+      return assigned === null ? undefined : toPartitionRow(assigned)
+    },
+    async read(ranges, bytesMax) {
+      const pages = await select<{ partition: number; page: string | null }>(readPages, [
+        numberArray(ranges.map(({ partition }) => partition)),
+        numberArray(ranges.map(({ after }) => after)),
+        numberArray(ranges.map(({ through }) => through)),
+        Math.min(Math.ceil(bytesMax), Number.MAX_SAFE_INTEGER),
+      ])
+      return new Map(pages.map(({ partition, page }) => [partition, decodePage(page)]))
+    },
+    saveNote: async ({ partition, term, leader }, note) =>
+      (await write<{ isSaved: boolean }>('saveNote', [partition, term, leader, note])).isSaved,
+    async note(partition) {
+      const [row] = await select<{ note: string | null }>(
+        `select note, pg_is_in_recovery() as "isStandby" from ${schema}.partitions where partition = $1`,
+        [partition],
+      )
+      return row?.note ?? null
+    },
+    async removeEntries(partition, removed) {
+      await write('removeEntries', [
+        partition,
+        numberArray(removed.map(({ index }) => index)),
+        removed.map(({ hash }) => Buffer.from(hash)),
+        removed.map(({ payload }) => Buffer.from(payload)),
+      ])
+    },
+    async halt(clusterId, reason) {
+      await write('halt', [clusterId, reason])
+    },
+    async confirmServer(server) {
+      await write('confirmServer', [server])
+    },
+    async bindKeyStore(id) {
+      const { keyStore } = await write<{ keyStore: string | null }>('bindKeyStore', [id])
+      if (keyStore === null) throw noClusterError(location)
+      return keyStore
+    },
+    async close() {
+      await Promise.all([connections.abandon(), heartbeatConnection.abandon()])
+    },
+  }
+}
+
+const toPartitionRow = ([partition, term, leader, index, hash]: PartitionJson): PartitionRow => ({
+  partition,
+  term,
+  leader,
+  end: { index, hash: new Uint8Array(Buffer.from(hash, 'hex')) },
+})
+
+const noClusterError = (location: string): GlynError =>
+  new GlynError(
+    'STORE_FORMAT',
+    `store ${location}: its table cluster is empty. If a restore is running, wait for it. If a restore was interrupted, run restore --store again`,
+  )

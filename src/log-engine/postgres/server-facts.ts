@@ -1,0 +1,58 @@
+// What a view reports about the server: its identity, and the age of its oldest snapshot.
+import type { Session } from '../../store/postgres/connections.ts'
+
+/**
+ * Returns an SQL expression for the system identifier and the timeline, which is null if the role may not read them.
+ * The privileges are checked beforehand, because a forbidden function fails a statement even in an unused branch.
+ */
+export async function serverIdentitySql(session: Session): Promise<string> {
+  const [row] = await session.query<{ mayRead: boolean }>(
+    `select bool_and(has_function_privilege(name, 'execute')) as "mayRead"
+     from unnest(array['pg_control_system()', 'pg_current_wal_lsn()', 'pg_walfile_name(pg_lsn)']) as name`,
+  )
+  if (row?.mayRead !== true) return 'null::text'
+  // The name of the current WAL file starts with the timeline. The control file has it only after the next checkpoint.
+  return `case when not pg_is_in_recovery() then
+    (select system_identifier from pg_control_system()) || '/' ||
+    ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint end`
+}
+
+/** The oldest transaction id that a session still needs, and the age of that session's transaction if it is visible. */
+export type OldestSnapshot = readonly [horizon: string, ageMs: number | null]
+
+/** Selects an {@link OldestSnapshot}. Autovacuum has no user, and holds nothing back. Standbys have no database. */
+export const oldestSnapshotSql = `(
+  select json_build_array(horizon::text, round(1000 * extract(epoch from clock_timestamp() - xact_start)))
+  from pg_stat_activity, coalesce(backend_xmin, backend_xid) as horizon
+  where horizon is not null and usesysid is not null and pid <> pg_backend_pid()
+    and coalesce(datname, current_database()) = current_database()
+  order by age(horizon) desc, xact_start limit 1
+)`
+
+/** Listing all sessions is too expensive for every heartbeat. */
+const refreshIntervalMs = 2000
+
+export interface SnapshotAge {
+  isDue(): boolean
+  update(oldest: OldestSnapshot | null): void
+  ageMs(): number | null
+}
+
+/**
+ * PostgreSQL hides when another role's transaction began, and backups usually have their own role. The age then counts
+ * from when this node first saw the horizon.
+ */
+export function createSnapshotAge(): SnapshotAge {
+  let updatedAtMs = Number.NEGATIVE_INFINITY
+  let known: { readonly horizon: string; readonly sinceMs: number } | null = null
+  return {
+    isDue: () => performance.now() - updatedAtMs >= refreshIntervalMs,
+    update(oldest) {
+      updatedAtMs = performance.now()
+      if (oldest === null) known = null
+      else if (oldest[1] !== null || oldest[0] !== known?.horizon)
+        known = { horizon: oldest[0], sinceMs: updatedAtMs - Math.max(0, oldest[1] ?? 0) }
+    },
+    ageMs: () => (known === null ? null : Math.round(updatedAtMs - known.sinceMs)),
+  }
+}
