@@ -145,7 +145,7 @@ export function assembleCluster(init: {
     group: () => engine.group(controllerPartition),
     touch: () => engine.touch(controllerPartition),
     obstacleTo: async command =>
-      command.type === 'drain-node'
+      command.type === 'drain-node' || engine.managesMembers
         ? lastNodeObstacle(state(), command.peerId)
         : removalObstacle({
             configurations: await survey.gather(),

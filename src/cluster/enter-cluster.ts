@@ -2,7 +2,7 @@
 
 import type { Clock } from '../core/clock.ts'
 import { counted } from '../core/counted.ts'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
 import { type ReleaseLevels, thisRelease } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
@@ -10,7 +10,7 @@ import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { LocalStore } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
 import type { ClusterSettings, ClusterState } from './cluster-state.ts'
-import type { ControllerLog } from './controller-log.ts'
+import { type ControllerLog, isTransientClusterError } from './controller-log.ts'
 import type { PromiseRecord } from './forming.ts'
 import type { Membership } from './membership.ts'
 import {
@@ -27,7 +27,7 @@ const settleTimeoutMs = 10_000
 
 /** The components of the starting node that forming and joining use. */
 export interface EntryNeeds {
-  readonly engine: Pick<PartitionEngine, 'id' | 'bootstrap'>
+  readonly engine: Pick<PartitionEngine, 'id' | 'bootstrap' | 'managesMembers'>
   readonly membership: Pick<Membership, 'join' | 'learn' | 'putSelf'>
   readonly controller: Pick<ControllerLog, 'isLeader' | 'submit'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
@@ -134,25 +134,25 @@ export async function awaitClusterState(
   const isListed = (): boolean =>
     parts.state().nodes.has(self) && parts.state().wanted.size === settings.partitions
   const signal = options.signal
-  let isForming = false
+  const mustRegister = (): boolean => parts.controller.isLeader() && !parts.state().nodes.has(self)
   while (!isListed()) {
-    await waitUntil(
-      () => isListed() || (!isForming && parts.controller.isLeader() && !parts.state().nodes.has(self)),
-      {
-        clock: options.clock,
-        timeoutMs: Number.POSITIVE_INFINITY,
-        ...(signal === undefined ? {} : { signal }),
-      },
-    )
+    await waitUntil(() => isListed() || mustRegister(), {
+      clock: options.clock,
+      timeoutMs: Number.POSITIVE_INFINITY,
+      ...(signal === undefined ? {} : { signal }),
+    })
     if (isListed()) break
-    isForming = true
-    await parts.controller.submit({ type: 'form', settings }, { timeoutMs: settleTimeoutMs })
-    // No other member exists that would have to support this level. The node is registered last, because formation is
-    // not resumed once the node is listed.
-    const level = (options.release ?? thisRelease).needed
-    if (level > parts.state().level)
-      await parts.controller.submit({ type: 'raise-level', level }, { timeoutMs: settleTimeoutMs })
-    await parts.membership.putSelf()
+    try {
+      if (parts.state().nodes.size === 0)
+        await recordFormation(parts, settings, options.release ?? thisRelease)
+      // The node is registered last, because formation is not resumed once a node is listed.
+      await parts.membership.putSelf()
+    } catch (error) {
+      // A database may fail for a while, or give the controller to another node, which then continues.
+      if (!parts.engine.managesMembers || !isTransientClusterError(error)) throw error
+      options.onProgress?.(`waiting for the controller: ${messageOf(error)}`)
+    }
+    signal?.throwIfAborted()
   }
   if (parts.state().nodes.get(self)?.state === 'removed') {
     throw removedError(self, settings.clusterId)
@@ -161,8 +161,9 @@ export async function awaitClusterState(
     parts
       .dataPartitions()
       .every(partition => parts.table.leaderOf(partition).leader !== null || !parts.isLocal(partition))
-  if (!isLed())
-    options.onProgress?.('waiting for a leader of every partition: a majority of its replicas must be up')
+  const { managesMembers } = parts.engine
+  const need = managesMembers ? '' : ': a majority of its replicas must be up'
+  if (!isLed()) options.onProgress?.(`waiting for a leader of every partition${need}`)
   const isServing = await waitUntil(isLed, {
     clock: options.clock,
     timeoutMs: settleTimeoutMs,
@@ -171,8 +172,19 @@ export async function awaitClusterState(
   if (!isServing)
     options.log.warn(
       {},
-      'node: some partitions have no leader yet; their commands wait until a majority of their replicas is up',
+      `node: some partitions have no leader yet; their commands wait until ${managesMembers ? 'they have one' : 'a majority of their replicas is up'}`,
     )
+}
+
+async function recordFormation(
+  { controller, state }: EntryNeeds,
+  settings: ClusterSettings,
+  { needed: level }: ReleaseLevels,
+): Promise<void> {
+  await controller.submit({ type: 'form', settings }, { timeoutMs: settleTimeoutMs })
+  // No other member exists that would have to support this level.
+  if (level > state().level)
+    await controller.submit({ type: 'raise-level', level }, { timeoutMs: settleTimeoutMs })
 }
 
 /** Returns true if the condition became true in time. Throws the signal's reason. */

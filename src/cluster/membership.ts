@@ -50,6 +50,8 @@ export interface MembershipInit {
 
 export interface Membership extends Omit<Goodbyes, 'peerChanged'> {
   readonly join: Join
+  /** Returns this node's current record. */
+  self(): ClusterNode
   /**
    * Dials these addresses once, and then repeatedly while no leader of the controller is reachable. This helps a
    * returning member whose peers have changed their addresses. A peer of another cluster is logged with both cluster
@@ -251,6 +253,7 @@ export function createMembership(init: MembershipInit): Membership {
 
   return {
     ...goodbyes,
+    self: init.self,
     join: createJoin({ mesh, rpc, clock, self: init.self, gatherings }),
     greet(addresses) {
       const finder = createFinder({

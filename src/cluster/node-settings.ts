@@ -130,6 +130,11 @@ export async function rememberRemoval(store: LocalStore, clusterId: string): Pro
   await store.write({ partitions: [], snapshots: [], settings: { [removedSetting]: clusterId } })
 }
 
+/** Call it when the directory has got a new identity. */
+export async function forgetRemoval(store: LocalStore): Promise<void> {
+  await store.write({ partitions: [], snapshots: [], settings: { [removedSetting]: null } })
+}
+
 /** Returns the cluster that this identity was removed from, or undefined if it was never removed. */
 export const readRemoval = (store: Pick<LocalStore, 'settings'>): string | undefined =>
   store.settings().get(removedSetting)

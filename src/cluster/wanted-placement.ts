@@ -27,6 +27,7 @@ export function placementChanges(state: ClusterState): Readonly<Record<string, P
   const { nodes, rank, retained } = placer(state)
   if (nodes.length === 0) return {}
   const ranked = Array.from({ length: settings.partitions }, (_, index): Placement => {
+    if (settings.engine === 'database') return { voters: rank(index + 1), learners: [] }
     const chosen = rank(index + 1).slice(0, settings.replicas)
     const { voters, learners } = toPlacement(chosen)
     return { voters, learners: [...learners, ...retained(state.wanted.get(index + 1), chosen)] }
@@ -85,7 +86,7 @@ function placeable(state: ClusterState): {
   return { nodes: [...found.keys()], traitsOf }
 }
 
-/** Every member replicates the controller's log, and up to five full nodes vote. */
+/** Every member replicates the controller's log, and up to five full nodes vote. If a database commits it, any full node may lead. */
 export function controllerPlacement(state: ClusterState): Placement {
   const { nodes, traitsOf } = placeable(state)
   const others = [...state.nodes.values()]
@@ -93,7 +94,10 @@ export function controllerPlacement(state: ClusterState): Placement {
     .map(replicaIdOfNode)
     .filter(id => !nodes.includes(id))
   const ranked = rankNodes(controllerPartition, nodes, traitsOf)
-  const voters = oddAtMost(Math.min(ranked.length, controllerVotersMax))
+  const voters =
+    state.settings?.engine === 'database'
+      ? ranked.length
+      : oddAtMost(Math.min(ranked.length, controllerVotersMax))
   return { voters: ranked.slice(0, voters), learners: [...ranked.slice(voters), ...others] }
 }
 

@@ -30,8 +30,11 @@ export interface PartitionRow {
 /** What a node says about itself in each heartbeat. The store keeps it as JSON, and does not interpret it. */
 export interface NodeReport {
   readonly node: ClusterNode
-  /** A `stopping` node takes no partition. A `stopped` node has sent its last heartbeat. */
-  readonly phase: 'running' | 'stopping' | 'stopped'
+  /**
+   * Only a `running` node gets partitions. A `stalled` node has waited for its disk for seconds, and a `stopped` node has
+   * sent its last heartbeat.
+   */
+  readonly phase: 'running' | 'stalled' | 'stopping' | 'stopped'
   /** The number of confirmed entries that the node's cache lacks, for each partition that lacks any. */
   readonly lag: Readonly<Record<string, number>>
   /** True if the cluster has other live nodes, and this node reaches none of them over the mesh. */

@@ -1,13 +1,15 @@
-// Assembles the kernel of a node: Raft, what the node knows about the members, and the routes to leaders and members.
+// Assembles the kernel of a node: its engine, what the node knows about the members, and the routes to leaders and members.
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import { createRemoteAggregates } from '../aggregates/remote-aggregates.ts'
 import type { assembleCluster } from '../cluster/assemble-cluster.ts'
-import { createClusterLookup } from '../cluster/cluster-lookup.ts'
+import { type ClusterLookup, createClusterLookup } from '../cluster/cluster-lookup.ts'
 import type { ClusterState } from '../cluster/cluster-state.ts'
 import { createContacts } from '../cluster/contacts.ts'
 import { createMemberCalls } from '../cluster/member-calls.ts'
 import { createMemberContacts } from '../cluster/member-contacts.ts'
+import { invariant } from '../core/assert.ts'
 import type { EventOrder } from '../features/ordering/index.ts'
+import { createLogEngine } from '../log-engine/log-engine.ts'
 import { createDetours } from '../mesh/detours.ts'
 import type { LogCopy } from '../readers/log-copy.ts'
 import { createLeaderTable } from '../registry/leader-table.ts'
@@ -59,31 +61,10 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     isHeard: rpc.isResponsive,
   })
   const contacts = createContacts({ mesh, clock })
-  const engine: PartitionEngine = createRaftEngine({
-    peerId: mesh.peerId,
-    store,
-    mesh,
-    // A node vouches only for the data directories that it meets directly, so this takes no detours.
-    rpc: init.rpc,
-    clock,
-    random,
-    log,
-    timing: init.timing,
-    caughtUpEntriesMax: init.caughtUpEntriesMax,
-    copyPace: createCopyPace({ clock, commands: () => later().host.timings.read().values() }),
+  const engine: PartitionEngine = createEngine(init, later, {
     clusterId,
-    maySpeak: peerId => later().cluster.membership.maySpeak(peerId),
-    members: () => later().cluster.membership.others(),
-    memberReplicas: () => lookup.otherReplicas(),
-    isLedWithout: peerId => lookup.isLedWithout(peerId, dataPartitions()),
-    isPartition: partition => partition >= 0 && partition <= (settings()?.partitions ?? -1),
-    onFatal: init.onFatal,
-    onStoreFailed: error => void later().cluster.storeFailed(error),
-    nameOf: peerId => lookup.nameOf(peerId),
-    listenerOf(partition) {
-      const listener = later().listenerOf(partition)
-      return init.watch?.(partition, listener) ?? listener
-    },
+    dataPartitions,
+    lookup: () => lookup,
   })
   const table = createLeaderTable({ fromConsensus: partition => engine.leaderOf(partition) })
   const lookup = createClusterLookup({ mesh, clock, engine, table, contacts, memberContacts, state })
@@ -105,6 +86,8 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
       return [...all.filter(isReachable), ...all.filter(peerId => !isReachable(peerId))]
     },
     missing(partition) {
+      const problem = engine.database()?.problem
+      if (problem) return { text: problem.message, details: {} }
       const found = missingOf(partition)
       if (found !== null) return { text: found.text, details: { missing: found.missing } }
       const obstacle = store.problems().find(({ stopsWrites }) => stopsWrites)
@@ -137,4 +120,56 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     isLocal: partition => locals.has(partition),
     isConnected: peerId => mesh.isConnected(peerId),
   }
+}
+
+/** The only place that chooses between the engines. */
+function createEngine(
+  init: NodePartsInit,
+  later: () => LaterParts,
+  kernel: Pick<Kernel, 'clusterId' | 'dataPartitions'> & { readonly lookup: () => ClusterLookup },
+): PartitionEngine {
+  const { database, mesh, store, clock, settings } = init
+  const { lookup } = kernel
+  const common = {
+    store,
+    mesh,
+    // Both engines judge their direct links, so this takes no detours.
+    rpc: init.rpc,
+    clock,
+    log: init.log,
+    caughtUpEntriesMax: init.caughtUpEntriesMax,
+    maySpeak: (peerId: string) => later().cluster.membership.maySpeak(peerId),
+    onFatal: init.onFatal,
+    onStoreFailed: (error: Error) => void later().cluster.storeFailed(error),
+    nameOf: (peerId: string) => lookup().nameOf(peerId),
+    listenerOf(partition: number) {
+      const listener = later().listenerOf(partition)
+      return init.watch?.(partition, listener) ?? listener
+    },
+  }
+  if (database === undefined)
+    return createRaftEngine({
+      ...common,
+      peerId: mesh.peerId,
+      random: init.random,
+      timing: init.timing,
+      copyPace: createCopyPace({ clock, commands: () => later().host.timings.read().values() }),
+      clusterId: kernel.clusterId,
+      members: () => later().cluster.membership.others(),
+      memberReplicas: () => lookup().otherReplicas(),
+      isLedWithout: peerId => lookup().isLedWithout(peerId, kernel.dataPartitions()),
+      isPartition: partition => partition >= 0 && partition <= (settings()?.partitions ?? -1),
+    })
+  const known = settings()
+  invariant(known !== undefined, 'the database gives a node its cluster before the node is assembled')
+  return createLogEngine({
+    ...common,
+    database,
+    settings: known,
+    role: init.role,
+    timing: init.logTiming,
+    controller: () => later().cluster.controller,
+    record: () => later().cluster.membership.self(),
+    onNodes: nodes => later().cluster.membership.learn(nodes),
+  })
 }

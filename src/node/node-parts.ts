@@ -27,6 +27,8 @@ import type { ClaimReservations, DuplicateClaims } from '../features/claims/inde
 import type { Erasure } from '../features/erasure/index.ts'
 import type { EventOrder } from '../features/ordering/index.ts'
 import type { RemovalMarks } from '../features/retention/index.ts'
+import type { LogStore } from '../log-engine/log-store.ts'
+import type { LogTiming } from '../log-engine/log-timing.ts'
 import type { Detours } from '../mesh/detours.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
@@ -63,6 +65,10 @@ export interface NodePartsInit {
    * by Raft.
    */
   readonly shared?: SharedStore
+  /** The database that commits the log, of which `store` is then a cache. If omitted, Raft commits it. The caller closes it. */
+  readonly database?: LogStore | undefined
+  /** Overrides the pace of the log engine in tests and simulations. */
+  readonly logTiming?: Partial<LogTiming>
   /** The caller closes it. */
   readonly keys: KeyStore
   /** Generates encryption keys. The default uses `node:crypto`. */
@@ -121,7 +127,7 @@ export interface NodePartsInit {
   readonly watch?: (partition: number, listener: GroupListener) => GroupListener
 }
 
-/** Raft, the members, and the routes to them. */
+/** The engine, the members, and the routes to them. */
 export interface Kernel extends Pick<ClusterLookup, 'revision' | 'checkMember' | 'replicasOf' | 'missingOf'> {
   /** The peer id of this node. */
   readonly self: string

@@ -25,6 +25,8 @@ export interface DirectoryRequest {
   readonly onProgress: ((text: string) => void) | undefined
   /** Called when another process has taken over the directory. */
   readonly onTaken: (error: Error) => void
+  /** True if the directory must get a new peer id, and keep everything else. */
+  readonly renewsIdentity: boolean
   /** Undefined turns compression off. */
   readonly packing: PackingOptions | undefined
 }
@@ -83,9 +85,13 @@ export const systemPorts: NodePorts = {
   createClusterId: () => uuidv7(),
   createCommandId,
   createSubjectKey,
-  async openDirectory({ path, log, signal, onProgress, onTaken, packing }) {
+  async openDirectory({ path, log, signal, onProgress, onTaken, renewsIdentity, packing }) {
     await waitForDiskSpace(path, { clock: systemClock, log, signal, onProgress })
-    const opening = openDataDirectory(path, log, { onTaken, ...(packing === undefined ? {} : { packing }) })
+    const opening = openDataDirectory(path, log, {
+      onTaken,
+      renewsIdentity,
+      ...(packing === undefined ? {} : { packing }),
+    })
     // libp2p loads while the writer thread starts. If loading fails, `startMesh` throws the error.
     await Promise.allSettled([opening, import('./start-mesh.ts')])
     return await opening

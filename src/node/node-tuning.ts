@@ -19,6 +19,12 @@ export interface NodeTuning {
   readonly sharedThreads?: Partial<PoolLimits>
   readonly limits?: Pick<
     NodePartsInit,
-    'replacing' | 'copyLimits' | 'paceLimits' | 'caughtUpEntriesMax' | 'actorsMax' | 'checkpointsPerPartMax'
+    | 'replacing'
+    | 'logTiming'
+    | 'copyLimits'
+    | 'paceLimits'
+    | 'caughtUpEntriesMax'
+    | 'actorsMax'
+    | 'checkpointsPerPartMax'
   >
 }

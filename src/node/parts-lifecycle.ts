@@ -56,11 +56,11 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       parts.reconciler.start()
       if (parts.sharedFeed === undefined) parts.removalMarks.start()
       parts.departures.start()
-      parts.leftReplicas.start()
+      if (!parts.engine.managesMembers) parts.leftReplicas.start()
       parts.levelRaiser.start()
       parts.processActivator.start()
       parts.leadershipDecliner.start()
-      parts.memberReplacing.start()
+      if (!parts.engine.managesMembers) parts.memberReplacing.start()
     },
 
     /**

@@ -8,6 +8,7 @@ import { serveClients } from '../client/client-calls.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import { awaitClusterState, formCluster, joinCluster, waitsForOthers } from '../cluster/enter-cluster.ts'
 import {
+  forgetRemoval,
   logRecoveryAudit,
   readClusterSettings,
   readContacts,
@@ -48,7 +49,6 @@ import { openPluginThreads, type PluginThreads } from '../plugin/sharing/plugin-
 import { learnHeads } from '../pubsub/learn-heads.ts'
 import { defaultTiming } from '../replication/raft-engine.ts'
 import { levelSetting } from '../store/check-write.ts'
-import type { SharedStore } from '../store/shared-store.ts'
 import { type ApplicationCode, loadApplicationCode } from './application-code.ts'
 import { assembleNode } from './assemble-node.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -56,8 +56,9 @@ import { type NodePorts, systemPorts } from './node-ports.ts'
 import { createNodeShutdown, finishWork, type NodeShutdown, storeCommitIndexes } from './node-shutdown.ts'
 import type { NodeTuning } from './node-tuning.ts'
 import { type BaseContext, startFeatures } from './start-features.ts'
+import { refuseCache, type StartedLog, startLog } from './start-log.ts'
 import { startUnsentBytes } from './start-unsent-bytes.ts'
-import { chooseStore } from './store-choice.ts'
+import { type ChosenStore, chooseStore } from './store-choice.ts'
 
 /** Supervisors kill a process soon after they asked it to stop; Docker waits ten seconds. Closing takes some time, too. */
 const finishMsMax = 5000
@@ -73,6 +74,8 @@ interface Start {
   readonly code: ApplicationCode
   readonly startedAt: number
   readonly unsent: UnsentBytes
+  /** True if the data directory must get a new identity. */
+  readonly renewsIdentity: boolean
   /** Undefined until the node belongs to a cluster. */
   settings: ClusterSettings | undefined
   /** True once this process has joined an existing cluster with an empty data directory. */
@@ -85,6 +88,8 @@ interface Storage {
   readonly keysTo: ObjectStore | undefined
   readonly offloadedHistory: OffloadedHistory | undefined
   readonly sharing: SharedStart
+  /** Undefined if Raft commits the log. */
+  readonly startedLog: StartedLog | undefined
   readonly threads: PluginThreads
 }
 
@@ -94,7 +99,21 @@ export async function startNode(
   tuning: NodeTuning = {},
   ports: NodePorts = systemPorts,
 ): Promise<GlynNode> {
-  const { options: chosen, shared, wrapper } = chooseStore(input)
+  const choice = chooseStore(input)
+  try {
+    return await attemptStart(choice, { tuning, ports, renewsIdentity: false })
+  } catch (error) {
+    // A cache holds no votes, so a removed node can return as a new member, and keep its cache.
+    if (choice.logChoice === undefined || !hasCode(error, 'MEMBER_REMOVED')) throw error
+    choice.options.log.info({}, 'node: the cluster has removed this node, so it takes a new identity')
+    return await attemptStart(choice, { tuning, ports, renewsIdentity: true })
+  }
+}
+
+async function attemptStart(
+  { options: chosen, shared, logChoice, wrapper }: ChosenStore,
+  { tuning, ports, renewsIdentity }: Pick<Start, 'tuning' | 'ports' | 'renewsIdentity'>,
+): Promise<GlynNode> {
   checkOptions(chosen)
   checkKeepLocal(chosen, shared)
   const options = { ...chosen, bootstrap: chosen.bootstrap.map(ports.parseContactAddress) }
@@ -103,8 +122,18 @@ export async function startNode(
   try {
     const code = await loadApplicationCode(options, shared)
     const unsent = startUnsentBytes(ports.clock, options.log, tuning.unsentLimits)
-    const start: Start = { options, tuning, ports, shutdown, code, startedAt, unsent, settings: undefined }
-    const storage = await openStorage(start, shared)
+    const start: Start = {
+      options,
+      tuning,
+      ports,
+      shutdown,
+      code,
+      startedAt,
+      unsent,
+      renewsIdentity,
+      settings: undefined,
+    }
+    const storage = await openStorage(start, { shared, logChoice })
     const { mesh, parts, clients } = await startParts(start, storage)
     const { settings, unknownHeads } = await enterCluster(start, storage, parts)
     const context = await createContext(start, storage, { mesh, parts, settings })
@@ -123,7 +152,10 @@ export async function startNode(
 }
 
 /** Opens the archive, the data directory and the shared store, and checks that they fit the options and each other. */
-async function openStorage(start: Start, shared: SharedStore | undefined): Promise<Storage> {
+async function openStorage(
+  start: Start,
+  { shared, logChoice }: Pick<ChosenStore, 'shared' | 'logChoice'>,
+): Promise<Storage> {
   const { options, tuning, ports, shutdown } = start
   const { log, onProgress, compressAfter } = options
   const { clock } = ports
@@ -136,6 +168,7 @@ async function openStorage(start: Start, shared: SharedStore | undefined): Promi
     signal,
     onProgress,
     onTaken: shutdown.fail,
+    renewsIdentity: start.renewsIdentity,
     packing: compressAfter === undefined ? undefined : { ...tuning.blocks, newestEvents: compressAfter },
   })
   // The HTTP server loads while the writer thread starts. If loading fails, the error is thrown where the module is used.
@@ -145,6 +178,10 @@ async function openStorage(start: Start, shared: SharedStore | undefined): Promi
   shutdown.onClose(() => directory.close())
   shutdown.onClose(keepReserve(directory.path, { clock, log }))
   const { store } = directory
+  if (start.renewsIdentity) await forgetRemoval(store)
+  if (logChoice === undefined) refuseCache(directory, readClusterSettings(store))
+  const startedLog = logChoice && (await startLog(logChoice, directory, start))
+  if (startedLog !== undefined) start.isNewMember = startedLog.isNewMember
   const settings = readClusterSettings(store)
   start.settings = settings
   if (archive === undefined) checkNothingOffloaded(store, settings)
@@ -185,13 +222,21 @@ async function openStorage(start: Start, shared: SharedStore | undefined): Promi
     log,
   })
   shutdown.onClose(() => threads.close())
-  return { directory, archive, keysTo, offloadedHistory, sharing: { ...sharing, connect }, threads }
+  return {
+    directory,
+    archive,
+    keysTo,
+    offloadedHistory,
+    sharing: { ...sharing, connect },
+    startedLog,
+    threads,
+  }
 }
 
 /** Listens on the mesh, and starts the parts that run before the node belongs to a cluster. */
 async function startParts(
   start: Start,
-  { directory, keysTo, threads, sharing: { gate } }: Storage,
+  { directory, keysTo, threads, startedLog, sharing: { gate } }: Storage,
 ): Promise<{
   readonly mesh: Mesh
   readonly parts: NodeParts
@@ -216,6 +261,7 @@ async function startParts(
     rpc,
     store,
     ...(gate === undefined ? {} : { shared: gate.store }),
+    database: startedLog?.database,
     keys: directory.keys,
     clock,
     random: ports.random,
@@ -278,7 +324,7 @@ async function startParts(
 /** Forms, joins or returns to the cluster, and waits until this node knows enough of it to serve. */
 async function enterCluster(
   start: Start,
-  { directory: { store }, sharing }: Storage,
+  { directory: { store }, sharing, startedLog }: Storage,
   parts: NodeParts,
 ): Promise<{ readonly settings: ClusterSettings; readonly unknownHeads: () => number }> {
   const { options, shutdown } = start
@@ -291,7 +337,7 @@ async function enterCluster(
     }
     start.settings ??= await formCluster(parts, sharing.claim, entry)
   } else {
-    options.onProgress?.(`rejoining cluster ${start.settings.clusterId}`)
+    if (startedLog === undefined) options.onProgress?.(`rejoining cluster ${start.settings.clusterId}`)
     parts.membership.learn(readContacts(store))
     parts.membership.greet(options.bootstrap)
   }

@@ -1,4 +1,4 @@
-// Resolves where a node stores events: on its disk, in memory or in a shared store.
+// Resolves where a node stores events: on its disk, in memory, in a shared store, or in a database that commits the log.
 import { GlynError } from '../core/errors.ts'
 import {
   type GlynStore,
@@ -6,14 +6,18 @@ import {
   isGlynStore,
   type LocalStoreChoice,
 } from '../features/glyn-store/index.ts'
+import type { LogStoreChoice } from '../log-engine/log-choice.ts'
 import { type CompleteNodeOptions, nodeDefaults } from '../options/node-defaults.ts'
 import type { NodeOptions } from '../options/node-options.ts'
 import type { SharedStore } from '../store/shared-store.ts'
+import { checkLogOptions } from './start-log.ts'
 
 export interface ChosenStore {
   readonly options: CompleteNodeOptions
   /** Undefined if the node stores the events. */
   readonly shared: SharedStore | undefined
+  /** Undefined if Raft commits the log. */
+  readonly logChoice: LogStoreChoice | undefined
   /** The `glynStore` to which the running node attaches. */
   readonly wrapper: GlynStore | undefined
 }
@@ -26,7 +30,10 @@ export function chooseStore(input: NodeOptions): ChosenStore {
   const scope = reconcile('scope', input.scope, wrapper?.scope) ?? nodeDefaults.scope
   if (topic === undefined) throw missing('topic', 'a name, here or in glynStore')
   const local = inner !== undefined && isLocalChoice(inner) ? inner : undefined
-  const shared = inner === undefined || isLocalChoice(inner) ? undefined : checkShared(inner)
+  const shared =
+    inner === undefined || isLocalChoice(inner) || isLogChoice(inner) ? undefined : checkShared(inner)
+  const logChoice = inner !== undefined && isLogChoice(inner) ? inner : undefined
+  if (logChoice !== undefined) checkLogOptions(input)
   const dataDirectory =
     local === undefined ? input.dataDirectory : reconcile('dataDirectory', input.dataDirectory, local.path)
   if (dataDirectory === undefined)
@@ -35,12 +42,15 @@ export function chooseStore(input: NodeOptions): ChosenStore {
   return {
     options: { ...nodeDefaults, ...input, topic, scope, dataDirectory, queries },
     shared,
+    logChoice,
     wrapper,
   }
 }
 
 const isLocalChoice = (store: InnerStore): store is LocalStoreChoice =>
   'kind' in store && store.kind === 'local'
+
+const isLogChoice = (store: InnerStore): store is LogStoreChoice => 'kind' in store && store.kind === 'log'
 
 const sharedMethods = [
   'open',

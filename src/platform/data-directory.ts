@@ -1,5 +1,5 @@
 // Opens a node's data directory: first the database, then the identity key. It checks that the two belong together.
-import { existsSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -50,6 +50,8 @@ export async function openDataDirectory(
      */
     readonly onTaken?: (error: Error) => void
     readonly packing?: PackingOptions
+    /** Replaces the identity. That is safe only for a cache, which holds no votes. */
+    readonly renewsIdentity?: boolean
   } = {},
 ): Promise<DataDirectory> {
   if (path === null) {
@@ -85,6 +87,7 @@ export async function openDataDirectory(
     const store = await openSqliteStore({ path: databasePath, log, lock, packing: options.packing })
     closers.push(store.close)
     await Promise.all([lock.path, databasePath].map(keeper.keep))
+    if (options.renewsIdentity === true) await discardIdentity(keyPath, store)
     const identity = await identityOf(path, { keyPath, hasKey, store })
     const keys = await openKeys(path, { store, keeper })
     closers.push(keys.close)
@@ -162,6 +165,12 @@ async function identityOf(
     )
   }
   return identity
+}
+
+/** The database disowns the key first, so that a crash between the two steps leaves a directory that opens. */
+async function discardIdentity(keyPath: string, store: LocalStore): Promise<void> {
+  await store.write({ partitions: [], snapshots: [], settings: { [peerIdSetting]: null } })
+  rmSync(keyPath, { force: true })
 }
 
 /** A node that has lost its votes must never return under its old identity (rule R9). */

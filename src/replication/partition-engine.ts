@@ -76,6 +76,11 @@ export interface PartitionEngine {
   leaderships(): number
   /** Returns how many of a partition's voters must run for it to commit. */
   quorumOf(voters: number): number
+  /**
+   * True if the engine adds and removes members itself, and every full node has every partition. No replica then moves,
+   * and no member is needed for a quorum.
+   */
+  readonly managesMembers: boolean
   /** Returns the state of the database that commits the log, or null if the nodes commit it. It is cheap. */
   database(): DatabaseHealth | null
   /** Null if the engine has no place for notes, so that the voters must keep them. */

@@ -412,6 +412,7 @@ export function createRaftEngine(init: RaftEngineInit): PartitionEngine {
     history: partition => history.of(partition),
     leaderships: history.leaderships,
     quorumOf: majorityOf,
+    managesMembers: false,
     database: () => null,
     notes: null,
     touch(partition, { inFlight } = { inFlight: 0 }) {

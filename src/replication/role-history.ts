@@ -37,8 +37,10 @@ export function createRoleHistory(init: {
   readonly log: Log
   /** Returns a node's name for log messages. The records keep the peer ids. */
   readonly nameOf: (peerId: string) => string
+  /** The first word of the log messages. Defaults to `raft`. */
+  readonly source?: string
 }): RoleHistory {
-  const { clock, log, nameOf } = init
+  const { clock, log, nameOf, source = 'raft' } = init
   const records = new Map<number, RoleRecord[]>()
   let leaderships = 0
   /** The buffered log entries by message, each with its partitions. */
@@ -53,7 +55,10 @@ export function createRoleHistory(init: {
     for (const { tell: entry, partitions: unsorted } of batch.values()) {
       const partitions = unsorted.toSorted((a, b) => a - b)
       const fields = { partitions, reason: entry.reason }
-      log[entry.level](fields, `raft: ${entry.what} partition ${abbreviate(partitions)}: ${entry.reason}`)
+      log[entry.level](
+        fields,
+        `${source}: ${entry.what} partition ${abbreviate(partitions)}: ${entry.reason}`,
+      )
     }
   }
 

@@ -43,7 +43,7 @@ export interface CheckedEntries {
 }
 
 /** No log may end with such an entry: the rest of its command, or the hash of its run, is in the next one. */
-const needsNext = (entry: Entry): boolean =>
+export const needsNext = (entry: Entry): boolean =>
   entry.kind === 'command' ? isWithNext(entry.payload) : isWithinRun(entry)
 
 /** Reads about `bytesMax` of the entries up to `throughIndex`, and ends where a log may end. */

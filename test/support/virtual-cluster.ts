@@ -13,21 +13,29 @@ import { pause } from '../../src/time/waiting.ts'
 import { openPackedStore } from '../store/packed-store.ts'
 import { forbidRealTimers } from './real-timers.ts'
 import { scratchRoot } from './scratch-root.ts'
+import { isSecondEngineRun, startInsteadOfRaft } from './second-engine.ts'
 import { seed as defaultSeed } from './seed.ts'
 import { createVirtualBucket, type VirtualBucket } from './virtual-bucket.ts'
+import { createVirtualDatabase } from './virtual-database.ts'
 
 export type World = ReturnType<typeof createWorld>['world']
 
 /** Raft's pace for tests that cover days: idle time costs a hundred times less, and an election takes minutes. */
 export const slowTiming = { tickMs: 10_000, electionTicks: 10, heartbeatTicks: 1 }
 
-/** Runs the body on virtual time. `SEED=7` replays a failure, whose message names its seed. */
+/**
+ * Runs the body on virtual time. `SEED=7` replays a failure, whose message names its seed. With `engine: 'database'`,
+ * `world.database` commits the log of every node that gets no other `store`.
+ */
 export async function onVirtualTime(
   t: Test,
   body: (world: World) => Promise<void>,
-  { seed = defaultSeed } = {},
+  { seed = defaultSeed, engine }: { readonly seed?: number; readonly engine?: 'raft' | 'database' } = {},
 ): Promise<void> {
-  const { world, run, close } = createWorld(seed)
+  const { world, run, close } = createWorld(
+    seed,
+    engine ?? (isSecondEngineRun() ? 'instead of raft' : 'raft'),
+  )
   try {
     await run(body(world))
   } catch (error) {
@@ -39,7 +47,7 @@ export async function onVirtualTime(
   }
 }
 
-function createWorld(seed: number) {
+function createWorld(seed: number, engine: 'raft' | 'database' | 'instead of raft') {
   const buckets = new Map<string, VirtualBucket>()
   let folder: string | undefined
   const base = createVirtualWorld({
@@ -59,6 +67,15 @@ function createWorld(seed: number) {
     return found
   }
 
+  const database = createVirtualDatabase(clock)
+  const onDatabase: typeof base.start = (name, options, ...rest) =>
+    base.start(name, { store: database.storeFor(name), bootstrap: [], ...options }, ...rest)
+  const start = {
+    raft: base.start,
+    database: onDatabase,
+    'instead of raft': startInsteadOfRaft(base, database),
+  }[engine]
+
   const world = {
     seed,
     clock,
@@ -69,7 +86,14 @@ function createWorld(seed: number) {
     /** A node that compresses events gets SQLite, because the memory store has no blocks. */
     diskOf,
     nodes: base.nodes,
-    start: base.start,
+    start,
+    database,
+    /** Kills the node, and gives it an empty data directory, with a new peer id. */
+    wipe(name: string) {
+      base.kill(name)
+      base.setDisk(name, undefined)
+      base.renewIdentity(name)
+    },
     setDisk: base.setDisk,
     /** The inner parts of a running node, for what its API does not show. */
     partsOf(name: string): NodeParts {

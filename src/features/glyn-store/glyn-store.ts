@@ -38,6 +38,11 @@ export type StoreOfNode = Omit<SharedStore, 'location' | 'close'>
 
 const nodes = new WeakMap<GlynStore, StoreOfNode>()
 
+function locationOf(inner: InnerStore): string {
+  if ('location' in inner) return inner.location
+  return inner.kind === 'log' ? 'a log in a database' : (inner.path ?? 'memory')
+}
+
 /** Wraps any store. One node runs on it at a time. Throws INVALID_ARGUMENT for an invalid topic or scope. */
 export function glynStore(
   config: GlynConfig,
@@ -62,7 +67,7 @@ export function glynStore(
     scope: config.scope,
     inner,
     queries,
-    location: `glyn over ${'location' in inner ? inner.location : (inner.path ?? 'memory')}`,
+    location: `glyn over ${locationOf(inner)}`,
     open: async binding => await node().open(binding),
     cluster: async claim => await node().cluster(claim),
     append: async (appends, options) => await node().append(appends, options),

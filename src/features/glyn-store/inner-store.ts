@@ -3,6 +3,7 @@
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
 import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../core/unknown-fields.ts'
+import type { LogStoreChoice } from '../../log-engine/log-choice.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 
 /**
@@ -29,4 +30,4 @@ export const sqliteStore = (options: { readonly path: string }): LocalStoreChoic
 export const memoryStore = (): LocalStoreChoice => ({ kind: 'local', path: null })
 
 /** What `createNode` takes as a store, and `glynStore` wraps. */
-export type InnerStore = LocalStoreChoice | SharedStore
+export type InnerStore = LocalStoreChoice | LogStoreChoice | SharedStore

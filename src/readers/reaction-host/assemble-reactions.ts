@@ -74,7 +74,7 @@ export function assembleReactions(init: {
   readonly state: () => ClusterState
   readonly remote: RemoteAggregates
   readonly members: MemberCalls
-  readonly engine: Pick<PartitionEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status' | 'notes'>
   readonly isConnected: (peerId: string) => boolean
   readonly clusterId: () => string
   readonly dataPartitions: () => readonly number[]

@@ -1,12 +1,12 @@
 // Stores the checkpoints of a partition's handlers outside the log, which would keep every update permanently. Each
 // voter keeps only the leader's latest note. A new leader also asks the other voters, because a newly promoted voter
-// has no note.
+// has no note. An engine with a place for notes keeps them itself.
 
 import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
 import { hasCode } from '../../core/errors.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
 import type { LogReader } from '../../raft/raft.ts'
-import type { PartitionEngine } from '../../replication/partition-engine.ts'
+import type { LeaderNotes, PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { CheckpointPositions } from './checkpoint-keys.ts'
@@ -33,10 +33,11 @@ const settingOf = (partition: number): string => `places/${partition}`
 export function createCheckpointNotes(init: {
   readonly members: MemberCalls
   readonly store: Pick<LocalStore, 'settings' | 'write' | 'log' | 'fetch'>
-  readonly engine: Pick<PartitionEngine, 'status'>
+  readonly engine: Pick<PartitionEngine, 'status' | 'notes'>
   readonly isConnected: (peerId: string) => boolean
 }): PositionStore {
   const { members, store, engine } = init
+  if (engine.notes !== null) return storeInNotes(engine.notes)
   const { self } = members
   let number = 0
 
@@ -135,6 +136,12 @@ export function createCheckpointNotes(init: {
     },
   }
 }
+
+/** The engine keeps the note together with the log, so the note needs no term and no hash. */
+const storeInNotes = (notes: LeaderNotes): PositionStore => ({
+  keep: (partition, positions) => notes.save(partition, JSON.stringify(positions)),
+  kept: async partition => JSON.parse((await notes.read(partition)) ?? '{}') as CheckpointPositions,
+})
 
 /** Whether the log holds this entry only as a removed one. */
 const isRemovedIn = (log: LogReader, index: number): boolean =>

@@ -70,11 +70,15 @@ export interface VirtualWorld {
   readonly machines: ReadonlyMap<string, Machine>
   createClusterId(): string
   diskOf(name: string, packing?: PackingOptions): Disk
+  /** Unlike `diskOf`, it creates no disk. */
+  findDisk(name: string): Disk | undefined
   /** Replaces the disk of a node that is not running. Undefined gives it an empty one. */
   setDisk(name: string, disk: Disk | undefined): void
+  /** Gives a node that is not running a new peer id, as an empty data directory or a removal from the cluster does. */
+  renewIdentity(name: string): void
   /** The nodes that have started and are still running. */
   nodes(): GlynNode[]
-  /** The name is also the peer id. A new node joins the running ones, and a node that ran before finds its disk again. */
+  /** The name is also the first peer id. A new node joins the running ones, and a node that ran before finds its disk again. */
   start(
     name: string,
     options?: Partial<NodeOptions>,
@@ -103,6 +107,9 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
   const driver = createTimeDriver(time)
   const random = seededRandom(seed)
   const disks = new Map<string, Disk>()
+  /** The peer ids that differ from the name of their node. */
+  const peerIds = new Map<string, string>()
+  let renewals = 0
   const machines = new Map<string, Machine>()
   const sleepers = new Set<Sleeper>()
   const logs: string[] = []
@@ -125,6 +132,13 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
       return delayMs
     },
   })
+
+  const peerIdOf = (name: string): string => peerIds.get(name) ?? name
+
+  function renewIdentity(name: string): void {
+    renewals += 1
+    peerIds.set(name, `${name}.${renewals}`)
+  }
 
   function diskOf(name: string, packing?: PackingOptions): Disk {
     const known = disks.get(name)
@@ -150,15 +164,16 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
       clock: { ...machine.process.clock, skips: skipsOf(machine.sleepers) },
       ...seeded,
       claimSecret: `seed ${seed}`,
-      async openDirectory({ packing }) {
+      async openDirectory({ packing, renewsIdentity }) {
+        if (renewsIdentity) renewIdentity(name)
         // Only the libp2p mesh needs the private key.
-        const identity = { peerId: name } as DataDirectory['identity']
+        const identity = { peerId: peerIdOf(name) } as DataDirectory['identity']
         const nothing = async (): Promise<void> => {}
         const files = { path: null, databasePath: null, keep: nothing, close: nothing }
         return { ...diskOf(name, packing), ...files, identity }
       },
       async startMesh({ options }) {
-        const mesh = network.createMesh({ peerId: name, scope: options.scope })
+        const mesh = network.createMesh({ peerId: peerIdOf(name), scope: options.scope })
         await mesh.start()
         return mesh
       },
@@ -184,7 +199,7 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
   function kill(name: string): void {
     machines.get(name)?.process.kill()
     machines.delete(name)
-    network.crash(name)
+    network.crash(peerIdOf(name))
   }
 
   return {
@@ -199,10 +214,12 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
     machines,
     createClusterId,
     diskOf,
+    findDisk: name => disks.get(name),
     setDisk(name, disk) {
       if (disk === undefined) disks.delete(name)
       else disks.set(name, disk)
     },
+    renewIdentity,
     nodes,
     async start(name, options = {}, tuning = {}, replacePorts = () => ({})) {
       const disk = disks.get(name)

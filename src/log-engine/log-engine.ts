@@ -1,0 +1,299 @@
+// A PartitionEngine whose logs a database commits. It connects the parts in this folder, and runs their turns.
+import type { ClusterNode, ClusterSettings } from '../cluster/cluster-state.ts'
+import { InvariantError, invariant } from '../core/assert.ts'
+import type { Clock } from '../core/clock.ts'
+import type { Log } from '../core/log.ts'
+import { peerIdOf, type ReplicaId, replicaId } from '../core/replica-id.ts'
+import type { Mesh } from '../mesh/mesh.ts'
+import type { Rpc } from '../mesh/rpc.ts'
+import { caughtUpEntriesMaxDefault } from '../raft/replication.ts'
+import type { PartitionEngine, PartitionGroup } from '../replication/partition-engine.ts'
+import type { GroupListener } from '../replication/raft-groups.ts'
+import { createRoleHistory } from '../replication/role-history.ts'
+import type { LocalStore } from '../store/store.ts'
+import { oncePerTurn, pause } from '../time/waiting.ts'
+import { createAnnouncements } from './announcements.ts'
+import { CacheMismatch, resolveMismatch } from './cache-mismatch.ts'
+import { createCacheWriter } from './cache-writer.ts'
+import { createCommitter } from './committer.ts'
+import { createHealthRecord } from './database-health.ts'
+import type { EngineContext } from './engine-context.ts'
+import { cachedEndOf, cachedPartitions } from './fill-cache.ts'
+import { createFollower } from './follower.ts'
+import { viewOf } from './group-view.ts'
+import { createHeartbeats } from './heartbeats.ts'
+import { createLeaderNotes } from './leader-notes.ts'
+import { createLeadership } from './leadership.ts'
+import { createLiveness } from './liveness.ts'
+import { LogGroup } from './log-group.ts'
+import type { ConfirmedView, LogStore, NodeReport, NodeRow } from './log-store.ts'
+import { defaultLogTiming, type LogTiming } from './log-timing.ts'
+import { createMemberMirror, type MirroredController } from './mirror-members.ts'
+import { createPlacements } from './placements.ts'
+
+/** How long a stop waits for the commits in flight, and then again for the release of the rows. */
+const stopMsMax = 1000
+
+export interface LogEngineInit {
+  readonly database: LogStore
+  /** The cache, which `openCache` has filled. */
+  readonly store: LocalStore
+  readonly settings: Pick<ClusterSettings, 'clusterId' | 'partitions'>
+  readonly role: ClusterNode['role']
+  readonly mesh: Mesh
+  readonly rpc: Rpc
+  readonly clock: Clock
+  readonly log: Log
+  readonly timing?: Partial<LogTiming> | undefined
+  readonly caughtUpEntriesMax?: number | undefined
+  readonly controller: () => MirroredController
+  /** Returns this node's current record. */
+  readonly record: () => ClusterNode
+  /** Called with running nodes whose addresses the mesh may not know. */
+  readonly onNodes: (nodes: readonly ClusterNode[]) => void
+  readonly maySpeak: (peerId: string) => boolean
+  readonly nameOf: (peerId: string) => string
+  readonly listenerOf: (partition: number) => GroupListener
+  /** Called when the node must stop: an invariant is violated, or its cache does not match the database. */
+  readonly onFatal: (error: Error) => void
+  /** Called when the cache cannot be written. The engine has then given up its leaderships. */
+  readonly onStoreFailed: (error: Error) => void
+}
+
+export function createLogEngine(init: LogEngineInit): PartitionEngine {
+  const { database, store, mesh, rpc, clock, log, maySpeak, controller } = init
+  const { clusterId } = init.settings
+  const self = replicaId({ peerId: mesh.peerId, storageId: store.storageId })
+  const timing = { ...defaultLogTiming, ...init.timing }
+  const groups = new Map<number, LogGroup>()
+  const views = new Map<number, PartitionGroup>()
+  /** The groups that may have work for the next turn. */
+  const dirty = new Set<LogGroup>()
+  /** A `resigned` engine takes no partition any more. A `stopped` one does nothing, also after a fatal error. */
+  let state: 'new' | 'running' | 'resigned' | 'stopped' = 'new'
+  let stopping: Promise<void> | undefined
+  let revision = 0
+  let knownAddresses = ''
+
+  const scheduleTurn = oncePerTurn(clock, () => guard(turn))
+  const history = createRoleHistory({ clock, log, nameOf: init.nameOf, source: 'cluster' })
+  const health = createHealthRecord({ location: database.location, clock, log })
+  const liveness = createLiveness(self, timing)
+  const configurationOf = createPlacements(() => controller().state())
+  const context: EngineContext = {
+    self,
+    clusterId,
+    database,
+    clock,
+    log,
+    timing,
+    health,
+    groups,
+    guard,
+    schedule(group) {
+      dirty.add(group)
+      scheduleTurn()
+    },
+    settle(work, onResult, onError) {
+      work.then(
+        result => guard(() => onResult(result)),
+        (error: unknown) => guard(() => onError(error)),
+      )
+    },
+  }
+  const cache = createCacheWriter(context, { store, onFailed: failStore })
+  const follower = createFollower(context, { cache })
+  const committer = createCommitter(context, {
+    cache,
+    onCommitted: ({ partition, term, confirmed: end }) =>
+      announcements.announce({ partition, term, leader: self, end }),
+  })
+  const leadership = createLeadership(context, {
+    liveness,
+    configurationOf,
+    isRemoved: (id: ReplicaId) => controller().state().nodes.get(peerIdOf(id))?.state === 'removed',
+    onAssigned: row => announcements.announce(row),
+  })
+  const announcements = createAnnouncements(context, {
+    mesh,
+    rpc,
+    liveness,
+    maySpeak,
+    onRow(row) {
+      const group = groups.get(row.partition)
+      if (group !== undefined && liveness.beats() > 0)
+        guard(() => leadership.learn(group, row, 'announcement'))
+    },
+  })
+  const heartbeats = createHeartbeats(context, {
+    report,
+    onView,
+    onLost() {
+      health.lost()
+      leadership.stepDown('the database is unavailable')
+    },
+  })
+  const mirrorMembers = createMemberMirror(context, { liveness, controller })
+
+  function guard(action: () => void): void {
+    if (state === 'stopped') return
+    try {
+      action()
+    } catch (error) {
+      fail(error)
+    }
+  }
+
+  function fail(error: unknown): void {
+    state = 'stopped'
+    heartbeats.stop()
+    if (error instanceof CacheMismatch)
+      resolveMismatch(error, { database, store, clusterId }).then(init.onFatal, init.onFatal)
+    else init.onFatal(error instanceof Error ? error : new Error(String(error)))
+  }
+
+  function failStore(error: unknown): void {
+    if (error instanceof InvariantError || !(error instanceof Error)) throw error
+    resign('its cache cannot be written')
+    init.onStoreFailed(error)
+  }
+
+  function resign(reason: string): void {
+    state = 'resigned'
+    leadership.resign(reason)
+  }
+
+  function turn(): void {
+    const working = [...dirty]
+    dirty.clear()
+    for (const group of working) {
+      const isCached = group.cached.index === group.confirmed.index
+      if (group.phase === 'filling' && isCached) group.start()
+      if (group.accepted.index < group.confirmed.index) follower.add(group)
+      else if (group.queue.length + group.reads.length > 0) committer.add(group)
+      else if (group.phase === 'transferring' && isCached && !committer.isCommitting(group))
+        leadership.handOver(group)
+    }
+    committer.flush()
+    follower.flush()
+    // A snapshot waits for the write of a commit in flight.
+    if (committer.isIdle()) cache.flush()
+  }
+
+  function report(): NodeReport {
+    const lag: Record<string, number> = {}
+    for (const { partition, confirmed, cached } of groups.values())
+      if (confirmed.index > cached.index) lag[partition] = confirmed.index - cached.index
+    const refusal = health.refusal()
+    const isStalled = cache.waitedMs() >= timing.deadBeats * timing.heartbeatMs
+    return {
+      node: init.record(),
+      phase: state !== 'running' ? 'stopping' : isStalled ? 'stalled' : 'running',
+      lag,
+      isCutOff: announcements.isCutOff(),
+      ...(refusal === undefined ? {} : { refusal }),
+    }
+  }
+
+  function onView(view: ConfirmedView, own: NodeRow): void {
+    liveness.observe(view, own)
+    if (view.halt !== null) leadership.stepDown('the cluster is halted')
+    for (const row of view.partitions) {
+      const group = groups.get(row.partition)
+      if (group !== undefined)
+        leadership.learn(group, view.halt === null ? row : { ...row, leader: null }, 'heartbeat')
+    }
+    const live = view.nodes.flatMap(({ id, report }) =>
+      id !== self && liveness.isAlive(id) ? [report.node] : [],
+    )
+    const addresses = live
+      .map(node => `${node.peerId} ${node.addresses.join()}`)
+      .sort()
+      .join()
+    if (addresses !== knownAddresses) init.onNodes(live)
+    knownAddresses = addresses
+    announcements.probe()
+    mirrorMembers()
+  }
+
+  function openGroup(partition: number, lastIndex: number): void {
+    const reader = store.log(partition)
+    const listener = init.listenerOf(partition)
+    const group = new LogGroup({
+      partition,
+      self,
+      listener,
+      cached: cachedEndOf(store, partition, lastIndex),
+      term: reader.term(lastIndex) ?? 0,
+      onRoleChanged(change) {
+        history.changed(partition, change)
+        revision += 1
+      },
+    })
+    const { caughtUpEntriesMax = caughtUpEntriesMaxDefault } = init
+    groups.set(partition, group)
+    views.set(
+      partition,
+      viewOf(group, { self, cache: reader, liveness, configurationOf, caughtUpEntriesMax }),
+    )
+    listener.committed({ from: 1, to: lastIndex })
+  }
+
+  async function until(isDone: () => boolean): Promise<void> {
+    const deadline = clock.now() + stopMsMax
+    while (state !== 'stopped' && !isDone() && clock.now() < deadline) await pause(clock, 2)
+  }
+
+  async function stop(): Promise<void> {
+    if (state === 'running' || state === 'resigned') {
+      await until(() => dirty.size === 0 && committer.isIdle() && cache.isIdle())
+      guard(() => resign('this node is stopping'))
+      heartbeats.stop()
+      await until(() => leadership.isIdle() && heartbeats.isIdle())
+    }
+    state = 'stopped'
+    history.stop()
+  }
+
+  return {
+    id: self,
+    start() {
+      const lastIndexes = new Map(store.recover().map(one => [one.partition, one.lastIndex]))
+      for (const partition of cachedPartitions(init.settings.partitions, init.role))
+        openGroup(partition, lastIndexes.get(partition) ?? 0)
+      state = 'running'
+      announcements.start()
+      heartbeats.start()
+    },
+    bootstrap() {
+      invariant(false, 'a node forms no groups of its own if a database commits the log')
+    },
+    partitions: () => [...groups.keys()],
+    group: partition => views.get(partition),
+    status: partition => views.get(partition)?.status(),
+    leaderOf: partition => groups.get(partition)?.known,
+    // The configurations change with the controller's log.
+    revision: () => revision + (groups.get(0)?.cached.index ?? 0),
+    history: history.of,
+    leaderships: history.leaderships,
+    quorumOf: () => 1,
+    managesMembers: true,
+    database: health.read,
+    notes: createLeaderNotes(context),
+    touch(partition) {
+      const group = groups.get(partition)
+      if (group !== undefined) context.schedule(group)
+    },
+    // No replica ever moves away.
+    deactivate() {},
+    dropLog: () => false,
+    writeSnapshot(snapshot) {
+      cache.addSnapshot(snapshot)
+      scheduleTurn()
+    },
+    stop() {
+      stopping ??= stop()
+      return stopping
+    },
+  }
+}

@@ -1,0 +1,78 @@
+// The extra steps of a start if a database commits the log: it checks the options, connects, and fills the cache.
+import type { ClusterSettings } from '../cluster/cluster-state.ts'
+import { removedError } from '../cluster/removed-peers.ts'
+import { GlynError } from '../core/errors.ts'
+import { thisRelease } from '../core/level.ts'
+import type { LogStoreChoice } from '../log-engine/log-choice.ts'
+import type { LogStore } from '../log-engine/log-store.ts'
+import { type OpenedCache, openCache, whenAvailable } from '../log-engine/open-cache.ts'
+import type { CompleteNodeOptions } from '../options/node-defaults.ts'
+import type { NodeOptions } from '../options/node-options.ts'
+import type { DataDirectory } from '../platform/data-directory.ts'
+import type { NodePorts } from './node-ports.ts'
+import type { NodeShutdown } from './node-shutdown.ts'
+import type { NodeTuning } from './node-tuning.ts'
+
+export interface StartedLog extends OpenedCache {
+  readonly database: LogStore
+}
+
+/** The options that mean nothing if a database commits the log: the flag of each, and the reason. */
+const refusedOptions = {
+  replicas: ['--replicas', 'the database replicates the log, and every full node caches all of it'],
+  keepLocalMs: ['--keep-local', 'every full node caches the whole history'],
+  expect: ['--expect', 'the first node forms the cluster in the database, and the others find it there'],
+  replaceAfterMs: ['--replace-after', 'a node that is down for a minute is removed automatically'],
+} as const satisfies Partial<Record<keyof NodeOptions, readonly [string, string]>>
+
+/** Throws INVALID_ARGUMENT. It takes the options before their defaults are applied. */
+export function checkLogOptions(input: NodeOptions): void {
+  for (const [name, [flag, reason]] of Object.entries(refusedOptions)) {
+    if (input[name as keyof typeof refusedOptions] === undefined) continue
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `${name} (${flag}) cannot be used with a store that holds the log (mode=log), because ${reason}. Omit it`,
+    )
+  }
+}
+
+/** Throws CLUSTER_MISMATCH if the data directory is a cache, and the node was started without its database. */
+export function refuseCache(directory: DataDirectory, settings: ClusterSettings | undefined): void {
+  if (settings?.engine !== 'database') return
+  throw new GlynError(
+    'CLUSTER_MISMATCH',
+    `${directory.path ?? 'this node'} is a cache of cluster ${settings.clusterId}, whose log is in a database. Start the ` +
+      'node with the same --store as the other nodes, including ?mode=log, or use another data directory',
+  )
+}
+
+/** Throws MEMBER_REMOVED if the directory needs a new identity, and the errors of `openCache`. */
+export async function startLog(
+  choice: LogStoreChoice,
+  directory: DataDirectory,
+  start: {
+    readonly options: CompleteNodeOptions
+    readonly tuning: NodeTuning
+    readonly ports: NodePorts
+    readonly shutdown: NodeShutdown
+  },
+): Promise<StartedLog> {
+  const { options, tuning, ports, shutdown } = start
+  const { topic, scope, partitions, replicas, role, log, onProgress } = options
+  const { peerId } = directory.identity
+  const context = { clock: ports.clock, log, signal: shutdown.signal, onProgress }
+  const database = await whenAvailable(context, () => choice.open(context))
+  shutdown.onClose(() => database.close())
+  const opened = await openCache({
+    ...context,
+    database,
+    store: directory.store,
+    peerId,
+    role,
+    wanted: { topic, scope, partitions, replicas },
+    createClusterId: ports.createClusterId,
+    understood: (tuning.release ?? thisRelease).understood,
+  })
+  if (opened.wasRemoved) throw removedError(peerId, opened.cluster.settings.clusterId)
+  return { ...opened, database }
+}

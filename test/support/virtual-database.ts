@@ -1,0 +1,90 @@
+// A database for the log engine on virtual time: the memory adapter behind connections that take time and can fail.
+import type { Clock } from '../../src/core/clock.ts'
+import { GlynError } from '../../src/core/errors.ts'
+import type { LogStoreChoice } from '../../src/log-engine/log-choice.ts'
+import type { LogStore } from '../../src/log-engine/log-store.ts'
+import {
+  createMemoryLogStore,
+  createMemoryLogTables,
+  type MemoryLogTables,
+} from '../../src/log-engine/memory/memory-log-store.ts'
+import { pause } from '../../src/time/waiting.ts'
+
+export type StatementName = Exclude<keyof LogStore, 'location' | 'close'>
+
+export interface Statement {
+  readonly node: string
+  readonly name: StatementName
+  readonly args: readonly unknown[]
+}
+
+/**
+ * - `fail`: the statement does not arrive, and the caller gets UNAVAILABLE.
+ * - `lose-reply`: it takes effect, and the caller gets UNAVAILABLE.
+ * - `hang`: it does not arrive, and the caller gets UNAVAILABLE at the deadline.
+ * - An error: it does not arrive, and the caller gets that error.
+ * - A promise: it arrives when that resolves, even if its caller has given up or died.
+ */
+export type Fault = 'fail' | 'lose-reply' | 'hang' | Error | Promise<unknown>
+
+export interface VirtualDatabase {
+  readonly tables: MemoryLogTables
+  /** The `store` option for one node. */
+  storeFor(node: string): LogStoreChoice
+  /** Shows every statement to the rule, which may return a fault for it. Returns a function that removes the rule. */
+  intercept(rule: (statement: Statement) => Fault | undefined): () => void
+}
+
+const latencyMs = 0.5
+const deadlineMs = 10_000
+
+/** `clock` belongs to no node. */
+export function createVirtualDatabase(clock: Clock): VirtualDatabase {
+  const tables = createMemoryLogTables()
+  const rules = new Set<Parameters<VirtualDatabase['intercept']>[0]>()
+  const unavailable = (why: string) => new GlynError('UNAVAILABLE', `store memory: ${why}`)
+
+  async function execute(statement: Statement): Promise<unknown> {
+    const fault = [...rules].map(rule => rule(statement)).find(found => found !== undefined)
+    await pause(clock, latencyMs)
+    if (fault === 'fail') throw unavailable('the connection was refused')
+    if (fault instanceof Error) throw fault
+    await (fault === 'hang' ? new Promise(() => {}) : fault)
+    const call = createMemoryLogStore(tables)[statement.name] as (
+      ...args: readonly unknown[]
+    ) => Promise<unknown>
+    const result = await call(...statement.args)
+    if (fault === 'lose-reply') throw unavailable('the connection was lost')
+    return result
+  }
+
+  /** The reply goes through the node's clock, so a killed node gets none. */
+  const send = (own: Clock, statement: Statement) =>
+    new Promise((resolve, reject) => {
+      const cancel = own.after(deadlineMs, () => reject(unavailable('it did not answer in time')))
+      const reply = (settle: (value: unknown) => void) => (value: unknown) => {
+        cancel()
+        own.after(latencyMs, () => settle(value))
+      }
+      execute(statement).then(reply(resolve), reply(reject))
+    })
+
+  return {
+    tables,
+    storeFor: node => ({
+      kind: 'log',
+      async open({ clock: own }) {
+        const { location, close, ...statements } = createMemoryLogStore(tables)
+        const calls = (Object.keys(statements) as StatementName[]).map(name => [
+          name,
+          (...args: unknown[]) => send(own, { node, name, args }),
+        ])
+        return { ...Object.fromEntries(calls), location, close }
+      },
+    }),
+    intercept(rule) {
+      rules.add(rule)
+      return () => void rules.delete(rule)
+    },
+  }
+}
