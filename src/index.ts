@@ -130,6 +130,7 @@ export type {
 } from './api/story-api.ts'
 export type { Ticket } from './api/ticket-api.ts'
 export type { NewToken, TokenStatus, TokensApi } from './api/tokens-api.ts'
+export type { UserLimits } from './api/users-api.ts'
 export type {
   JsonUpdate,
   WatchApi,
@@ -215,6 +216,7 @@ export {
 } from './core/system-types.ts'
 export type { Timing } from './core/timings.ts'
 export { coversToken, tokenOf } from './core/token.ts'
+export type { User } from './core/user.ts'
 export { type GlynConfig, type GlynStore, glynStore } from './features/glyn-store/glyn-store.ts'
 export {
   type InnerStore,
@@ -222,6 +224,13 @@ export {
   memoryStore,
   sqliteStore,
 } from './features/glyn-store/inner-store.ts'
+export {
+  defineUsers,
+  type JwtAlgorithm,
+  type JwtOptions,
+  type UsersDefinition,
+} from './features/users/define-users.ts'
+export type { Allow, Grant, GrantedIds, Grants } from './features/users/grants.ts'
 export { createNode } from './node/create-node.ts'
 export type { HttpOptions, NodeOptions } from './options/node-options.ts'
 export type { LastError } from './plugin/error-text.ts'

@@ -4,6 +4,7 @@ import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateGroup, AggregateKey, CommandContext, CommandEnvelope } from '../core/command.ts'
 import { applyEvent, applyNew, decide } from '../core/decide.ts'
 import { type DecidedInGroup, decideInGroup, type Member, noGroup } from '../core/decide-in-group.ts'
+import { deepFreeze } from '../core/deep-freeze.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { copyState } from '../core/own-state.ts'
 import type { RecordedEvent, StoredEvent } from '../core/record.ts'
@@ -103,7 +104,7 @@ export function decideOrFail(
 export type DecidedOrFailed = Exclude<ReturnType<typeof decideOrFail>, { readonly type: 'missing' }>
 
 const contextOf = (
-  { commandId, metadata }: CommandEnvelope,
+  { commandId, metadata, user }: CommandEnvelope,
   { id, sequence, timeMs }: { readonly id: string; readonly sequence: number; readonly timeMs: number },
   group: AggregateGroup,
 ): CommandContext => ({
@@ -113,6 +114,7 @@ const contextOf = (
   group,
   metadata: { ...metadata },
   time: toIsoTime(timeMs),
+  ...(user !== undefined && { user: deepFreeze(user) }),
 })
 
 /**

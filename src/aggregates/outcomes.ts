@@ -26,6 +26,7 @@ import {
   removedEventType,
   restoreName,
   systemPrefix,
+  userIdPrefix,
 } from '../core/system-types.ts'
 import { tokenOf } from '../core/token.ts'
 import { toEventEnvelope } from '../store/event-envelope.ts'
@@ -166,7 +167,8 @@ export function acceptedOnce(
 ): Accepted {
   const { aggregate, commandId } = command
   const { sequence, partition, index } = info.left
-  if (commandId.startsWith(ownIdPrefix) && !commandId.startsWith(pastIdPrefix)) {
+  const isExternal = commandId.startsWith(pastIdPrefix) || commandId.startsWith(userIdPrefix)
+  if (commandId.startsWith(ownIdPrefix) && !isExternal) {
     const { replicas } = info
     return {
       ...acceptedWithoutEvents(command, { sequence, position: { partition, index }, replicas }),

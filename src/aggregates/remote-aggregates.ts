@@ -240,15 +240,15 @@ function serveStoreLookups(
   })
 }
 
-/** Refuses the names and fields that are reserved for the reactions of nodes. */
-function refuseWhatNodesSend({ aggregate, commandId, keepsOutcome }: CommandEnvelope): void {
+/** Refuses the names and fields that are reserved for the reactions of nodes, and for users. */
+function refuseWhatNodesSend({ aggregate, commandId, keepsOutcome, user }: CommandEnvelope): void {
   checkAggregateKey(aggregate)
   checkName('command id', commandId)
   refuseOwnNames({ type: aggregate.type, commandId })
-  if (keepsOutcome === undefined) return
+  if (keepsOutcome === undefined && user === undefined) return
   throw new GlynError(
     'INVALID_ARGUMENT',
-    'keepsOutcome is set; allowed: only in requests from members of the cluster',
+    `${user === undefined ? 'keepsOutcome' : 'user'} is set; allowed: only in requests from members of the cluster`,
   )
 }
 

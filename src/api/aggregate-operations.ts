@@ -204,6 +204,7 @@ export const aggregateOperations = {
     id: 'executeCommand',
     group: 'aggregates',
     right: 'execute',
+    isForUsers: true,
     summary: 'Executes a command',
     parameters: [
       {
@@ -234,6 +235,7 @@ export const aggregateOperations = {
     id: 'getAggregate',
     group: 'aggregates',
     right: 'load',
+    isForUsers: true,
     summary: 'Returns the state of an aggregate',
     description:
       'The state includes every command that was acknowledged before the request. The `ETag` is the sequence. Send it as `If-Match` with a command, which is then refused if the aggregate has changed.',
@@ -270,6 +272,7 @@ export const aggregateOperations = {
     id: 'getAggregateEvents',
     group: 'aggregates',
     right: 'events',
+    isForUsers: true,
     summary: 'Returns the events of an aggregate in sequence order',
     parameters: [
       {
@@ -329,6 +332,7 @@ export const aggregateOperations = {
     id: 'executeCommands',
     group: 'aggregates',
     right: 'execute',
+    isForUsers: true,
     isCheckedByItem: true,
     summary: 'Executes a batch of commands',
     description:
@@ -341,6 +345,7 @@ export const aggregateOperations = {
     id: 'executeIndependentCommands',
     group: 'aggregates',
     right: 'execute',
+    isForUsers: true,
     isCheckedByItem: true,
     summary: 'Executes independent commands concurrently',
     description:

@@ -23,6 +23,7 @@ export const eventOperations = {
     id: 'streamEvents',
     group: 'events',
     right: 'events',
+    isForUsers: true,
     isCheckedByItem: true,
     summary: 'Streams committed events as server-sent events',
     description:

@@ -36,6 +36,11 @@ export interface Operation {
   readonly audited?: readonly string[]
   /** The route authorises each line or event, so permission for some of them is enough to call it. */
   readonly isCheckedByItem?: true
+  /**
+   * Signed-in users may call the route, within their grants. Every other route refuses them. The route must apply what
+   * `src/features/users/README.md` lists.
+   */
+  readonly isForUsers?: true
   readonly summary: string
   readonly description?: string
   readonly parameters?: readonly Parameter[]

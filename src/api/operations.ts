@@ -18,6 +18,7 @@ import { reactionListOperations } from './reaction-list-operations.ts'
 import { storyOperations } from './story-operations.ts'
 import { ticketOperations } from './ticket-operations.ts'
 import { tokenOperations } from './token-operations.ts'
+import { userOperations } from './user-operations.ts'
 import { watchOperations } from './watch-operations.ts'
 
 const all = {
@@ -40,6 +41,7 @@ const all = {
   ...archiveOperations,
   ...tokenOperations,
   ...ticketOperations,
+  ...userOperations,
 }
 
 export const operations: Readonly<Record<string, Operation>> = all

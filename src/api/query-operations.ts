@@ -102,6 +102,7 @@ export const queryOperations = {
     id: 'askQuery',
     group: 'queries',
     right: 'query',
+    isForUsers: true,
     summary: 'Asks a query, with the parameters in the query string',
     parameters: [
       {
@@ -122,6 +123,7 @@ export const queryOperations = {
     id: 'askQueryWithJson',
     group: 'queries',
     right: 'query',
+    isForUsers: true,
     summary: 'Asks a query, with the parameters in the body',
     parameters: [...after, timeoutMs, partial, failover],
     body: { json: parameters },

@@ -8,6 +8,7 @@ import {
 } from '../core/command.ts'
 import { checkAggregateKey, checkName } from '../core/names.ts'
 import { refuseOwnNames } from '../core/system-types.ts'
+import { sentBy, type User } from '../core/user.ts'
 import { withCause } from '../readers/reactions/cause.ts'
 import { checkMetadata, checkRetry } from './check-arguments.ts'
 import { createCommandId } from './command-id.ts'
@@ -18,16 +19,18 @@ import type { ExecuteOptions } from './node-api.ts'
 export function toEnvelope(
   aggregate: AggregateKey,
   command: Command,
-  options: ExecuteOptions,
+  options: ExecuteOptions & { readonly [sentBy]?: User },
   createId: () => string = createCommandId,
 ): CommandEnvelope {
   checkAggregateKey(aggregate)
   checkName('command', command.type)
   const commandId = options.commandId ?? createId()
   checkName('command id', commandId)
-  refuseOwnNames({ type: aggregate.type, commandId })
+  const user = options[sentBy]
+  // The server has put a user's id into that user's scope, which is reserved.
+  refuseOwnNames({ type: aggregate.type, commandId: user === undefined ? commandId : '' })
   const metadata = withCause(checkMetadata(options.metadata ?? {}), aggregate.type)
   const conditions = readForLeader(options, aggregate.id)
   const envelope = { ...conditions, aggregate, command: toJsonCommand(command), commandId, metadata }
-  return asRetry(envelope, checkRetry(options))
+  return asRetry(user === undefined ? envelope : { ...envelope, user }, checkRetry(options))
 }

@@ -2,6 +2,7 @@
 import { GlynError } from './errors.ts'
 import { NotJson, toJson } from './json.ts'
 import type { Position } from './position.ts'
+import type { User } from './user.ts'
 
 /** The address of one aggregate. Both parts are non-empty and at most `limits.nameBytesMax` bytes of UTF-8. */
 export interface AggregateKey {
@@ -35,6 +36,11 @@ export interface CommandContext {
   readonly commandId: string
   /** The metadata that the caller sent. It is copied to the events. */
   readonly metadata: Metadata
+  /**
+   * The signed-in user who sent this command. It is absent for every other sender, such as an access token or a process
+   * manager.
+   */
+  readonly user?: User
   /** Gives access to the other aggregates of the group. Its methods throw unless the type is `grouped`. */
   readonly group: AggregateGroup
 }
@@ -126,6 +132,8 @@ export interface CommandEnvelope extends CommandOptions {
   readonly command: Command
   readonly commandId: string
   readonly metadata: Metadata
+  /** Only members may send this field. */
+  readonly user?: User
   /**
    * Also stores a rejection or an outcome without events, so that every retry gets the same result. Automatically sent
    * commands need this, because deciding a retry again would amount to a second command.

@@ -1,5 +1,7 @@
-// Parses the permissions of access tokens (`execute bank_account/* DepositMoney`) and checks calls against them.
+// Parses the permissions of access tokens (`execute bank_account/* DepositMoney`), and checks calls against them and
+// against those of users.
 import { GlynError } from './errors.ts'
+import { type FixedParameters, isSentAs } from './fixed-parameters.ts'
 
 /**
  * The verbs of permissions, each with its arguments. In an argument, `*` matches any characters. An omitted argument
@@ -37,13 +39,17 @@ const includedIn: Readonly<Partial<Record<Verb, readonly Verb[]>>> = {
   metrics: ['status', 'operate'],
 }
 
-/** A wildcard pattern, split at each `*`. */
-type Pattern = readonly string[]
+/** A wildcard pattern, split at each `*`. A pattern of one piece matches that text literally. */
+export type Pattern = readonly string[]
+
+export const startingWith = (prefix: string): Pattern => [prefix, '']
 
 /** A parsed permission. */
-interface Permission {
+export interface Permission {
   readonly verb: Verb | typeof everything
   readonly patterns: readonly Pattern[]
+  /** Restricts a user's question. `covers` ignores it, so whoever answers must also call {@link choicesFor}. */
+  readonly fixed?: FixedParameters
 }
 
 export type Rights = readonly Permission[]
@@ -142,6 +148,24 @@ export function covers(
           return value === undefined ? isPart || isAnything(pattern) : matches(pattern, value)
         })),
   )
+}
+
+/** Returns the fixed parameters of the permissions that cover this question, or `any` if one of them fixes none. */
+export function choicesFor(
+  rights: Rights,
+  {
+    name,
+    question,
+    parameters,
+  }: { readonly name: string; readonly question: string; readonly parameters: unknown },
+): readonly FixedParameters[] | 'any' {
+  const choices: FixedParameters[] = []
+  for (const right of rights) {
+    if (!covers([right], 'query', { about: { name, question } })) continue
+    if (right.fixed === undefined) return 'any'
+    if (isSentAs(right.fixed, parameters)) choices.push(right.fixed)
+  }
+  return choices
 }
 
 export const coversEverything = (rights: Rights): boolean => rights.some(({ verb }) => verb === everything)

@@ -50,7 +50,7 @@ export const scheduledForName = `${systemPrefix}scheduledFor`
  */
 export const answeredBeforeRestore = 'answered_before_restore'
 
-/** The metadata name for the access token that sent the event's command. */
+/** The metadata name for the access token or the user that sent the event's command. */
 export const callerName = `${systemPrefix}by`
 
 /**
@@ -64,6 +64,9 @@ export const ownIdPrefix = 'glyn:'
  * normally. Handlers and process managers skip them, because their side effects already happened.
  */
 export const pastIdPrefix = `${ownIdPrefix}past/`
+
+/** The id prefix of the commands of signed-in users. The user's scope and the id that the user sent follow it. */
+export const userIdPrefix = `${ownIdPrefix}user/`
 
 /**
  * Replaces an event whose data was erased. It is also appended once to each affected aggregate when the key is
@@ -140,6 +143,7 @@ export const forgetIdPrefix = `${ownIdPrefix}forget:`
 export const isSentByNodes = (commandId: string): boolean =>
   commandId.startsWith(ownIdPrefix) &&
   !commandId.startsWith(pastIdPrefix) &&
+  !commandId.startsWith(userIdPrefix) &&
   !commandId.startsWith(removeIdPrefix) &&
   !commandId.startsWith(forgetIdPrefix)
 

@@ -86,6 +86,8 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly pluginProblems: readonly string[]
   /** Returns the unknown options that the application has passed to `createNode` and to the node's calls. */
   readonly unknownOptions: () => readonly OwnedFields[]
+  /** Undefined if users are switched off. */
+  readonly users: (() => StatusSources['users']) | undefined
   /** Returns the expiry of the HTTP server's certificate, or null without TLS. */
   readonly certificateEnds: () => Date | null
 }
@@ -149,6 +151,7 @@ export function createSourceCollector(
     refusal: needs.membership.refusal(),
     noContact: needs.isolationWarning(),
     certificateExpiresMs: needs.certificateEnds()?.getTime() ?? null,
+    users: needs.users?.(),
     disk: disk(),
     slowDisk: slowDiskOf(needs),
     store: storeStatusOf(needs),

@@ -20,6 +20,7 @@ import { queryCopiesCheck } from '../features/placed-queries/index.ts'
 import { queriesCheck, questionsCheck } from '../features/queries/index.ts'
 import { endsAllowedCheck, endsCheck } from '../features/retention/index.ts'
 import { sharedStoreCheck } from '../features/shared-store/index.ts'
+import { identityProviderCheck, userRulesCheck } from '../features/users/index.ts'
 import { aggregatesCheck, filesCheck, filtersCheck, historyCheck } from './health/application-code.ts'
 import { sameCodeCheck } from './health/code-versions.ts'
 import { databaseCheck, databaseSnapshotsCheck } from './health/database.ts'
@@ -57,6 +58,8 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   linksCheck,
   clocksCheck,
   certificateCheck,
+  userRulesCheck,
+  identityProviderCheck,
   releasesCheck,
   copiesCheck,
   placementCheck,

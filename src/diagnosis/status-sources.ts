@@ -18,6 +18,7 @@ import type { OrderingHealthSources } from '../features/ordering/index.ts'
 import type { QueryHealthSources } from '../features/queries/index.ts'
 import type { RetentionHealthSources } from '../features/retention/index.ts'
 import type { SharedStoreHealthSources } from '../features/shared-store/index.ts'
+import type { UsersHealthSources } from '../features/users/index.ts'
 import type { StuckTimers } from '../readers/process/timers.ts'
 import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
@@ -35,7 +36,8 @@ export interface StatusSources
     OrderingHealthSources,
     QueryHealthSources,
     RetentionHealthSources,
-    SharedStoreHealthSources {
+    SharedStoreHealthSources,
+    UsersHealthSources {
   /** Restricts the checks to this partition, for `explain`. */
   readonly only?: number
   readonly table: LeaderTable

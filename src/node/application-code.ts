@@ -9,6 +9,7 @@ import type { Clock } from '../core/clock.ts'
 import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
 import { watchCode } from '../features/reload/index.ts'
 import { checkShareable } from '../features/shared-store/index.ts'
+import { type LoadedUsers, loadUsers } from '../features/users/index.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { HostedHandler, HostedProcess } from '../readers/reaction-host/hosted-reactions.ts'
 import { loadReactions } from '../readers/reaction-host/load-reactions.ts'
@@ -23,6 +24,8 @@ export interface ApplicationCode {
   readonly processes: readonly HostedProcess[]
   /** The files of process managers that failed to load. */
   readonly unloadedProcesses: readonly string[]
+  /** The rules for users at startup. Undefined if users are switched off. */
+  readonly users: LoadedUsers | undefined
   /** One line for each aggregate file that failed to load. */
   aggregateProblems(): readonly string[]
   /** The number of handler files that could not even be read, and so have no thread. */
@@ -70,6 +73,7 @@ export async function loadApplicationCode(
     aggregates: bindings,
     handlers,
     processes: [...inCode, ...files.processes],
+    users: await loadUsers(options),
     unloadedProcesses: files.unloaded,
     unreadableHandlers: files.problems.length - files.unloaded.length,
     aggregateProblems: () => aggregateProblems,

@@ -62,6 +62,7 @@ async function startAndServe(options: StartOptions): Promise<GlynNode> {
   const served: ServedNode<GlynNode> | undefined = await serveNode({
     server: {
       log,
+      users: (options.users ?? false) === false ? undefined : 'production',
       ...(control === false ? {} : { socketPath: socketPathOf(control, dataDirectory) }),
       ...(http === undefined
         ? {}

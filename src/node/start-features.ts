@@ -4,6 +4,7 @@
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import { persistRefusals } from '../aggregates/persist-refusals.ts'
 import type { NodeApi } from '../api/node-api.ts'
+import { usersField } from '../api/users-api.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import type { Clock, Random } from '../core/clock.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
@@ -37,6 +38,7 @@ import { startReactionTotals } from '../features/reaction-totals/index.ts'
 import { createRunningCopies, startRetention } from '../features/retention/index.ts'
 import { createResumeReactions, type StoreGate } from '../features/shared-store/index.ts'
 import { createSubscriptionsApi } from '../features/subscriptions/index.ts'
+import { startUsers } from '../features/users/index.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
@@ -86,7 +88,7 @@ export interface FeatureInputs {
   readonly archive: ObjectStore | undefined
   readonly keysTo: ObjectStore | undefined
   readonly offloadedHistory: OffloadedHistory | undefined
-  readonly code: Pick<ApplicationCode, 'pluginProblems' | 'historyProblems'>
+  readonly code: Pick<ApplicationCode, 'pluginProblems' | 'historyProblems' | 'users'>
   readonly readiness: NodeApi['readiness']
   readonly threads: Pick<PluginThreads, 'status'>
   /** When the node began to start, by the clock's `now`. */
@@ -152,8 +154,20 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
   })
   const retention = startRetention({ ...context, copies, archive: archive.state })
   persistRefusals({ ...context, refusals: context.host.refusals })
+  const users =
+    code.users &&
+    startUsers({
+      clock: node.clock,
+      log: node.log,
+      state: node.state,
+      closed: node.closed,
+      clusterId: node.settings.clusterId,
+      loaded: code.users,
+      directory: options.users === true ? options.configDirectory : null,
+    })
   const diagnosis = startDiagnosis({
     ...context,
+    users: users?.health,
     counts,
     followed,
     startedAt: inputs.startedAt,
@@ -197,6 +211,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       ...retention.api,
       ...diagnosis,
       ...startAccess(context),
+      ...(users && { [usersField]: users.api }),
       ...startMessages(context),
       ...startAdministration(context),
       noteBackup: createNoteBackup(context),

@@ -3,6 +3,7 @@
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { Log } from '../core/log.ts'
 import type { GlynStore, InnerStore } from '../features/glyn-store/index.ts'
+import type { UsersDefinition } from '../features/users/index.ts'
 import type { AnyActivity } from '../readers/activity/define-activity.ts'
 import type { AnyHandler, AnyHandlerFunction } from '../readers/handler/define-handler.ts'
 import type { AnyProcess } from '../readers/process/define-process.ts'
@@ -117,6 +118,11 @@ export interface NodeOptions {
    * token is set.
    */
   readonly http?: HttpOptions
+  /**
+   * Accepts the JWTs of signed-in users over HTTP, and refuses anonymous calls. With `true`, the rules are in `users.ts` of
+   * the config directory, and are reloaded when they change. If omitted, that file is never imported.
+   */
+  readonly users?: boolean | UsersDefinition
   /** The maximum size of a query result as JSON, in MiB. Defaults to 512, the memory limit of the query's thread. */
   readonly answerMbMax?: number
   /**

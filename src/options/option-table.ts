@@ -310,6 +310,16 @@ export const optionTable = {
       value: ({ z }) => ({ schema: z.enum(['full', 'query']), allowed: 'full, query' }),
     },
   },
+  users: {
+    setting: {
+      group: 'HTTP API',
+      flag: [
+        '--users',
+        'accept the JWTs of signed-in users by the rules in config/users.ts, and refuse anonymous HTTP calls (default: false)',
+      ],
+      value: ({ toggle }) => toggle,
+    },
+  },
   http: {
     inputs: [
       {

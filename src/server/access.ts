@@ -1,12 +1,14 @@
-// Authenticates and authorises HTTP calls. A caller needs a token or, on a node without one, must be local. Pages of
-// other sites are refused: a browser sends simple requests to any address without a preflight. They are detected by
+// Authenticates and authorises HTTP calls. A caller needs a token or a JWT or, on a node without either, must be local.
+// Pages of other sites are refused: a browser sends simple requests to any address without a preflight. They are detected by
 // headers that a page cannot forge: `Host`, `Origin` and `Sec-Fetch-Site`.
 import { timingSafeEqual } from 'node:crypto'
 import { TLSSocket } from 'node:tls'
 import type { FastifyRequest } from 'fastify'
 import { hashOfToken, secretPrefix } from '../api/tokens-api.ts'
+import { signInRoute } from '../api/user-operations.ts'
 import { GlynError } from '../core/errors.ts'
 import { type About, everything, type Verb, verbs } from '../core/rights.ts'
+import { unlistedUserOrigin } from './browsers/cors.ts'
 import { outsideGrant, type RestrictedTickets } from './browsers/restricted-tickets.ts'
 import { bearerOf, restrictedTicketOf, ticketRouteOf, unlistedOrigin } from './browsers/ticket-requests.ts'
 import {
@@ -19,9 +21,12 @@ import {
   setCaller,
   unnamed,
 } from './callers.ts'
+import { isLoopbackHost } from './loopback.ts'
 import { type Pending, whenReady } from './pending.ts'
 import { operationOf, routeOf } from './request-route.ts'
 import type { Tickets } from './tickets.ts'
+import type { ServerUsers } from './users/server-users.ts'
+import { admitUser, isLikeJwt } from './users/user-requests.ts'
 
 export interface Access {
   readonly isTcp: boolean
@@ -33,6 +38,8 @@ export interface Access {
   readonly restrictedTickets: RestrictedTickets
   /** The origins whose pages may use restricted tickets. */
   readonly ticketOrigins: readonly string[]
+  /** Undefined if users are switched off. */
+  readonly users: ServerUsers | undefined
   /** The public origins of this node behind a proxy, such as `https://glyn.example.org`. */
   readonly origins?: readonly string[]
 }
@@ -62,11 +69,33 @@ export function checkAccess(request: FastifyRequest, access: Access): Pending<vo
   // A restricted ticket limits its request even where the caller would otherwise have full access.
   const ticket = right === 'open' ? undefined : restrictedTicketOf(request)
   if (ticket !== undefined) return checkTicketAccess(request, ticket, access)
+  const jwt = right === 'open' ? undefined : jwtOf(request, access)
+  if (jwt !== undefined && access.users !== undefined)
+    return whenReady(admitUser(request, jwt, access.users.ofNode), () => checkUserOrigin(request, access))
   const found = !access.isTcp ? throughSocket : right === 'open' ? anonymous : identify(request, access)
   return whenReady(found, caller => {
     setCaller(request, caller)
-    if (!safeMethods.has(request.method)) checkOrigin(request, access.origins ?? [])
+    if (routeOf(request).url === signInRoute) checkUserOrigin(request, access)
+    else if (!safeMethods.has(request.method)) checkOrigin(request, access.origins ?? [])
   })
+}
+
+/** The token of the node may look like a JWT. */
+function jwtOf(request: FastifyRequest, { isTcp, users, tokenHash }: Access): string | undefined {
+  if (!isTcp || users === undefined) return undefined
+  const bearer = bearerOf(request)
+  return isLikeJwt(bearer) && !isTokenOfNode(hashOfToken(bearer), tokenHash) ? bearer : undefined
+}
+
+const isTokenOfNode = (hash: string, tokenHash: Buffer | undefined): boolean =>
+  tokenHash !== undefined && timingSafeEqual(Buffer.from(hash, 'latin1'), tokenHash)
+
+/** A proxy may turn a cookie into the JWT, so a JWT alone does not prove that the user's own page sent the request. */
+function checkUserOrigin(request: FastifyRequest, { origins = [], users }: Access): void {
+  const { origin } = request.headers
+  if (isFromAllowedPage(request, origins) || (origin !== undefined && users?.allowsOrigin(origin) === true))
+    return
+  throw unlistedUserOrigin(origin)
 }
 
 /** `checkTicketScope` checks the rest when the body is read. */
@@ -82,6 +111,8 @@ async function checkTicketAccess(request: FastifyRequest, ticket: string, access
 export function checkRight(request: FastifyRequest, callers: Callers): Pending<void> {
   const right = operationOf(request)?.right ?? 'any'
   if (right === 'open' || right === 'any') return
+  // A user's permissions do not depend on the access tokens, so a refusal must not make the node ask the cluster.
+  if (callerOf(request).session !== undefined) return checkRightNow(request, right)
   return checkWithRefresh(callers, () => checkRightNow(request, right))
 }
 
@@ -109,11 +140,24 @@ export function checkItem(request: FastifyRequest, about: About): void {
   if (right !== undefined && Object.hasOwn(verbs, right)) callerOf(request).check(right as Verb, { about })
 }
 
-/** Returns {@link checkItem} for one request. If an item is refused, the tokens are refreshed, at most once. */
+/**
+ * Returns {@link checkItem} for one request. If an item is refused, the tokens are refreshed, at most once. Each item of a
+ * user counts as a request.
+ */
 export function createItemCheck(
   request: FastifyRequest,
   callers: Pick<Callers, 'learn'>,
 ): (about: About) => Pending<void> {
+  const { session } = callerOf(request)
+  if (session !== undefined) {
+    let items = 0
+    return about => {
+      items += 1
+      // The request itself was counted when it arrived.
+      if (items > 1) session.countRequest()
+      checkItem(request, about)
+    }
+  }
   let learned: Promise<void> | undefined
   const learn = (): Promise<void> => (learned ??= callers.learn())
   return about => checkWithRefresh({ learn }, () => checkItem(request, about))
@@ -145,8 +189,7 @@ function ofCredentials(request: FastifyRequest, { tokenHash, callers }: Access):
   }
   const supplied = withoutQuotes(sent)
   const hash = hashOfToken(supplied)
-  if (tokenHash !== undefined && timingSafeEqual(Buffer.from(hash, 'latin1'), tokenHash))
-    return withTokenOfNode
+  if (isTokenOfNode(hash, tokenHash)) return withTokenOfNode
   // A node without a token accepts any local caller, even one that sends an unrelated token.
   if (!supplied.startsWith(secretPrefix))
     return tokenHash === undefined ? onThisMachine : refuseUnknownToken()
@@ -197,13 +240,10 @@ function ofCertificate(socket: TLSSocket, callers: Callers): Pending<Caller> | n
   )
 }
 
-/** Matches a `Host` header whose name is one that {@link isLoopback} accepts. */
-const loopbackHost = /^\[?(?:localhost|::1|127(?:\.\d{1,3}){3})\]?(?::\d+)?$/
-
 /** Prevents DNS rebinding: a page can point its own name at loopback, but its requests carry that name. */
 function checkHost(request: FastifyRequest, origins: readonly string[]): void {
   const { host = '' } = request.headers
-  if (loopbackHost.test(host) || origins.some(origin => isHostOf(origin, host))) return
+  if (isLoopbackHost(host) || origins.some(origin => isHostOf(origin, host))) return
   const name = host.replace(/:\d+$/, '')
   throw new GlynError(
     'UNAUTHORIZED',
@@ -245,6 +285,3 @@ const withoutQuotes = (token: string): string => /^(["'])(.+)\1$/.exec(token)?.[
 
 /** Returns the value of `Access.tokenHash` for the node's token. */
 export const toTokenHash = (token: string): Buffer => Buffer.from(hashOfToken(withoutQuotes(token)), 'latin1')
-
-export const isLoopback = (host: string): boolean =>
-  host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)

@@ -6,7 +6,7 @@ import { callTimeoutMs } from '../api/glyn-node.ts'
 import { endMark, ndjson, prefers } from '../api/media-types.ts'
 import type { CommandUnderWay, NodeApi } from '../api/node-api.ts'
 import { statusOfRejection } from '../api/status-of-error.ts'
-import { GlynError, hasCode, toErrorBody } from '../core/errors.ts'
+import { type ErrorBody, GlynError, hasCode, toErrorBody } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { acceptLossCommand } from '../core/lost-events.ts'
 import type { Outcome } from '../core/outcome.ts'
@@ -18,6 +18,8 @@ import type { ClientStream } from './client-stream.ts'
 import { parsePositive } from './parse-parameter.ts'
 import { type ReadAhead, readAhead } from './read-ahead.ts'
 import type { ServerContext } from './server-context.ts'
+import { type Execute, executeAsUser } from './users/user-commands.ts'
+import { createStreamSignal } from './users/user-streams.ts'
 
 /**
  * A history is streamed in pages, and a stalled client holds one of them. The first page is short, and shows how many
@@ -56,7 +58,8 @@ export function addAggregateRoutes(app: FastifyInstance, context: ServerContext)
     const from = parsePositive('from', request.query.from) ?? 1
     const limit = parsePositive('limit', request.query.limit) ?? Number.POSITIVE_INFINITY
     const timeoutMs = parsePositive('timeoutMs', request.query.timeoutMs)
-    const signal = createCallSignal(reply)
+    const checkAccess = (): void => callerOf(request).check('events', { about: { type, id } })
+    const signal = createStreamSignal(reply, checkAccess)
     const node = context.node()
     const pages = readAhead(readPages(node, { type, id, from, limit, timeoutMs, signal }))
     // The first page determines the HTTP status. A later failure can only truncate the response.
@@ -68,7 +71,12 @@ export function addAggregateRoutes(app: FastifyInstance, context: ServerContext)
     }
     const response = beginStream(reply, headers, 'history', node)
     if (request.method === 'HEAD') response.end()
-    else await sendPages(response, pages, { hasEndMark, signal })
+    else
+      await sendPages(response, pages, {
+        hasEndMark,
+        signal,
+        errorBodyOf: error => context.errorBodyFor(request, error),
+      })
   })
 }
 
@@ -98,16 +106,19 @@ export async function executeCommand(
     stallWatch.refuseLate(options.timeoutMs ?? callTimeoutMs)
     asked = node()
     if (command === acceptLossCommand) caller.check('operate', { about: {} })
-    const all = traceparent === undefined ? metadata : { traceparent, ...metadata }
-    const signedOptions = { ...options, metadata: signed(all, caller), signal }
-    const input = [type, id, { type: command, data }, signedOptions] as const
-    let outcome: Outcome
-    if (before !== undefined && asked.executeNext !== undefined)
-      outcome = await asked.executeNext(before, ...input)
-    else {
-      await before?.settled
-      outcome = await asked.execute(...input)
+    const target = asked
+    const execute: Execute = async (sent, previous) => {
+      const input = [type, id, { type: command, data }, sent] as const
+      if (previous !== undefined && target.executeNext !== undefined)
+        return await target.executeNext(previous, ...input)
+      if (previous !== undefined) await previous.settled
+      return await target.execute(...input)
     }
+    const { session } = caller
+    const all = traceparent === undefined ? metadata : { traceparent, ...metadata }
+    const outcome = await (session === undefined
+      ? execute({ ...options, metadata: signed(all, caller), signal }, before)
+      : executeAsUser({ caller, session }, { ...options, metadata: metadata ?? {}, signal }, before, execute))
     metrics.countCommand(outcome.type)
     return outcome
   } catch (error) {
@@ -187,7 +198,11 @@ const toPage = (events: readonly EventEnvelope[]) => ({
 async function sendPages(
   response: ClientStream,
   pages: ReadAhead<Uint8Array>,
-  { hasEndMark, signal }: { readonly hasEndMark: boolean; readonly signal: AbortSignal },
+  {
+    hasEndMark,
+    signal,
+    errorBodyOf,
+  }: { readonly hasEndMark: boolean; readonly signal: AbortSignal; errorBodyOf(error: unknown): ErrorBody },
 ): Promise<void> {
   try {
     for (let page = await pages.next(); page.done !== true; page = await pages.next()) {
@@ -197,7 +212,7 @@ async function sendPages(
     if (hasEndMark) response.write(`${endMark.line}\n`)
   } catch (error) {
     // Without the end mark, only a cut connection tells the client that events are missing.
-    if (hasEndMark) response.write(`${JSON.stringify({ error: toErrorBody(error) })}\n`)
+    if (hasEndMark) response.write(`${JSON.stringify({ error: errorBodyOf(error) })}\n`)
     else response.destroy()
   }
   response.end()

@@ -11,7 +11,7 @@ import { GlynError, toErrorBody } from '../core/errors.ts'
 import { fromJsonToWrite } from '../core/json.ts'
 import type { RecordedEvent } from '../core/record.ts'
 import { everything } from '../core/rights.ts'
-import { isOwnMetadata, removedEventType } from '../core/system-types.ts'
+import { isOwnMetadata, removedEventType, userIdPrefix } from '../core/system-types.ts'
 import { checkEventTime } from '../time/moment.ts'
 import { type Caller, signed } from './callers.ts'
 import { addLineRoute, type LineCall, lineKeyOf } from './line-calls.ts'
@@ -67,6 +67,8 @@ function signedAppend(append: GivenAppend, caller: Caller): GivenAppend {
   // This event type would invalidate all earlier events.
   if (append.events.some(({ type }) => type === removedEventType) && !caller.mayDoEverything())
     refuse(`an event is ${removedEventType}`)
+  if (append.commandId.startsWith(userIdPrefix) && !caller.mayDoEverything())
+    refuse('the command id is that of a signed-in user')
   if (own !== undefined)
     return caller.mayDoEverything() ? append : refuse(`metadata has ${JSON.stringify(own)}`)
   return { ...append, metadata: JSON.stringify(signed(metadata, caller)) }

@@ -31,6 +31,8 @@ export function createAudit(log: Log, now: () => number = () => performance.now(
 
   function refused(request: FastifyRequest, error: unknown): void {
     if (!hasCode(error, 'UNAUTHORIZED', 'FORBIDDEN')) return
+    // JWTs expire all the time, and their clients renew them.
+    if ((error.details as { readonly reason?: unknown } | undefined)?.reason === 'expired') return
     const who = describe(request)
     const key = `${who.caller} ${who.address}`
     const { nextAt, intervalMs, count } = known.get(key) ?? {

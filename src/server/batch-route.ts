@@ -2,7 +2,6 @@
 import type { FastifyInstance } from 'fastify'
 import { createCommandId } from '../api/command-id.ts'
 import { parseBatchRequest, parseJson } from '../api/command-request.ts'
-import { toErrorBody } from '../core/errors.ts'
 import { executeCommand } from './aggregate-routes.ts'
 import { addLineRoute, type LineCall, lineKeyOf } from './line-calls.ts'
 import type { ServerContext } from './server-context.ts'
@@ -28,11 +27,11 @@ export function addBatchRoute(app: FastifyInstance, context: ServerContext): voi
         about: command,
         lane: `${command.type}\0${command.id}`,
         commandId,
-        async run({ node, ...from }) {
+        async run({ node, errorBodyOf, ...from }) {
           try {
             return { key, outcome: await executeCommand({ ...context, node: () => node }, command, from) }
           } catch (error) {
-            return { key, error: toErrorBody(error) }
+            return { key, error: errorBodyOf(error) }
           }
         },
       }

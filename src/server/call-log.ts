@@ -17,11 +17,12 @@ export function requestIdOf({ headers }: IncomingMessage): string {
   return typeof supplied === 'string' && idPattern.test(supplied) ? supplied : randomUUID()
 }
 
-/** The fields of every log line about a call. Tickets are credentials, so they are redacted. */
+/** The fields of every log line about a call. Tickets are credentials, so they are redacted, as is a JWT that was
+ * put into the URL by mistake. */
 export const fieldsOf = (request: FastifyRequest): LogFields => ({
   requestId: request.id,
   method: request.method,
-  url: request.url.replace(/([?&]ticket=)[^&]*/g, '$1…'),
+  url: request.url.replace(/([?&]ticket=)[^&]*/g, '$1…').replace(/\beyJ[\w-]+\.eyJ[\w.-]*/g, '…'),
 })
 
 /** Returns the status of a finished call, or null if the caller disconnected before the response. */

@@ -15,11 +15,13 @@ import {
 } from '../api/operation.ts'
 import { operations } from '../api/operations.ts'
 import { GlynError } from '../core/errors.ts'
+import type { About } from '../core/rights.ts'
 import { createCallSignal } from './call-signal.ts'
 import { callerOf } from './callers.ts'
 import { parseParameter } from './parse-parameter.ts'
 import { operationOf, routeOf } from './request-route.ts'
 import type { ServerContext } from './server-context.ts'
+import { grantQuestion } from './users/user-questions.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -36,10 +38,17 @@ export function addCallRoutes(app: FastifyInstance, context: ServerContext): voi
         const node = context.node()
         const signal = createCallSignal(reply)
         const input = { args, options: { ...options, signal } }
-        if (call.jsonMethod !== undefined)
-          return reply.type('application/json').send(await callNode(node, { method: call.jsonMethod }, input))
-        const found = await callNode(node, call, input)
         const caller = callerOf(request)
+        if (call.jsonMethod !== undefined) {
+          const [name, question, sent] = args as [string, string, Fields]
+          const { parameters } = grantQuestion(caller, { name, question, parameters: sent })
+          const json = await node[call.jsonMethod](name, question, parameters, input.options)
+          return reply.type('application/json').send(json)
+        }
+        // Past states reveal as much as the events do.
+        if (caller.session !== undefined && options['at'] !== undefined)
+          caller.check('events', { about: request.params as About })
+        const found = await callNode(node, call, input)
         const result =
           call.forCaller === undefined
             ? found
@@ -195,7 +204,8 @@ interface Question {
 export function addQueryRoute(app: FastifyInstance, context: ServerContext): void {
   app.get<Question>('/v1/queries/:name/:question', async (request, reply) => {
     const { name, question } = request.params
-    const parameters = parametersOfQuestion(request.query)
+    const asked = { name, question, parameters: parametersOfQuestion(request.query) }
+    const { parameters } = grantQuestion(callerOf(request), asked)
     const options = { ...readParameters(request, ownParameters), signal: createCallSignal(reply) }
     const json = await context.node().queryJson(name, question, parameters, options)
     reply.type('application/json')

@@ -22,7 +22,8 @@ export function createCallSignal(reply: FastifyReply): AbortSignal {
       gone.abort(error)
     }
   }
-  const mayLoseAccess = caller.name !== null || caller.isRestricted === true
+  // A user's calls are short, and a command that may have run must not report UNAUTHORIZED. Streams use `guardStream`.
+  const mayLoseAccess = (caller.name !== null || caller.isRestricted === true) && caller.session === undefined
   const watch = mayLoseAccess ? setInterval(checkToken, checkTokenMs).unref() : undefined
   const onClose = (): void => {
     clearInterval(watch)

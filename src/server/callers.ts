@@ -1,6 +1,7 @@
-// Callers and their permissions. A caller holds a named token, or is unnamed and has full access.
+// Callers and their permissions. A caller holds a named token, is a signed-in user, or is unnamed and has full access.
 import type { FastifyRequest } from 'fastify'
 import type { NodeApi } from '../api/node-api.ts'
+import type { UserSession } from '../api/users-api.ts'
 import type { Metadata } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import {
@@ -16,6 +17,7 @@ import {
   type Verb,
 } from '../core/rights.ts'
 import { callerName } from '../core/system-types.ts'
+import { userNamePrefix } from '../core/user.ts'
 import type { Pending } from './pending.ts'
 
 export interface Caller {
@@ -25,6 +27,8 @@ export interface Caller {
   readonly name: string | null
   /** True for the holder of a restricted ticket. `name` is then that of the token that issued the ticket. */
   readonly isRestricted?: true
+  /** Present for a signed-in user. */
+  readonly session?: UserSession
   /** Returns the permissions in their textual form. */
   rights(): readonly string[]
   /** Full access includes managing tokens and setting reserved metadata. */
@@ -35,7 +39,7 @@ export interface Caller {
   maySome(verb: Verb): boolean
   /** Throws FORBIDDEN that names the missing permission. With `isPart`, what `about` omits is checked later. */
   check(verb: Verb, options: { readonly about: About; readonly isPart?: boolean }): void
-  /** Throws UNAUTHORIZED once its token was revoked, or its token or restricted ticket has expired. */
+  /** Throws UNAUTHORIZED once its token was revoked, or its token, restricted ticket or JWT has expired. */
   checkToken(): void
 }
 
@@ -177,9 +181,12 @@ export function forbidden(name: string | null, missing: string | null): GlynErro
   )
 }
 
-/** Adds the caller's name to the metadata of a command or append. */
-export const signed = (metadata: Metadata = {}, { name }: Caller): Metadata =>
-  name === null ? metadata : { ...metadata, [callerName]: name }
+/** Adds the name of the caller's access token to the metadata of a command or append. */
+export function signed(metadata: Metadata = {}, { name }: Caller): Metadata {
+  if (name === null) return metadata
+  // An earlier release may have created a token whose name looks like that of a user.
+  return { ...metadata, [callerName]: name.startsWith(userNamePrefix) ? `token:${name}` : name }
+}
 
 /** Quotes a string for a shell. */
 const quote = (text: string): string =>

@@ -3,7 +3,6 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { parseCommandList, parseCommandRequest } from '../api/command-request.ts'
 import { ndjson, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
 import type { NodeApi } from '../api/node-api.ts'
-import { toErrorBody } from '../core/errors.ts'
 import { nativeImmediate } from '../time/native-timers.ts'
 import { createItemCheck } from './access.ts'
 import { executeCommand } from './aggregate-routes.ts'
@@ -36,7 +35,7 @@ export function addCommandsRoute(app: FastifyInstance, context: ServerContext): 
         const command = { type, id, ...parseCommandRequest(fields, 'the body') }
         answer({ index, outcome: await executeCommand(context, command, origin) })
       } catch (cause) {
-        const error = toErrorBody(cause)
+        const error = context.errorBodyFor(request, cause)
         context.audit.refused(request, cause)
         if (error.code === 'INTERNAL')
           context.log.error({ ...fieldsOf(request), err: cause }, 'an HTTP call failed')

@@ -1,4 +1,6 @@
 // The HTTP API of one node: over its unix socket always, over TCP when asked for.
+
+import { randomBytes } from 'node:crypto'
 import type { Server } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
@@ -14,15 +16,16 @@ import { limits } from '../core/limits.ts'
 import type { Log } from '../core/log.ts'
 import { startStallDetector } from '../core/stall-detector.ts'
 import { systemClock } from '../platform/system-clock.ts'
-import { type Access, checkAccess, checkRight, isLoopback, isProbe, toTokenHash } from './access.ts'
+import { type Access, checkAccess, checkRight, isProbe, toTokenHash } from './access.ts'
 import { addAggregateRoutes } from './aggregate-routes.ts'
 import { addAppendRoute } from './append-route.ts'
 import { createAudit } from './audit.ts'
 import { addBackupRoute } from './backup-route.ts'
 import { addBatchRoute } from './batch-route.ts'
+import { applyCors } from './browsers/cors.ts'
 import { createErrorBodyFor } from './browsers/hidden-errors.ts'
 import { createRestrictedTickets } from './browsers/restricted-tickets.ts'
-import { applyCors, parseTicketOrigins } from './browsers/ticket-requests.ts'
+import { parseTicketOrigins } from './browsers/ticket-requests.ts'
 import { addTicketRoutes, checkTicketScope } from './browsers/ticket-routes.ts'
 import { fieldsOf, logCalls, requestIdOf } from './call-log.ts'
 import {
@@ -40,6 +43,7 @@ import { addDashboardRoute } from './dashboard/dashboard-route.ts'
 import { addEventRoutes } from './event-routes.ts'
 import { watchIdleSockets } from './idle-sockets.ts'
 import { countLongResponses } from './long-responses.ts'
+import { isLoopback } from './loopback.ts'
 import { createMetrics } from './metrics.ts'
 import { addOpenApiRoute } from './openapi-route.ts'
 import { endHook, whenReady } from './pending.ts'
@@ -48,6 +52,9 @@ import { createRequestTurns } from './request-turns.ts'
 import type { ServerContext } from './server-context.ts'
 import { createTickets } from './tickets.ts'
 import { readTlsFiles, type TlsFiles, type TlsWatch, watchTlsFiles } from './tls-files.ts'
+import { createServerUsers, type UsersMode } from './users/server-users.ts'
+import { addSignInRoute } from './users/sign-in-route.ts'
+import { checkBodySize } from './users/user-requests.ts'
 import { addWatchRoute } from './watch-route.ts'
 
 /** Leaves room for a command's names and metadata beside its data. */
@@ -84,6 +91,8 @@ export interface ControlServerOptions {
   readonly origins?: readonly string[]
   /** The origins whose pages may use restricted tickets (CORS). */
   readonly ticketOrigins?: readonly string[]
+  /** Set it if the node has users. The server then has no anonymous access over TCP. */
+  readonly users?: UsersMode | undefined
   /** Logs each call, except health checks. */
   readonly accessLog?: boolean
   /** How long an idle connection is kept open. */
@@ -120,7 +129,9 @@ export async function createControlServer(options: ControlServerOptions): Promis
       `HTTP on ${tcp.host}:${tcp.port} is reachable from other machines and has no token; set GLYN_HTTP_TOKEN or --http-token-file, or listen on 127.0.0.1`,
     )
   }
-  if (tcp?.tls?.clientCa !== undefined && tcp.token === undefined)
+  // Without a token, every local caller would have full access, and so would a visitor behind a proxy who omits the JWT.
+  const token = tcp?.token ?? (options.users === undefined ? undefined : randomBytes(32).toString('hex'))
+  if (tcp?.tls?.clientCa !== undefined && token === undefined)
     log.warn(
       { host: tcp.host },
       'http: --http-client-ca is set without an access token, so every local client has full access without a certificate. Set GLYN_HTTP_TOKEN or --http-token-file to refuse such clients',
@@ -131,13 +142,12 @@ export async function createControlServer(options: ControlServerOptions): Promis
   const metrics = createMetrics(() => node)
   const stallWatch = startStallDetector(systemClock, metrics.noteLoopDelay)
   const callers = createCallers(() => context.node())
-  const tickets = createTickets({ token: tcp?.token, callers })
+  const tickets = createTickets({ token, callers })
   const restrictedTickets = createRestrictedTickets({
-    token: tcp?.token,
+    token,
     callers,
     clusterId: () => context.node().clusterId,
   })
-  const shared = { tickets, restrictedTickets, ticketOrigins, callers }
   const audit = createAudit(log)
   const context: ServerContext = {
     callers,
@@ -154,6 +164,8 @@ export async function createControlServer(options: ControlServerOptions): Promis
     errorBodyFor: createErrorBodyFor(log, systemClock),
     log,
   }
+  const users = options.users === undefined ? undefined : createServerUsers(options.users, context)
+  const shared = { tickets, restrictedTickets, ticketOrigins, callers, users }
   const apps: FastifyInstance[] = []
   const open = (access: Omit<Access, keyof typeof shared>, tls?: SecureContextOptions): FastifyInstance => {
     const app = createApp(
@@ -199,7 +211,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
       const access = {
         isTcp: true,
         origins,
-        ...(tcp.token === undefined ? {} : { tokenHash: toTokenHash(tcp.token) }),
+        ...(token === undefined ? {} : { tokenHash: toTokenHash(token) }),
       }
       const tls = tcp.tls === undefined ? undefined : await readTlsFiles(tcp.tls)
       const app = open(access, tls)
@@ -282,7 +294,7 @@ function createApp(
       context.log.error({ ...fieldsOf(request), err: error }, 'an HTTP call failed')
     }
     const status = isOtherType(known) ? 415 : statusOfError[known.code]
-    if (status === 503 || status === 429) reply.header('retry-after', '1')
+    if (status === 503 || status === 429) reply.header('retry-after', retryAfterOf(known))
     if (status === 401) reply.header('www-authenticate', 'Bearer realm="glyn-node"')
     return reply.code(status).send({ error: context.errorBodyFor(request, known) })
   })
@@ -295,7 +307,7 @@ function createApp(
   const remember = (socket: Socket): void => void (context.closing.aborted && late.add(socket))
   app.server.on('connection', remember).on('secureConnection', remember)
   app.addHook('onRequest', (request, reply, done) => {
-    if (applyCors(request, reply, access.ticketOrigins)) return
+    if (applyCors(request, reply, access)) return
     if (context.closing.aborted) {
       // Close the connection, or the client would send its next call here too. One last call is accepted on an existing
       // connection, because a client behind a load balancer could not know about the shutdown.
@@ -316,6 +328,7 @@ function createApp(
   const parseBody = app.getDefaultJsonParser('error', 'error')
   app.addContentTypeParser('application/json', { parseAs: 'buffer' }, (request, body, done) => {
     try {
+      checkBodySize(request, body.length)
       const text = decodeText(body as Buffer, 'the body')
       if (mayBeRounded(text)) parseJson(text, 'the body')
       parseBody(request, text, (error, value) => {
@@ -343,9 +356,15 @@ function createApp(
   addQueryRoute(app, context)
   addWatchRoute(app, context)
   addTicketRoutes(app, access.restrictedTickets)
+  addSignInRoute(app, access.users?.signIn)
   addCallRoutes(app, context)
   addClusterRoutes(app, context)
   return app
+}
+
+function retryAfterOf({ details }: GlynError): string {
+  const { retryAfterMs = 1000 } = (details ?? {}) as { readonly retryAfterMs?: number }
+  return String(Math.ceil(retryAfterMs / 1000))
 }
 
 const prototypeField = (): GlynError =>

@@ -4,19 +4,19 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { eventStream, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
 import { confirm, fromSent, streamParameters } from '../api/subscribe-options.ts'
 import { InvariantError } from '../core/assert.ts'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, isGlynError } from '../core/errors.ts'
 import type { EventBatch, EventEnvelope } from '../core/event.ts'
 import { parseCursor } from '../core/event-cursor.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
 import type { About } from '../core/rights.ts'
 import { parseToken } from '../core/token.ts'
 import { beginStream } from './begin-stream.ts'
-import { createCallSignal } from './call-signal.ts'
 import { type Caller, callerOf } from './callers.ts'
 import type { ClientStream } from './client-stream.ts'
 import { parseBoolean, parseParameter } from './parse-parameter.ts'
 import { type ReadAhead, readAhead } from './read-ahead.ts'
 import type { ServerContext } from './server-context.ts'
+import { createStreamSignal } from './users/user-streams.ts'
 
 type Query = Readonly<Record<string, string | readonly string[] | undefined>>
 
@@ -37,11 +37,13 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
     const options = readOptions(request.query)
     const { until, filter = {} } = options
     if (until !== undefined && until !== 'now') checkUntil(until)
-    const maySee = eventsFor(callerOf(request), filter)
+    const caller = callerOf(request)
+    const maySee = eventsFor(caller, filter)
+    const checkUser = caller.session === undefined ? undefined : userCheckOf(caller, options)
     const from = lastId ?? options.from ?? 'start'
     const isCursor = from !== 'start' && from !== 'now'
     if (isCursor) parseToken(parseCursor(from).token)
-    const signal = AbortSignal.any([context.closing, createCallSignal(reply)])
+    const signal = AbortSignal.any([context.closing, createStreamSignal(reply, () => checkUser?.())])
     const events = node.subscribe({ ...options, from, signal })
     const begin = isCursor ? from : events.token()
     const batches = events.batches?.()[Symbol.asyncIterator]()
@@ -55,8 +57,33 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
     }
     const ready = { ...confirm(options), history: options.history === undefined ? undefined : events.history }
     const response = beginStream(reply, streamHeaders(eventStream), 'subscription', node)
-    await stream(response, { batches, ahead, begin, maySee, ready, isForBrowser, signal, context, request })
+    await stream(response, {
+      batches,
+      ahead,
+      begin,
+      maySee,
+      checkUser,
+      ready,
+      isForBrowser,
+      signal,
+      context,
+      request,
+    })
   })
+}
+
+/** Returns the check of a user's stream, after running it once. Throws FORBIDDEN. */
+function userCheckOf(caller: Caller, { filter = {}, order }: ReturnType<typeof fromSent>): () => void {
+  const { aggregateTypes: [type, other] = [], aggregateId: id } = filter
+  // A wider stream scans the events of all tenants, and the global order makes the cluster write barriers.
+  if (type === undefined || other !== undefined || id === undefined || order !== undefined)
+    throw new GlynError(
+      'FORBIDDEN',
+      'a user may follow only one aggregate in a stream. Set aggregateType and aggregateId, and omit order',
+    )
+  const check = (): void => caller.check('events', { about: { type, id } })
+  check()
+  return check
 }
 
 function checkUntil(until: string): void {
@@ -89,6 +116,8 @@ async function stream(
     readonly ahead: ReadAhead<EventBatch>
     readonly begin: string
     readonly maySee: MaySee
+    /** Undefined unless the caller is a user. */
+    readonly checkUser: (() => void) | undefined
     readonly ready: object
     readonly isForBrowser: boolean
     readonly signal: AbortSignal
@@ -96,7 +125,7 @@ async function stream(
     readonly request: FastifyRequest
   },
 ): Promise<void> {
-  const { batches, begin, maySee, isForBrowser, signal } = from
+  const { batches, begin, maySee, checkUser, isForBrowser, signal } = from
   /** The last cursor that was sent. The stream may be further ahead, because a filter can exclude every event. */
   let sentCursor = begin
   let newest: EventBatch | undefined
@@ -105,8 +134,12 @@ async function stream(
     sentCursor = newest.end
     return `event: place\nid: ${sentCursor}\ndata: {}\n\n`
   }
+  /** A user's client must learn why its stream ends, so that it renews the JWT or gives up. */
+  const hasLostAccess = (): boolean =>
+    checkUser !== undefined && !from.context.closing.aborted && !from.request.raw.socket.destroyed
   const heartbeat = setInterval(() => {
-    if (response.isFlushed) response.write(cursorMessage() || ':\n\n')
+    // The cursor moves with the writes of others, which a user must not see.
+    if (response.isFlushed) response.write((checkUser === undefined && cursorMessage()) || ':\n\n')
   }, streamHeartbeatMs)
   try {
     const retry = isForBrowser ? `retry: ${reconnectMs}\n` : ''
@@ -116,6 +149,7 @@ async function stream(
       const { events, places, form } = maySee === 'all' ? next.value : only(next.value, maySee)
       const last = places.at(-1)
       if (last === undefined) continue
+      checkUser?.()
       sentCursor = last
       // Readers of the same batch share one serialisation, so a thousand cost little more than one.
       response.write(form('server-sent events', () => toMessages({ events, places })))
@@ -123,9 +157,12 @@ async function stream(
     }
     const end = isForBrowser ? `id: ${endId}\n` : ''
     if (!signal.aborted) response.write(`${cursorMessage()}event: end\n${end}data: {}\n\n`)
-  } catch (error) {
-    if (!signal.aborted) {
-      from.context.log.warn({ err: error }, 'a stream of events failed')
+    else if (hasLostAccess()) throw signal.reason
+  } catch (thrown) {
+    if (!signal.aborted || hasLostAccess()) {
+      const error: unknown = signal.aborted ? signal.reason : thrown
+      if (checkUser === undefined || !isGlynError(error))
+        from.context.log.warn({ err: error }, 'a stream of events failed')
       const body = from.context.errorBodyFor(from.request, error)
       // An EventSource uses `error` for lost connections, and reconnects after each.
       const name = isForBrowser ? 'failure' : 'error'

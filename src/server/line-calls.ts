@@ -3,7 +3,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { inOrder, ndjson, prefers, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
 import type { CommandUnderWay, NodeApi } from '../api/node-api.ts'
 import { readLineGroups } from '../api/read-lines.ts'
-import { type ErrorBody, fromErrorBody, toErrorBody } from '../core/errors.ts'
+import { type ErrorBody, fromErrorBody } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
 import type { About } from '../core/rights.ts'
 import { createItemCheck } from './access.ts'
@@ -14,6 +14,7 @@ import { type Caller, callerOf } from './callers.ts'
 import type { ClientStream } from './client-stream.ts'
 import { createKeyedScheduler } from './keyed-scheduler.ts'
 import type { ServerContext } from './server-context.ts'
+import { createStreamSignal } from './users/user-streams.ts'
 
 /** The number of lines per connection that are processed concurrently. It is enough to fill group commits. */
 const runningMax = 1024
@@ -45,6 +46,8 @@ export interface LineCall {
     readonly traceparent: string | undefined
     readonly signal: AbortSignal
     readonly before: CommandUnderWay | undefined
+    /** Returns what the caller may see of an error. */
+    errorBodyOf(error: unknown): ErrorBody
   }) => Promise<object>
 }
 
@@ -69,6 +72,9 @@ export function addLineRoute(
   app.post(route.path, async (request, reply) => {
     const node = context.node()
     const signal = createCallSignal(reply)
+    const caller = callerOf(request)
+    // A user who loses access still gets the outcomes of the lines in flight.
+    const access = caller.session === undefined ? signal : createStreamSignal(reply, caller.checkToken)
     const isStrict = prefers(request.headers['prefer'], inOrder)
     const applied = isStrict ? { 'preference-applied': inOrder } : {}
     const response = beginStream(reply, { ...streamHeaders(ndjson), ...applied }, 'batch', node)
@@ -76,8 +82,11 @@ export function addLineRoute(
     const answers = createAnswerWriter(response, signal)
     try {
       const body = request.raw.iterator({ destroyOnReturn: false })
-      const lines = readLineGroups(body, lineBytesMax)
-      await runLines(lines, { node, request, context, answers, signal, isStrict, ...route })
+      const lines = readLineGroups(
+        body,
+        Math.min(lineBytesMax, caller.session?.current().limits.bodyBytes ?? lineBytesMax),
+      )
+      await runLines(lines, { node, request, context, answers, signal, access, isStrict, ...route })
     } catch (error) {
       if (!signal.aborted) context.log.warn({ err: error }, `${route.path}: the call ended early`)
     } finally {
@@ -94,6 +103,8 @@ async function runLines(
     readonly context: ServerContext
     readonly answers: AnswerWriter
     readonly signal: AbortSignal
+    /** Aborted when no further lines may be read. */
+    readonly access: AbortSignal
     readonly isStrict: boolean
     readonly hasCommands?: boolean
     readonly parse: (line: string, lineNumber: number) => LineCall
@@ -102,6 +113,7 @@ async function runLines(
   const { node, request, context, answers, signal } = call
   const caller = callerOf(request)
   const traceparent = traceparentOf(request)
+  const errorBodyOf = (error: unknown): ErrorBody => context.errorBodyFor(request, error)
   const checkItem = createItemCheck(request, context.callers)
   /** Returns the error response for an unauthorised line, or null. */
   const refuse = async ({ key, about }: LineCall): Promise<object | null> => {
@@ -110,14 +122,14 @@ async function runLines(
       return null
     } catch (error) {
       context.audit.refused(request, error)
-      return { key, error: toErrorBody(error) }
+      return { key, error: errorBodyOf(error) }
     }
   }
   const perKeyMax = call.hasCommands === true && node.executeNext !== undefined ? perLaneMax : 1
   const scheduler = createKeyedScheduler({ runningMax, heldMax, perKeyMax })
   const inTurn = chainByLane(call.isStrict)
   let lineNumber = 0
-  const stop = AbortSignal.any([signal, context.closing])
+  const stop = AbortSignal.any([call.access, context.closing])
   /** Waits for lines in flight, unless the caller has disconnected. */
   const finish = (): Promise<unknown> => orAborted(scheduler.idle(), signal)
   try {
@@ -129,14 +141,16 @@ async function runLines(
         if (line.trim() === '') continue
         const asked = call.parse(line, lineNumber)
         const work = async (before: CommandUnderWay | undefined): Promise<object> =>
-          (await refuse(asked)) ?? (await asked.run({ node, caller, traceparent, signal, before }))
+          (await refuse(asked)) ??
+          (await asked.run({ node, caller, traceparent, signal, before, errorBodyOf }))
         await scheduler.add(asked.lane, async () => answers.write(await inTurn(asked, work)))
       }
     }
+    if (!signal.aborted) call.access.throwIfAborted()
     await finish()
   } catch (error) {
     await finish()
-    await answers.write({ key: null, error: toErrorBody(error) })
+    await answers.write({ key: null, error: errorBodyOf(error) })
   }
 }
 

@@ -126,7 +126,13 @@ function describeOperation(operation: Operation, route: string): object {
     operationId: id,
     tags: [group],
     summary,
-    description: [description, describeRight(right)].filter(text => text !== undefined).join(' '),
+    description: [
+      description,
+      describeRight(right),
+      operation.isForUsers && 'Also accepts the JWT of a signed-in user.',
+    ]
+      .filter(text => text !== undefined)
+      .join(' '),
     ...(right === 'open' ? { security: [] } : {}),
     parameters: [...inPath, ...parameters.map(describeParameter)],
     ...(body === undefined ? {} : { requestBody: { required: isBodyOptional !== true, ...contentOf(body) } }),

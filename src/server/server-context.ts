@@ -21,7 +21,7 @@ export interface ServerContext {
   readonly callers: Pick<Callers, 'learn'>
   readonly tickets: Pick<Tickets, 'create'>
   readonly audit: Audit
-  /** Use it on every route that accepts restricted tickets. */
+  /** Use it on every route that accepts restricted tickets or users. */
   readonly errorBodyFor: ErrorBodyFor
   readonly log: Log
 }

@@ -26,6 +26,7 @@ import { carriedIn } from '../core/retention.ts'
 import { accessTo, onCopies, type StateAccess } from '../core/state-access.ts'
 import type { FieldNames } from '../core/unknown-fields.ts'
 import { currentVersion } from '../core/upcast.ts'
+import type { User } from '../core/user.ts'
 import { compare, type From, throughJson } from './compare.ts'
 import { commandFields, warnOfArgument, warnOfDefinition, warnOfEvents } from './test-warnings.ts'
 
@@ -50,6 +51,8 @@ export interface GivenContext {
   readonly time?: string | Date
   readonly commandId?: string
   readonly metadata?: Metadata
+  /** The signed-in user who sends the command, such as `givenUser(users, claims).user`. Defaults to none. */
+  readonly user?: { readonly subject: string } & Partial<User>
   /**
    * Unique values that other aggregates hold. A command that claims one is rejected with the code `claimed`. Defaults
    * to none.
@@ -143,7 +146,17 @@ function contextOf(sequence: number, given: GivenContext): Omit<CommandContext, 
   const date = new Date(time)
   if (Number.isNaN(date.getTime()))
     throw new GlynError('INVALID_ARGUMENT', `time is ${JSON.stringify(time)}; allowed: a date, or ISO 8601`)
-  return deepFreeze({ id, sequence, time: date.toISOString(), commandId, metadata: { ...metadata } })
+  const sender = given.user && {
+    user: { issuer: 'glyn-node:test', claims: {}, ...structuredClone(given.user) },
+  }
+  return deepFreeze({
+    id,
+    sequence,
+    time: date.toISOString(),
+    commandId,
+    metadata: { ...metadata },
+    ...sender,
+  })
 }
 
 const contextFields: FieldNames<GivenContext> = {
@@ -151,6 +164,7 @@ const contextFields: FieldNames<GivenContext> = {
   time: true,
   commandId: true,
   metadata: true,
+  user: true,
   taken: true,
 }
 

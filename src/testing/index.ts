@@ -23,6 +23,14 @@ export { type GivenHandler, givenHandler } from './given-handler.ts'
 export { type GivenProcess, givenProcess, type StateOfProcess, type StoredInstance } from './given-process.ts'
 export type { GivenDefinitions } from './given-reads.ts'
 export {
+  type CallAssertions,
+  type GivenClaims,
+  type GivenUser,
+  givenUser,
+  type TestProvider,
+  withTestProvider,
+} from './given-user.ts'
+export {
   checkClaim,
   checkSharedStore,
   type SharedStoreSubject,

@@ -136,6 +136,22 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
     },
   },
   certificate: { certificateExpiresMs: nowMs + 13 * 86_400_000 },
+  'user-rules': {
+    users: {
+      fileProblem: 'users.ts: syntax error',
+      rulesFailure: null,
+      outage: null,
+      isWaitingForLevel: false,
+    },
+  },
+  'identity-provider': {
+    users: {
+      fileProblem: null,
+      rulesFailure: null,
+      outage: { sinceMs: nowMs, reason: 'the status is 502', cachedUntilMs: null },
+      isWaitingForLevel: false,
+    },
+  },
   'ends-allowed': {
     retentionBlockingQueries: [{ name: 'revenue', form: 'definition', types: ['order'], mayLack: false }],
   },

@@ -77,7 +77,7 @@ t.test('every route wants a token, and a right, but for these', async t => {
     if (status !== 403) forAny.push(route)
     else t.match(text, /"code":"FORBIDDEN".*glyn-node token allow/, route)
   }
-  t.strictSame(open, ['GET /healthz', 'GET /readyz', 'GET /'])
+  t.strictSame(open, ['GET /healthz', 'GET /readyz', 'GET /', 'POST /v1/dev/sign-in'])
   t.strictSame(forAny, ['GET /v1/heads', 'GET /openapi.json', 'GET /v1/access'])
 })
 

@@ -1,5 +1,6 @@
 // `start` and `dev` run a node until it receives a stop signal.
 import { execFile } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { flushCompileCache } from 'node:module'
 import { join, resolve } from 'node:path'
 import { Command } from 'commander'
@@ -16,6 +17,7 @@ import {
 } from '../../options/node-settings.ts'
 import { settingGroups } from '../../options/option-table.ts'
 import { installResolveHook } from '../../plugin/resolve-hook.ts'
+import { isLoopback } from '../../server/loopback.ts'
 import { type ServedNode, serveNode } from '../../server/serve-node.ts'
 import type { TlsFiles } from '../../server/tls-files.ts'
 import { exitProcess } from '../exit-process.ts'
@@ -62,7 +64,10 @@ Examples:
 \`dev\` takes the same options as \`start\`. It also reloads aggregates, handlers and
 processes when you save their files. Queries are always reloaded. Aggregates
 whose code has changed are replayed, and an event that the new code cannot read
-is reported with the file and the line.`
+is reported with the file and the line.
+
+With --users, \`dev\` signs users in without an identity provider, and prints an
+access token for the dashboard. See docs/connect/users.md.`
 
 /** The terminal and npx may both forward one Ctrl-C, so a second signal within this time is a duplicate. */
 const sameSignalMs = 1000
@@ -122,7 +127,16 @@ async function runNode(
   const log = createStderrLog(io, { level: settings['log-level'] })
   const secret = await readSecret(io, settings['secret-file'])
   const nextSecret = await readSecret(io, settings['next-secret-file'], 'next-secret-file')
-  const token = await readToken(io, settings['http-token-file'])
+  const configured = await readToken(io, settings['http-token-file'])
+  // A node with users has no anonymous access, so a developer needs a token for the dashboard.
+  const generated =
+    run.isDev &&
+    settings.users &&
+    configured === undefined &&
+    isLoopback(splitHostPort(settings.http ?? '').host)
+      ? randomBytes(16).toString('hex')
+      : undefined
+  const token = configured ?? generated
   const tls = tlsFilesOf(io, settings)
   const dataDirectory = resolve(io.cwd, settings['data-dir'])
   const { unknownVariables, notes } = run.loaded
@@ -146,6 +160,7 @@ async function runNode(
         log,
         origins: settings['http-origin'],
         ticketOrigins: settings['http-ticket-origin'],
+        users: settings.users ? (run.isDev ? 'development' : 'production') : undefined,
         accessLog: settings['access-log'],
         keepAliveMs: settings['http-keep-alive'],
         ...(settings.http === undefined
@@ -181,7 +196,7 @@ async function runNode(
         }),
     })
     const { node, socketPath, url } = served
-    await announceReady(io, node, { socketPath, url, isJson: run.isJson })
+    await announceReady(io, node, { socketPath, url, token: generated, isJson: run.isJson })
     notifySystemd(io, log)
     // Otherwise the compile cache would be saved only when the process exits normally.
     flushCompileCache()
@@ -249,18 +264,27 @@ const sharedStore = async (text: string): Promise<NonNullable<NodeOptions['store
 async function announceReady(
   io: Io,
   node: NodeApi,
-  ready: { readonly socketPath: string | null; readonly url: string | null; readonly isJson: boolean },
+  ready: {
+    readonly socketPath: string | null
+    readonly url: string | null
+    /** The access token that `dev` has generated. */
+    readonly token: string | undefined
+    readonly isJson: boolean
+  },
 ): Promise<void> {
   const { peerId, clusterId } = node
   const addresses = node.addresses()
   if (ready.isJson) {
-    const { socketPath: control, url: http } = ready
-    return await writeJson(io.stdout, { event: 'ready', peerId, clusterId, addresses, control, http })
+    const { socketPath: control, url: http, token } = ready
+    return await writeJson(io.stdout, { event: 'ready', peerId, clusterId, addresses, control, http, token })
   }
   const paint = createPaint(io, io.stdout)
   const url = ready.url === null ? null : addressToOpen(ready.url)
   if (io.stdout.isTTY !== true) {
-    const http = url === null ? '' : `; dashboard and HTTP API at ${url}`
+    const http =
+      url === null
+        ? ''
+        : `; dashboard and HTTP API at ${url}${ready.token === undefined ? '' : ` with the access token ${ready.token}`}`
     return await writeLine(
       io.stdout,
       `${paint('green', 'ready')} in cluster ${clusterId} at ${addresses.join(' ')}${http}; Ctrl-C stops it`,
@@ -273,6 +297,7 @@ async function announceReady(
     `  queries     ${queries.join(', ') || 'none'}`,
     `  others join with --bootstrap ${addresses[0]}`,
     ...(url === null ? [] : [`  dashboard and HTTP API: ${paint('bold', url)}`]),
+    ...(ready.token === undefined ? [] : [`  access token for the dashboard: ${ready.token}`]),
   ]
   await writeLine(io.stdout, lines.join('\n'))
 }

@@ -10,6 +10,7 @@ import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
 import { checkName } from '../../core/names.ts'
 import { type AccessToken, isExpired, parseRights } from '../../core/rights.ts'
+import { userNamePrefix } from '../../core/user.ts'
 import { checkMoment } from '../../time/moment.ts'
 
 const timeoutMsDefault = 10_000
@@ -69,6 +70,11 @@ export function createTokensApi(init: {
 
     async create(name, { may, expires, ...options }) {
       checkName('the name of the token', name)
+      if (name.startsWith(userNamePrefix))
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `the name of the token begins with ${userNamePrefix}, which marks users in \`glyn.by\`. Choose another name`,
+        )
       checkRights(may)
       const created = now()
       const known = tokens().get(name)

@@ -1,11 +1,12 @@
-// Hides the details of server-side errors from the holders of restricted tickets. They are end users, and such a message
-// may quote SQL, file names or the data of others. They get a request id instead, under which the log has the message.
+// Hides the details of server-side errors from end users, who have a restricted ticket or a JWT. Such a message may quote
+// SQL, file names or the data of others. They get a request id instead, under which the log has the message.
 import type { FastifyRequest } from 'fastify'
 import { statusOfError } from '../../api/status-of-error.ts'
 import type { Clock } from '../../core/clock.ts'
-import { type ErrorBody, isErrorCode, toErrorBody } from '../../core/errors.ts'
+import { type ErrorBody, type ErrorCode, isErrorCode, toErrorBody } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { fieldsOf } from '../call-log.ts'
+import { hasJwt } from '../users/user-requests.ts'
 import { restrictedTicketOf } from './ticket-requests.ts'
 
 /** Each line has its own request id, so lines cannot be merged. Those beyond this limit are logged at debug level. */
@@ -22,21 +23,24 @@ export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>): ErrorBo
     minute.lines += 1
     log[minute.lines <= linesPerMinuteMax ? 'warn' : 'debug'](
       { ...fieldsOf(request), code },
-      `http: a request with a restricted ticket failed: ${message}`,
+      `http: a request with ${hasJwt(request) ? 'a JWT' : 'a restricted ticket'} failed: ${message}`,
     )
   }
 
   return (request, error) => {
     const body = toErrorBody(error)
-    if (!isHidden(body) || restrictedTicketOf(request) === undefined) return body
+    if (hasJwt(request) ? isShownToUsers(body) : !isHidden(body) || restrictedTicketOf(request) === undefined)
+      return body
     logHidden(request, body)
     const { code, retryable } = body
+    const forUser = hasJwt(request) ? textsForUsers[code] : undefined
     const advice = retryable ? 'Retry it. If it keeps failing, report' : 'Report'
     // Clients ask another node if a read model is being built.
     const { building } = (code === 'QUERY_LAGGING' ? (body.details ?? {}) : {}) as { building?: unknown }
     return {
       code,
-      message: `the request failed on the server. ${advice} the request id ${request.id} to the operator`,
+      message:
+        forUser ?? `the request failed on the server. ${advice} the request id ${request.id} to the operator`,
       retryable,
       details: { requestId: request.id, ...(building === undefined ? {} : { building }) },
     }
@@ -46,3 +50,26 @@ export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>): ErrorBo
 /** The caller needs the message of its own mistake. That of a stopping node is a fixed text. */
 const isHidden = ({ code }: ErrorBody): boolean =>
   !isErrorCode(code) || (statusOfError[code] >= 500 && code !== 'SHUTTING_DOWN')
+
+/** These errors describe only the request. Any other may name aggregates, queries or files that were not granted. */
+const codesForUsers: readonly string[] = [
+  'INVALID_ARGUMENT',
+  'NON_POSITIVE_ARGUMENT',
+  'INVALID_COMMAND',
+  'ENTITY_NOT_FOUND',
+  'SEQUENCE_CONFLICT',
+  'MESSAGE_TOO_LARGE',
+  'UNAUTHORIZED',
+  'FORBIDDEN',
+  'SHUTTING_DOWN',
+] satisfies readonly ErrorCode[]
+
+/** Only the user's own limits have `details.limit`. */
+const isShownToUsers = ({ code, details }: ErrorBody): boolean =>
+  codesForUsers.includes(code) || (code === 'OVERLOADED' && 'limit' in Object(details))
+
+const textsForUsers: Readonly<Record<string, string>> = {
+  AGGREGATE_ENDED: 'the aggregate, or another one that the command changes, has ended or was deleted',
+  OUTCOME_REMOVED: 'the command was already accepted, and its events have since been removed',
+  SUBJECT_FORGOTTEN: 'the command concerns a person whose data was erased',
+} satisfies Partial<Record<ErrorCode, string>>

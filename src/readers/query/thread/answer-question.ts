@@ -1,5 +1,6 @@
 // Validates the parameters of a question and runs the plugin's answer function read-only.
 import { GlynError } from '../../../core/errors.ts'
+import { splitFixed } from '../../../core/fixed-parameters.ts'
 import { toJsonSchema } from '../../../core/json-schema.ts'
 import { schemaIssues } from '../../../core/schema-issues.ts'
 import type { NormalQuery, QueryQuestion } from '../define-query.ts'
@@ -7,7 +8,8 @@ import type { ReadModel } from './read-model.ts'
 
 /**
  * Returns the answer as JSON. Throws INVALID_ARGUMENT with `details.issues` if the parameters do not match the schema,
- * and rethrows errors of the answer function. The read-only guard covers only the synchronous part of that function,
+ * and FORBIDDEN if they lack the values that a user's grant fixes. Rethrows errors of the answer function.
+ * The read-only guard covers only the synchronous part of that function,
  * since SQLite calls need no awaiting.
  */
 export async function answerQuestion(
@@ -16,9 +18,10 @@ export async function answerQuestion(
 ): Promise<string> {
   const found = query.definition?.answer?.[question]
   if (found === undefined) throw new Error('there is no such question')
-  let checked = parameters
+  const { sent, check } = splitFixed(parameters)
+  let checked = sent
   if (typeof found !== 'function') {
-    const result = await found.parameters['~standard'].validate(parameters)
+    const result = await found.parameters['~standard'].validate(sent)
     if (result.issues !== undefined) {
       const { issues, text } = schemaIssues(result.issues)
       throw new GlynError(
@@ -29,6 +32,7 @@ export async function answerQuestion(
     }
     checked = result.value
   }
+  check(checked)
   // Get the read model only now, because it may have been reopened during validation.
   const open = model()
   if (open === undefined) throw new Error('the read model is closed')

@@ -1,0 +1,59 @@
+// What the HTTP server needs from a node to serve signed-in users. `src/features/users` implements it. It is not part of
+// the public node API, so it is stored under a symbol.
+import type { Rights } from '../core/rights.ts'
+import type { User } from '../core/user.ts'
+
+/** The limits that apply to each user on each node. */
+export interface UserLimits {
+  /** The sustained rate of requests. Each command of a batch counts as a request. Defaults to 50. */
+  readonly requestsPerSecond: number
+  /** The number of requests that a user can make at once, after a pause. Defaults to four times the rate. */
+  readonly burst: number
+  /** The number of live answers, event streams and batches that are open at the same time. Defaults to 100. */
+  readonly watches: number
+  /** The size of a request's body, or of one line of a batch. Defaults to 65,536. */
+  readonly bodyBytes: number
+  /** The longest `timeoutMs`. A longer one is shortened. Defaults to 10,000. */
+  readonly timeoutMs: number
+}
+
+/** One verified JWT. Its methods apply the current rules, so a stream notices a change. */
+export interface UserSession {
+  readonly subject: string
+  /** The prefix under which the user's command ids are stored. */
+  readonly commandIdScope: string
+  /** Throws once the JWT has expired or lost its key, or if the rules refuse the user. */
+  current(): { readonly user: User; readonly rights: Rights; readonly limits: UserLimits }
+  /** Counts a request. Throws OVERLOADED with `details.retryAfterMs`. */
+  countRequest(): void
+  /** Counts an open stream until the returned function is called. Throws OVERLOADED. */
+  countStream(): () => void
+}
+
+export interface DevelopmentSignIn {
+  readonly subject: string
+  readonly claims: Readonly<Record<string, unknown>>
+  readonly validForMs: number
+}
+
+export interface SignedJwt {
+  readonly jwt: string
+  readonly expiresAt: string
+}
+
+export type SignIn = (request: DevelopmentSignIn) => Promise<SignedJwt>
+
+export interface SignedInUsers {
+  /** Returns a known session at once. Throws UNAUTHORIZED, or UNAVAILABLE if the JWT cannot be verified now. */
+  sessionOf(jwt: string): UserSession | Promise<UserSession>
+  /** Returns the origins whose pages may send JWTs. */
+  origins(): readonly string[]
+  /** Makes the node accept development JWTs, and returns the function that signs them. Only `dev` calls it. */
+  allowDevelopment(): SignIn
+}
+
+export const usersField = Symbol('users')
+
+/** Returns undefined if users are switched off. */
+export const usersOf = (node: object): SignedInUsers | undefined =>
+  (node as { readonly [usersField]?: SignedInUsers })[usersField]

@@ -1,0 +1,61 @@
+// Applies the application's rules to the claims of a verified JWT. Nodes and `givenUser` share this code.
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import { isPromise } from '../../core/check-definition.ts'
+import { deepFreeze } from '../../core/deep-freeze.ts'
+import { fullMessage, GlynError } from '../../core/errors.ts'
+import type { Rights } from '../../core/rights.ts'
+import { schemaIssues } from '../../core/schema-issues.ts'
+import { errorLocationOf } from '../../core/upcast.ts'
+import type { User } from '../../core/user.ts'
+import type { UsersDefinition } from './define-users.ts'
+import { allow, toRights } from './grants.ts'
+
+export interface JwtClaims {
+  readonly iss: string
+  readonly sub: string
+  readonly [name: string]: unknown
+}
+
+/** Throws FORBIDDEN if the claims do not match the schema, and PLUGIN_FAILED if the application's code fails. */
+export function applyRules(
+  definition: UsersDefinition,
+  payload: JwtClaims,
+): { readonly user: User; readonly rights: Rights } {
+  const { iss: issuer, sub: subject } = payload
+  const result = run('claims', () => validate(definition.claims, payload))
+  if (result.issues !== undefined) {
+    const { issues, text } = schemaIssues(result.issues)
+    throw new GlynError(
+      'FORBIDDEN',
+      `the claims of the JWT are not those that the application needs: ${text}`,
+      {
+        details: { issues },
+      },
+    )
+  }
+  // `handle` must see the same claims on this node and on a leader to which the command is forwarded.
+  const claims = run('claims', () => JSON.parse(JSON.stringify({ ...result.value })) as User['claims'])
+  const rights = run('may', () => toRights(definition.may({ ...result.value, sub: subject }, allow)))
+  return { user: deepFreeze({ subject, issuer, claims }), rights }
+}
+
+function validate(schema: UsersDefinition['claims'], payload: JwtClaims): StandardSchemaV1.Result<object> {
+  if (schema === undefined) return { value: {} }
+  const result = schema['~standard'].validate(structuredClone(payload))
+  if (isPromise(result)) throw new Error('the schema threw, or is asynchronous')
+  return result as StandardSchemaV1.Result<object>
+}
+
+function run<Result>(field: string, call: () => Result): Result {
+  try {
+    return call()
+  } catch (cause) {
+    throw new GlynError(
+      'PLUGIN_FAILED',
+      `users: ${field} failed: ${fullMessage(cause)}${errorLocationOf(cause)}`,
+      {
+        cause,
+      },
+    )
+  }
+}

@@ -1,0 +1,105 @@
+// The rules that are in force, and what is wrong with them. Rules that fail to load replace the previous ones too,
+// because the change may have been meant to withdraw a permission.
+import type { UserLimits } from '../../api/users-api.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import { throttledLog } from '../../time/throttled-log.ts'
+import { applyRules, type JwtClaims } from './apply-rules.ts'
+import { type JwtOptions, limitsOf, type UsersDefinition } from './define-users.ts'
+import type { fetchKeys } from './fetch-keys.ts'
+import type { UsersHealth } from './health-checks.ts'
+import { fetchedKeys, fixedKeys } from './key-set.ts'
+import type { LoadedUsers } from './users-file.ts'
+import type { Verifier } from './verify-jwt.ts'
+
+/** `status` reports a failure of `may` for this long, unless the rules are replaced. */
+const failureShownMs = 900_000
+
+/** One version of the rules. */
+export interface Rules {
+  readonly verifier: Verifier
+  readonly limits: UserLimits
+  /** See `applyRules`. */
+  apply(payload: JwtClaims): ReturnType<typeof applyRules>
+}
+
+export interface CurrentRules {
+  /** Throws UNAVAILABLE while the file does not load. */
+  get(): Rules
+  set(loaded: LoadedUsers): void
+  /** While the file does not load, these are the last known origins, so that pages can read the error. */
+  origins(): readonly string[]
+  health(): Omit<UsersHealth, 'isWaitingForLevel'>
+  close(): void
+}
+
+export function createCurrentRules(init: {
+  readonly clock: Clock
+  readonly log: Log
+  readonly fetchKeys: typeof fetchKeys
+}): CurrentRules {
+  const { clock, log } = init
+  let current: Rules | { readonly problem: string } | undefined
+  /** It outlives a reload that keeps the provider, so that the cached keys do. */
+  let verifier: Verifier | undefined
+  let origins: readonly string[] = []
+  let failure: { readonly atMs: number; readonly message: string } | null = null
+  const problem = (): string | null =>
+    current !== undefined && 'problem' in current ? current.problem : null
+
+  function verifierFor(options: JwtOptions): Verifier {
+    if (verifier !== undefined && JSON.stringify(verifier.options) === JSON.stringify(options))
+      return verifier
+    verifier?.keys.close()
+    const { issuer, jwks } = options
+    const keys =
+      typeof jwks === 'object'
+        ? fixedKeys(jwks.keys)
+        : fetchedKeys({ clock, log, fetch: signal => init.fetchKeys({ issuer, jwks }, signal) })
+    verifier = { options, keys }
+    return verifier
+  }
+
+  function apply(definition: UsersDefinition, payload: JwtClaims): ReturnType<typeof applyRules> {
+    try {
+      return applyRules(definition, payload)
+    } catch (error) {
+      if (hasCode(error, 'PLUGIN_FAILED')) {
+        failure = { atMs: clock.now(), message: error.message }
+        throttledLog(log, clock, 'users: may failed').error({ subject: payload.sub }, error.message)
+      }
+      throw error
+    }
+  }
+
+  return {
+    get() {
+      if (current !== undefined && !('problem' in current)) return current
+      throw new GlynError('UNAVAILABLE', `every user is refused: ${problem()}`)
+    },
+    set(loaded) {
+      if (loaded.type === 'failed') {
+        if (loaded.problem !== problem()) log.error({}, `users: every user is refused: ${loaded.problem}`)
+        current = { problem: loaded.problem }
+        return
+      }
+      const { definition } = loaded
+      if (current !== undefined) log.info({}, 'users: the new rules are live')
+      failure = null
+      origins = definition.origins ?? []
+      current = {
+        verifier: verifierFor(definition.jwt),
+        limits: limitsOf(definition),
+        apply: payload => apply(definition, payload),
+      }
+    },
+    origins: () => origins,
+    health: () => ({
+      fileProblem: problem(),
+      rulesFailure: failure !== null && clock.now() - failure.atMs < failureShownMs ? failure.message : null,
+      outage: verifier?.keys.outage() ?? null,
+    }),
+    close: () => verifier?.keys.close(),
+  }
+}

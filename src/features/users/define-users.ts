@@ -1,0 +1,150 @@
+// The definition in `config/users.ts`, and its validation.
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type { UserLimits } from '../../api/users-api.ts'
+import { GlynError } from '../../core/errors.ts'
+import { showValue } from '../../core/format.ts'
+import type { FieldNames } from '../../core/unknown-fields.ts'
+import type { Allow, Grants } from './grants.ts'
+
+/** The signature algorithms of JWTs. All of them use public keys. */
+export type JwtAlgorithm = `${'RS' | 'PS' | 'ES'}${256 | 384 | 512}` | 'EdDSA' | 'Ed25519'
+
+/** Says which JWTs a node accepts. */
+export interface JwtOptions {
+  /** The required `iss` claim. Without `jwks`, the node finds the keys through OpenID Connect discovery at this URL. */
+  readonly issuer: string
+  /** The required `aud` claim. With a list, any of its values is enough. */
+  readonly audience: string | readonly string[]
+  /** The URL of the provider's JSON Web Key Set, or the public keys themselves. */
+  readonly jwks?: string | { readonly keys: readonly object[] }
+  /** The accepted algorithms. Defaults to RS256, PS256, ES256, EdDSA and Ed25519. */
+  readonly algorithms?: readonly JwtAlgorithm[]
+  /** The required `typ` header, such as `at+jwt`. It keeps ID tokens from being used as access tokens. */
+  readonly type?: string
+}
+
+/** Says who the users of an application are, and what they may do. */
+export interface UsersDefinition<Claims extends object = object> {
+  /** Says which JWTs are accepted. */
+  readonly jwt: JwtOptions
+  /**
+   * Validates the claims of a JWT synchronously. A user whose claims do not match is refused. `may` and `handle` get its
+   * output. Without a schema, they get only the subject.
+   */
+  readonly claims?: StandardSchemaV1<unknown, Claims>
+  /** Lists what a user may do. Everything else is refused. It must be synchronous, and runs once for each JWT. */
+  may(user: Claims & { readonly sub: string }, allow: Allow): Grants
+  /** The origins of the pages that send JWTs (CORS), such as `https://app.example.org`. */
+  readonly origins?: readonly string[]
+  /** The limits for each user on each node. */
+  readonly limits?: Partial<UserLimits>
+}
+
+/** Defines the default export of `config/users.ts`. Throws INVALID_ARGUMENT for an invalid or unknown field. */
+export function defineUsers<Claims extends object = Record<never, never>>(
+  definition: UsersDefinition<Claims>,
+): UsersDefinition<Claims> {
+  checkUsers(definition)
+  return definition
+}
+
+const algorithms = /^(?:[RPE]S(?:256|384|512)|EdDSA|Ed25519)$/
+const definitionFields: FieldNames<UsersDefinition> = {
+  jwt: true,
+  claims: true,
+  may: true,
+  origins: true,
+  limits: true,
+}
+const jwtFields: FieldNames<JwtOptions> = {
+  issuer: true,
+  audience: true,
+  jwks: true,
+  algorithms: true,
+  type: true,
+}
+const defaultLimits: UserLimits = {
+  requestsPerSecond: 50,
+  burst: 200,
+  watches: 100,
+  bodyBytes: 64 * 1024,
+  timeoutMs: 10_000,
+}
+
+export function limitsOf({ limits = {} }: UsersDefinition): UserLimits {
+  const set = Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined))
+  return {
+    ...defaultLimits,
+    burst: 4 * (limits.requestsPerSecond ?? defaultLimits.requestsPerSecond),
+    ...set,
+  }
+}
+
+/** Whoever can change the keys on their way can sign in as any user, so only loopback may use plain HTTP. */
+export function isSafeUrl(text: unknown): text is string {
+  const url = typeof text === 'string' ? URL.parse(text) : null
+  if (url === null || url.username !== '' || url.password !== '') return false
+  const isLoopback = /^(?:localhost|\[::1\]|127(?:\.\d+){3})$/.test(url.hostname)
+  return url.protocol === 'https:' || (url.protocol === 'http:' && isLoopback)
+}
+
+/** An unknown field is refused, because ignoring a misspelt restriction would admit more users. */
+export function checkUsers(value: unknown): UsersDefinition {
+  const { jwt, claims, may, origins = [], limits = {} } = fieldsOf('the definition', value, definitionFields)
+  checkJwt(jwt)
+  if (claims !== undefined && typeof (claims as StandardSchemaV1)?.['~standard']?.validate !== 'function')
+    refuse('claims', claims, 'a schema, such as z.object({ org: z.string() })')
+  if (typeof may !== 'function') refuse('may', may, 'a function: (user, allow) => [allow.query(…), …]')
+  const isOrigin = (origin: unknown): boolean =>
+    isText(origin) && /^https?:[^*]+$/.test(origin) && URL.parse(origin)?.origin === origin
+  if (!Array.isArray(origins) || !origins.every(isOrigin))
+    refuse('origins', origins, 'a list of exact origins without a path, such as https://app.example.org')
+  for (const [name, limit] of Object.entries(fieldsOf('limits', limits, defaultLimits)))
+    if (limit !== undefined && !(Number.isSafeInteger(limit) && Number(limit) >= 1))
+      refuse(`limits.${name}`, limit, 'a whole number of 1 or more')
+  return value as UsersDefinition
+}
+
+function checkJwt(value: unknown): void {
+  const { issuer, audience, jwks, algorithms: names, type } = fieldsOf('jwt', value, jwtFields)
+  const safeUrl = 'an https URL (http only on loopback)'
+  if (!isText(issuer)) refuse('jwt.issuer', issuer, 'the iss claim, such as https://login.example.org')
+  if (jwks === undefined && !isSafeUrl(issuer)) refuse('jwt.issuer', issuer, `${safeUrl}, unless jwks is set`)
+  if (!isText(audience) && !isListOf(audience, isText))
+    refuse('jwt.audience', audience, 'the aud claim, or a list of them')
+  if (names !== undefined && !isListOf(names, name => isText(name) && algorithms.test(name)))
+    refuse('jwt.algorithms', names, 'a list of public-key algorithms, such as RS256, PS256, ES256 or EdDSA')
+  if (type !== undefined && !isText(type)) refuse('jwt.type', type, 'the typ header, such as at+jwt')
+  if (jwks === undefined || isSafeUrl(jwks)) return
+  // The value may hold a private key or a password, so the message does not show it.
+  if (!isListOf((jwks as { readonly keys?: unknown } | null)?.keys, isPublicKey))
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `users: jwt.jwks is not valid; allowed: ${safeUrl}, or { keys: […] } with public JSON Web Keys and no private or secret ones`,
+    )
+}
+
+export const isPublicKey = (key: unknown): key is object =>
+  typeof key === 'object' &&
+  key !== null &&
+  'kty' in key &&
+  (key.kty === 'RSA' || key.kty === 'EC' || key.kty === 'OKP') &&
+  !('d' in key)
+
+const isText = (value: unknown): value is string => typeof value === 'string' && value !== ''
+
+const isListOf = (value: unknown, isItem: (item: unknown) => boolean): boolean =>
+  Array.isArray(value) && value.length > 0 && value.every(isItem)
+
+function fieldsOf(what: string, value: unknown, known: object): Readonly<Record<string, unknown>> {
+  const names = Object.keys(known).join(', ')
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    return refuse(what, value, `an object with ${names}`)
+  const unknown = Object.keys(value).find(name => !Object.hasOwn(known, name))
+  if (unknown === undefined) return value as Record<string, unknown>
+  throw new GlynError('INVALID_ARGUMENT', `users: ${what} has ${showValue(unknown)}; allowed: ${names}`)
+}
+
+function refuse(field: string, value: unknown, allowed: string): never {
+  throw new GlynError('INVALID_ARGUMENT', `users: ${field} is ${showValue(value)}; allowed: ${allowed}`)
+}

@@ -1,0 +1,12 @@
+// Signed-in users: the rules in `config/users.ts`, and the verification of JWTs.
+export { applyRules } from './apply-rules.ts'
+export { checkUsers, type UsersDefinition } from './define-users.ts'
+export {
+  identityProviderCheck,
+  type UsersHealth,
+  type UsersHealthSources,
+  userRulesCheck,
+} from './health-checks.ts'
+export { createLocalIssuer } from './local-issuer.ts'
+export { startUsers } from './start-users.ts'
+export { type LoadedUsers, loadUsers, loadUsersFile } from './users-file.ts'

@@ -1,0 +1,85 @@
+// A verified JWT and its permissions. The signature is verified once, and everything that can change is checked on each
+// use: the time, the key and the rules.
+import { hash } from 'node:crypto'
+import type { UserSession } from '../../api/users-api.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import { userIdPrefix } from '../../core/system-types.ts'
+import type { CurrentRules, Rules } from './current-rules.ts'
+import type { UserQuotas } from './user-quotas.ts'
+import { expiredJwt, invalidJwt, type VerifiedJwt, type Verifier } from './verify-jwt.ts'
+
+/** 132 bits in base64url. */
+const digestLength = 22
+
+export interface SessionParts {
+  readonly clock: Pick<Clock, 'wallTime'>
+  readonly rules: Pick<CurrentRules, 'get'>
+  readonly quotas: UserQuotas
+  /** Returns whether the node still accepts the JWTs of this verifier. */
+  accepts(verifier: Verifier): boolean
+}
+
+type Current = ReturnType<UserSession['current']>
+
+export class Session implements UserSession {
+  readonly subject: string
+  readonly commandIdScope: string
+  readonly #jwt: VerifiedJwt
+  readonly #parts: SessionParts
+  /** A refusal is kept too, so that repeated requests do not run the application's code again. */
+  #applied: { readonly rules: Rules; readonly result: Current | { readonly error: unknown } } | undefined
+
+  constructor(jwt: VerifiedJwt, parts: SessionParts) {
+    const { iss, sub } = jwt.payload
+    this.subject = sub
+    const digest = hash('sha256', JSON.stringify([iss, sub]), 'base64url').slice(0, digestLength)
+    this.commandIdScope = `${userIdPrefix}${digest}/`
+    this.#jwt = jwt
+    this.#parts = parts
+  }
+
+  /** If false, the signature must be verified again. */
+  get isVerified(): boolean {
+    const { verifier, key } = this.#jwt
+    return this.#parts.accepts(verifier) && verifier.keys.usable().has(key)
+  }
+
+  /** The number of permissions, which determines the memory that the session needs. */
+  get size(): number {
+    const result = this.#resultOf(this.#parts.rules.get())
+    return 'rights' in result ? result.rights.length : 0
+  }
+
+  current(): Current {
+    const { clock, rules, accepts } = this.#parts
+    const { expiresAtMs, verifier } = this.#jwt
+    if (clock.wallTime() >= expiresAtMs) throw expiredJwt()
+    const inForce = rules.get()
+    if (!this.isVerified)
+      throw accepts(verifier) && verifier.keys.outage() === null
+        ? invalidJwt('the identity provider has withdrawn its key')
+        : new GlynError('UNAVAILABLE', 'the keys of this JWT are no longer cached. Repeat the request')
+    const result = this.#resultOf(inForce)
+    if ('error' in result) throw result.error
+    return result
+  }
+
+  countRequest(): void {
+    this.#parts.quotas.countRequest(this.commandIdScope, this.#parts.rules.get().limits)
+  }
+
+  countStream(): () => void {
+    return this.#parts.quotas.countStream(this.commandIdScope, this.#parts.rules.get().limits)
+  }
+
+  #resultOf(rules: Rules): Current | { readonly error: unknown } {
+    if (this.#applied?.rules === rules) return this.#applied.result
+    try {
+      this.#applied = { rules, result: { ...rules.apply(this.#jwt.payload), limits: rules.limits } }
+    } catch (error) {
+      this.#applied = { rules, result: { error } }
+    }
+    return this.#applied.result
+  }
+}

@@ -1,0 +1,95 @@
+// Turns JWTs into sessions for the HTTP server.
+import { LRUCache } from 'lru-cache'
+import type { SignedInUsers } from '../../api/users-api.ts'
+import type { ClusterState } from '../../cluster/cluster-state.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import { createCurrentRules } from './current-rules.ts'
+import { fetchKeys } from './fetch-keys.ts'
+import type { UsersHealth } from './health-checks.ts'
+import { fixedKeys } from './key-set.ts'
+import { createLocalIssuer, type LocalIssuer } from './local-issuer.ts'
+import { Session, type SessionParts } from './session.ts'
+import { createUserQuotas } from './user-quotas.ts'
+import { type LoadedUsers, watchUsersFile } from './users-file.ts'
+import { type Verifier, verifyJwt } from './verify-jwt.ts'
+
+/** An older member would decide a command without its user, and answer a question without checking its fixed parameters. */
+export const levelForUsers = 6
+
+/** The estimated memory of the cached sessions. About 20,000 typical ones fit, and an evicted JWT is verified again. */
+const cacheBytesMax = 64 * 1024 ** 2
+const bytesOf = (session: Session, jwt: string): number => 500 + 2 * jwt.length + 200 * session.size
+
+export interface UsersNeeds {
+  readonly clock: Clock
+  readonly log: Log
+  readonly state: () => Pick<ClusterState, 'level'>
+  readonly clusterId: string
+  readonly loaded: LoadedUsers
+  /** The directory whose `users.ts` is watched. Null if the definition was passed in code. */
+  readonly directory: string | null
+  readonly closed: AbortSignal
+}
+
+export interface RunningUsers {
+  readonly api: SignedInUsers
+  health(): UsersHealth
+}
+
+export function startUsers(needs: UsersNeeds, fetch: typeof fetchKeys = fetchKeys): RunningUsers {
+  const { clock, log, state, loaded, directory, closed } = needs
+  const rules = createCurrentRules({ clock, log, fetchKeys: fetch })
+  rules.set(loaded)
+  const stopWatching =
+    directory === null
+      ? undefined
+      : watchUsersFile({ directory, loaded, clock, log, onLoad: next => closed.aborted || rules.set(next) })
+  closed.addEventListener('abort', () => {
+    rules.close()
+    void stopWatching?.()
+  })
+
+  let issuer: LocalIssuer | undefined
+  let development: Verifier | undefined
+  const sessions = new LRUCache<string, Session>({ maxSize: cacheBytesMax, sizeCalculation: bytesOf })
+  const parts: SessionParts = {
+    clock,
+    rules,
+    quotas: createUserQuotas(clock),
+    accepts: verifier => verifier === development || verifier === rules.get().verifier,
+  }
+
+  async function verify(jwt: string): Promise<Session> {
+    const verifiers = [rules.get().verifier, ...(development === undefined ? [] : [development])]
+    const session = new Session(await verifyJwt(jwt, verifiers, clock), parts)
+    sessions.set(jwt, session)
+    return session
+  }
+
+  const isWaitingForLevel = (): boolean => state().level < levelForUsers
+
+  return {
+    health: () => ({ ...rules.health(), isWaitingForLevel: isWaitingForLevel() }),
+    api: {
+      sessionOf(jwt) {
+        if (isWaitingForLevel())
+          throw new GlynError(
+            'UNAVAILABLE',
+            `users are refused until the cluster has reached level ${levelForUsers}. See glyn-node status`,
+          )
+        const known = sessions.get(jwt)
+        return known?.isVerified === true ? known : verify(jwt)
+      },
+      origins: rules.origins,
+      allowDevelopment() {
+        // The key depends only on the cluster, so that a page stays signed in when the node restarts.
+        issuer ??= createLocalIssuer('glyn-node:dev', needs.clusterId)
+        const { jwt: options, sign } = issuer
+        development ??= { options, keys: fixedKeys(options.jwks.keys) }
+        return request => sign(request, clock.wallTime())
+      },
+    },
+  }
+}

@@ -1,0 +1,80 @@
+// Loads `config/users.ts`, and loads it again whenever it or one of its imports changes.
+import { basename, extname, join } from 'node:path'
+import type { Clock } from '../../core/clock.ts'
+import { messageOf } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import { checkDefinition, importPlugin, partsOfImported } from '../../plugin/import-plugin.ts'
+import { listPluginFiles, type PluginFile } from '../../plugin/plugin-files.ts'
+import { type CodePart, hashBytes } from '../../plugin/plugin-parts.ts'
+import { watchPluginFolder } from '../../plugin/watch-folder.ts'
+import { checkUsers, type UsersDefinition } from './define-users.ts'
+
+export type LoadedUsers = { readonly parts: readonly CodePart[] } & (
+  | { readonly type: 'loaded'; readonly definition: UsersDefinition }
+  | { readonly type: 'failed'; readonly problem: string }
+)
+
+const isUsersFile = ({ file }: PluginFile): boolean => basename(file, extname(file)) === 'users'
+
+/** Returns undefined if users are switched off. A released application may have its own `users.ts`, which is then not imported. */
+export async function loadUsers(options: {
+  readonly users?: boolean | UsersDefinition
+  readonly configDirectory: string | null
+}): Promise<LoadedUsers | undefined> {
+  const { users = false, configDirectory } = options
+  if (users === false) return undefined
+  if (users === true) return await loadUsersFile(configDirectory)
+  return { type: 'loaded', definition: checkUsers(users), parts: [] }
+}
+
+/** Returns a problem with the file as a result. `generation` bypasses the module cache. */
+export async function loadUsersFile(directory: string | null, generation?: string): Promise<LoadedUsers> {
+  if (directory === null)
+    return { type: 'failed', problem: 'there is no config directory, and so no users.ts', parts: [] }
+  const [file, other] = (await listPluginFiles(directory)).files.filter(isUsersFile)
+  if (file === undefined)
+    return { type: 'failed', problem: `${join(directory, 'users.ts')} is missing or unreadable`, parts: [] }
+  if (other !== undefined)
+    return { type: 'failed', problem: `${file.file} and ${other.file} both exist; keep one`, parts: [] }
+  const plugin = generation === undefined ? file : { ...file, generation }
+  try {
+    const value = await importPlugin(plugin)
+    const definition = checkDefinition(file.file, 'definition of users', () => checkUsers(value))
+    return { type: 'loaded', definition, parts: partsOfImported(plugin) }
+  } catch (error) {
+    return { type: 'failed', problem: messageOf(error), parts: partsOfImported(plugin) }
+  }
+}
+
+/** Returns a function that stops watching. */
+export function watchUsersFile(init: {
+  readonly directory: string
+  readonly loaded: LoadedUsers
+  readonly clock: Clock
+  readonly log: Log
+  onLoad(loaded: LoadedUsers): void
+}): () => Promise<void> {
+  const { directory, clock, log } = init
+  let { loaded } = init
+  let loads = 0
+  const watch = watchPluginFolder({
+    directory,
+    clock,
+    parts: () => loaded.parts.map(({ file }) => file),
+    async onChange({ files, hashes }) {
+      const isSame =
+        files.filter(isUsersFile).length === 1 &&
+        loaded.parts.every(({ file, hash }) => hashes.get(file) === hash)
+      // After a failure, any change may be the fix, such as an imported file that was missing.
+      if (isSame && loaded.type === 'loaded') return
+      loads += 1
+      const generation = hashBytes(Buffer.from(JSON.stringify([loads, files, [...hashes]])))
+      loaded = await loadUsersFile(directory, generation)
+      init.onLoad(loaded)
+      // The new version may import other files.
+      watch.rescan()
+    },
+    onTrouble: message => log.warn({}, message),
+  })
+  return watch.close
+}

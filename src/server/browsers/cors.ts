@@ -1,0 +1,78 @@
+// Lets pages of other origins call the node (CORS). Only the response to a request with a restricted ticket or a JWT gets
+// CORS headers, so those pages can read nothing else, even from a node that needs no token.
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { operations } from '../../api/operations.ts'
+import { signInRoute } from '../../api/user-operations.ts'
+import { GlynError } from '../../core/errors.ts'
+import { routeOf } from '../request-route.ts'
+import type { ServerUsers } from '../users/server-users.ts'
+import { isLikeJwt } from '../users/user-requests.ts'
+import {
+  bearerOf,
+  restrictedTicketOf,
+  ticketRouteOf,
+  ticketRoutes,
+  unlistedOrigin,
+} from './ticket-requests.ts'
+
+const preflightHeaders = {
+  'access-control-allow-methods': 'GET, POST',
+  'access-control-allow-headers':
+    'authorization, content-type, glyn-after, glyn-failover, glyn-partial, if-match, if-none-match, last-event-id, prefer, traceparent, tracestate, x-request-id',
+  'access-control-max-age': '600',
+}
+
+/** A preflight request has no route of its own, so its method and path are compared with a pattern. */
+const patternOf = (routes: readonly string[]): RegExp =>
+  new RegExp(`^(?:${routes.map(route => route.replaceAll(/:\w+/g, '[^/]+')).join('|')})$`)
+
+const ticketPattern = patternOf(ticketRoutes)
+const userPattern = patternOf([
+  ...Object.keys(operations).filter(route => operations[route]?.isForUsers === true),
+  `POST ${signInRoute}`,
+])
+
+export const unlistedUserOrigin = (origin: string | undefined): GlynError =>
+  new GlynError(
+    'FORBIDDEN',
+    `pages of ${origin === undefined ? 'another site' : JSON.stringify(origin)} may not send JWTs to this node. To allow them, add their origin to \`origins\` in config/users.ts`,
+  )
+
+/**
+ * Sets the CORS headers, and returns true if it has answered a preflight request. It must run before anything can refuse
+ * the request, so that the page can read why. Throws FORBIDDEN for the preflight of an origin that is not listed.
+ */
+export function applyCors(
+  request: FastifyRequest,
+  reply: FastifyReply,
+  {
+    ticketOrigins,
+    users,
+  }: { readonly ticketOrigins: readonly string[]; readonly users: ServerUsers | undefined },
+): boolean {
+  const { origin, 'access-control-request-method': method } = request.headers
+  if (origin === undefined) return false
+  const preflight =
+    request.method === 'OPTIONS' && method !== undefined
+      ? `${method} ${request.url.split('?')[0]}`
+      : undefined
+  const isForTicket =
+    preflight === undefined
+      ? ticketRouteOf(request) !== undefined && restrictedTicketOf(request) !== undefined
+      : ticketPattern.test(preflight)
+  const isForUser =
+    users !== undefined &&
+    (preflight === undefined
+      ? isLikeJwt(bearerOf(request)) || routeOf(request).url === signInRoute
+      : userPattern.test(preflight))
+  if (!(isForTicket && ticketOrigins.includes(origin)) && !(isForUser && users.allowsOrigin(origin))) {
+    if (preflight !== undefined && isForUser) throw unlistedUserOrigin(origin)
+    if (preflight !== undefined && isForTicket) throw unlistedOrigin(origin)
+    return false
+  }
+  reply.header('access-control-allow-origin', origin)
+  reply.header('access-control-expose-headers', 'etag, preference-applied, retry-after, x-request-id')
+  reply.header('vary', 'origin')
+  if (preflight !== undefined) void reply.code(204).headers(preflightHeaders).send()
+  return preflight !== undefined
+}

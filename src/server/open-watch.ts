@@ -1,0 +1,54 @@
+// Opens one watch for the caller of a request. Every route that serves live answers gets them here.
+import type { FastifyRequest } from 'fastify'
+import type { JsonUpdate, WatchOptions } from '../api/watch-api.ts'
+import { coversToken } from '../core/token.ts'
+import { interruptible } from '../time/interruptible.ts'
+import { callerOf } from './callers.ts'
+import type { ServerContext } from './server-context.ts'
+import { type AskedQuestion, grantQuestion } from './users/user-questions.ts'
+import { limitTimeout } from './users/user-requests.ts'
+import { guardStream } from './users/user-streams.ts'
+
+export interface OpenWatchOptions extends WatchOptions {
+  readonly failover?: boolean
+  /**
+   * A position token. Users get no updates of only the token, which would reveal the cluster's write volume, except for the
+   * first one that covers this token.
+   */
+  readonly tokenUpdatesUntil?: string | undefined
+}
+
+/**
+ * Like `node.watchJson`, but authorises the watch, at the start and before each update. A user's watch also counts
+ * against the user's limit, and fails while idle if the JWT expires or the rules change. The iterator throws all errors.
+ */
+export function openWatch(
+  request: FastifyRequest,
+  context: Pick<ServerContext, 'node'>,
+  asked: AskedQuestion,
+  { tokenUpdatesUntil, ...options }: OpenWatchOptions,
+): AsyncIterable<JsonUpdate> {
+  const caller = callerOf(request)
+  const { session } = caller
+
+  async function* follow(ended: AbortSignal): AsyncGenerator<JsonUpdate> {
+    const { parameters, check } = grantQuestion(caller, asked)
+    const lost = new AbortController()
+    let limited = { ...options, signal: ended }
+    if (session !== undefined) {
+      ended.addEventListener('abort', () => lost.abort())
+      guardStream(session, { signal: ended, check, onLost: error => lost.abort(error) })
+      limited = { ...options, signal: lost.signal, timeoutMs: limitTimeout(session, options.timeoutMs) }
+    }
+    let awaited = tokenUpdatesUntil
+    for await (const update of context.node().watchJson(asked.name, asked.question, parameters, limited)) {
+      check()
+      const isAwaited = awaited !== undefined && coversToken(update.token, awaited)
+      if (isAwaited) awaited = undefined
+      if (update.isChanged || isAwaited || session === undefined) yield update
+    }
+    lost.signal.throwIfAborted()
+  }
+
+  return interruptible(follow, { signal: options.signal })
+}

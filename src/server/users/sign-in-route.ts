@@ -1,0 +1,39 @@
+// Signs users in without an identity provider. Only `glyn-node dev` allows it.
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { signInRoute, userOperations } from '../../api/user-operations.ts'
+import type { DevelopmentSignIn, SignIn } from '../../api/users-api.ts'
+import { GlynError } from '../../core/errors.ts'
+import { checkBody } from '../call-routes.ts'
+import { isLoopback, isLoopbackHost } from '../loopback.ts'
+
+const validForMsDefault = 3_600_000
+const validForMsMax = 30 * 86_400_000
+
+/** `signIn` is undefined except under `dev`. */
+export function addSignInRoute(app: FastifyInstance, signIn: SignIn | undefined): void {
+  app.post(signInRoute, async (request, reply) => {
+    if (signIn === undefined)
+      throw new GlynError(
+        'FORBIDDEN',
+        'only `glyn-node dev --users` signs users in. Use your identity provider',
+      )
+    if (!isLocal(request))
+      throw new GlynError(
+        'FORBIDDEN',
+        'the development sign-in works only on the machine of the node, at localhost',
+      )
+    const body = checkBody(request.body, userOperations[`POST ${signInRoute}`].body.json)
+    const { subject = '', claims = {}, validForMs = validForMsDefault } = body as Partial<DevelopmentSignIn>
+    if (validForMs > validForMsMax)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `validForMs is ${validForMs}; allowed: up to ${validForMsMax} (30 days)`,
+      )
+    reply.header('cache-control', 'no-store')
+    return await signIn({ subject, claims, validForMs })
+  })
+}
+
+/** The host matters too, because a page can point its own name at loopback. */
+const isLocal = ({ headers: { host = '' }, raw: { socket } }: FastifyRequest): boolean =>
+  isLoopbackHost(host) && isLoopback(socket.remoteAddress?.replace(/^::ffff:/, '') ?? '')

@@ -1,0 +1,45 @@
+// A signed-in user as a caller. Its permissions are checked in the same way as those of an access token.
+import type { UserSession } from '../../api/users-api.ts'
+import { GlynError } from '../../core/errors.ts'
+import { showValue } from '../../core/format.ts'
+import { type About, covers, type Verb } from '../../core/rights.ts'
+import { userNamePrefix } from '../../core/user.ts'
+import type { Caller } from '../callers.ts'
+
+const callers = new WeakMap<UserSession, Caller>()
+
+export function callerOfSession(session: UserSession): Caller {
+  const caller = callers.get(session) ?? createCaller(session)
+  callers.set(session, caller)
+  return caller
+}
+
+function createCaller(session: UserSession): Caller {
+  return {
+    session,
+    label: `the user ${JSON.stringify(session.subject)}`,
+    name: `${userNamePrefix}${session.subject}`,
+    rights: () => [],
+    mayDoEverything: () => false,
+    may: (verb, about) => covers(session.current().rights, verb, { about }),
+    maySome: verb => covers(session.current().rights, verb, { about: {}, isPart: true }),
+    check(verb, options) {
+      if (!covers(session.current().rights, verb, options))
+        throw notGranted(describeCall(verb, options.about))
+    },
+    checkToken: () => void session.current(),
+  }
+}
+
+/** The message repeats only what the user has sent. */
+export const notGranted = (what: string): GlynError =>
+  new GlynError('FORBIDDEN', `this user may not ${what}. \`may\` in config/users.ts lists what a user may do`)
+
+export function describeCall(verb: Verb, { type, id, command, name, question }: About): string {
+  const aggregate = type === undefined ? 'any aggregate' : showValue(`${type}/${id ?? ''}`)
+  if (verb === 'execute')
+    return `send ${command === undefined ? 'commands' : showValue(command)} to ${aggregate}`
+  if (verb === 'query')
+    return name === undefined ? 'ask questions' : `ask ${showValue(question)} of the query ${showValue(name)}`
+  return `read the ${verb === 'load' ? 'state' : 'events'} of ${aggregate}`
+}

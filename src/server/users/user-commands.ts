@@ -1,0 +1,67 @@
+// What differs when a user sends a command: its id is scoped, it names the user, and its outcome shows less.
+import { createCommandId } from '../../api/command-id.ts'
+import type { CommandUnderWay, ExecuteOptions } from '../../api/node-api.ts'
+import type { UserSession } from '../../api/users-api.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import type { Outcome } from '../../core/outcome.ts'
+import { callerName } from '../../core/system-types.ts'
+import { sentBy, userCommandIdBytesMax } from '../../core/user.ts'
+import type { Caller } from '../callers.ts'
+import { limitTimeout } from './user-requests.ts'
+
+export type Execute = (options: ExecuteOptions, before: CommandUnderWay | undefined) => Promise<Outcome>
+
+export async function executeAsUser(
+  { caller, session }: { readonly caller: Caller; readonly session: UserSession },
+  options: ExecuteOptions,
+  before: CommandUnderWay | undefined,
+  execute: Execute,
+): Promise<Outcome> {
+  const { commandId = createCommandId() } = options
+  refuseOptions(options, commandId)
+  const scope = session.commandIdScope
+  const scopedId = `${scope}${commandId}`
+  const scoped = {
+    ...options,
+    commandId: scopedId,
+    metadata: { [callerName]: String(caller.name) },
+    timeoutMs: limitTimeout(session, options.timeoutMs),
+    [sentBy]: session.current().user,
+  }
+  try {
+    const outcome = await execute(scoped, before && { ...before, commandId: `${scope}${before.commandId}` })
+    if (outcome.type === 'rejected') return { ...outcome, commandId }
+    const events = mayReadEvents(caller, outcome.aggregate) ? outcome.events : []
+    return { ...outcome, commandId, events: events.map(event => ({ ...event, commandId })) }
+  } catch (error) {
+    // This message names the other aggregate of the group that has the id already.
+    if (!hasCode(error, 'INVALID_ARGUMENT') || !error.message.includes(scopedId)) throw error
+    throw new GlynError('INVALID_ARGUMENT', `the command id ${commandId} is in use. Use a new command id`)
+  }
+}
+
+/** The command has taken effect, so a JWT that has expired meanwhile must not turn the reply into an error. */
+function mayReadEvents(caller: Caller, aggregate: { readonly type: string; readonly id: string }): boolean {
+  try {
+    return caller.may('events', aggregate)
+  } catch (error) {
+    if (error instanceof GlynError) return false
+    throw error
+  }
+}
+
+function refuseOptions({ metadata = {}, unless }: ExecuteOptions, commandId: string): void {
+  if (Object.keys(metadata).length > 0)
+    throw new GlynError('FORBIDDEN', 'a user cannot set metadata. Put the value into the data of the command')
+  // Its result shows whether other aggregates have certain events.
+  if (unless !== undefined)
+    throw new GlynError(
+      'FORBIDDEN',
+      'a user cannot set `unless`. Use expectedSequence, or check it in `handle`',
+    )
+  if (commandId.length * 3 > userCommandIdBytesMax && Buffer.byteLength(commandId) > userCommandIdBytesMax)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `commandId has ${Buffer.byteLength(commandId)} bytes; allowed for a user: ${userCommandIdBytesMax}`,
+    )
+}

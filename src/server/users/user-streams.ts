@@ -1,0 +1,46 @@
+// Ends a user's stream when the JWT expires or the rules no longer allow it, even if the stream is idle.
+import type { FastifyReply } from 'fastify'
+import type { UserSession } from '../../api/users-api.ts'
+import { createCallSignal } from '../call-signal.ts'
+import { callerOf } from '../callers.ts'
+
+/** The longest time that an idle stream stays open without permission. Each message is checked too. */
+const checkIntervalMs = 1000
+
+/**
+ * Counts a stream against the user's limit until `signal` aborts, and calls `onLost` once `check` throws. Throws
+ * OVERLOADED.
+ */
+export function guardStream(
+  session: UserSession,
+  stream: { readonly signal: AbortSignal; check(): void; onLost(error: unknown): void },
+): void {
+  if (stream.signal.aborted) return
+  const release = session.countStream()
+  const timer = setInterval(() => {
+    try {
+      stream.check()
+    } catch (error) {
+      clearInterval(timer)
+      stream.onLost(error)
+    }
+  }, checkIntervalMs).unref()
+  const end = (): void => {
+    clearInterval(timer)
+    release()
+  }
+  stream.signal.addEventListener('abort', end, { once: true })
+}
+
+/** Like `createCallSignal`, for a response that is one stream. For a user, it also aborts once `check` throws. */
+export function createStreamSignal(reply: FastifyReply, check: () => void): AbortSignal {
+  const call = createCallSignal(reply)
+  const { session } = callerOf(reply.request)
+  if (session === undefined) return call
+  const stop = new AbortController()
+  if (call.aborted) return call
+  call.addEventListener('abort', () => stop.abort(call.reason))
+  reply.raw.once('close', () => stop.abort())
+  guardStream(session, { signal: stop.signal, check, onLost: error => stop.abort(error) })
+  return stop.signal
+}
