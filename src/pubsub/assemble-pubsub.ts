@@ -112,6 +112,7 @@ export function assemblePubsub(init: {
       mayHold: lookup.mayHold,
       receive(from, message) {
         for (const { partition, term } of message.heads) table.learn(partition, { leader: from, term })
+        publisher.received(from)
         feed.receive(message)
         inbox.receive(from, message.messages)
       },

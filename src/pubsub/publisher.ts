@@ -1,8 +1,8 @@
 // Publishes the commits of the partitions led here on the gossip topic, together with messages to queries.
 //
 // It sends few, large messages, because a signed message costs every node about a millisecond of CPU time. It sends
-// even fewer while all subscribers are replicas, which learn of commits through Raft. Beyond the byte budget, a message
-// carries only the heads.
+// even fewer while many other nodes publish, or while all subscribers are replicas, which learn of commits through
+// Raft. Beyond the byte budget, a message carries only the heads.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -19,6 +19,8 @@ const flushGapMs = 100
  * other nodes are not visible here.
  */
 const knownGapMs = 500
+/** Another node counts as publishing for this long after its last message. */
+const publishingMs = 1000
 /**
  * A token bucket for entries: the most bytes per message, and the refill rate, which covers a few hundred small events.
  */
@@ -63,6 +65,8 @@ export interface Publisher {
    * Throws OVERLOADED if the queue is full, SHUTTING_DOWN, and the mesh's errors.
    */
   publish(message: WireMessage): Promise<number>
+  /** Reports that a message of another node has arrived on the topic. */
+  received(peerId: string): void
   stop(): void
 }
 
@@ -82,6 +86,16 @@ export function createPublisher(init: PublisherInit): Publisher {
   let isStopped = false
   let messages: Waiting[] = []
   let waitingBytes = 0
+  /** When each other node last published, the earliest first. */
+  const publishedAt = new Map<string, number>()
+
+  function countPublishers(): number {
+    for (const [peerId, atMs] of publishedAt) {
+      if (clock.now() - atMs < publishingMs) break
+      publishedAt.delete(peerId)
+    }
+    return publishedAt.size
+  }
 
   /** Takes the oldest messages that fit in one flush, and at least one if any is waiting. */
   function takeMessages(): readonly Waiting[] {
@@ -104,6 +118,13 @@ export function createPublisher(init: PublisherInit): Publisher {
       .subscribers(init.topic)
       .every(peerId => [...waiting.keys()].every(partition => init.learnsThroughRaft(partition, peerId)))
 
+  /** Each node verifies the messages of all others, so every publisher beyond the third adds `flushGapMs`. */
+  const commitGapMs = (): number => {
+    if (isKnownToAll()) return knownGapMs
+    const others = countPublishers()
+    return others <= 2 ? 0 : Math.min(knownGapMs, flushGapMs * (others - 1))
+  }
+
   /**
    * Returns no entries if the history is damaged. The head is still published, and readers fetch from another replica.
    */
@@ -119,7 +140,7 @@ export function createPublisher(init: PublisherInit): Publisher {
   function flush(): void {
     cancel = undefined
     const now = clock.now()
-    if (messages.length === 0 && now < lastFlushAt + knownGapMs && isKnownToAll()) {
+    if (messages.length === 0 && now < lastFlushAt + commitGapMs()) {
       cancel = clock.after(flushGapMs, flush)
       return
     }
@@ -194,6 +215,12 @@ export function createPublisher(init: PublisherInit): Publisher {
       )
       schedule()
       return sent
+    },
+    received(peerId) {
+      publishedAt.delete(peerId)
+      // Counting also drops the nodes that have left, on a node that never publishes.
+      countPublishers()
+      publishedAt.set(peerId, clock.now())
     },
     stop() {
       isStopped = true

@@ -141,6 +141,24 @@ t.test('while all who listen know it from consensus, a busy node tells twice a s
   t.ok(many >= 25, `${many} messages in three seconds, once somebody does not know one partition`)
 })
 
+t.test('a busy node publishes less often while many other nodes publish', async t => {
+  const { clock, publisher, heard } = await setting()
+  const countBeside = async (others: number): Promise<number> => {
+    await clock.advance(2000)
+    const before = heard.length
+    for (let index = 1; index <= 400; index += 1) {
+      for (let other = 0; other < others; other += 1) publisher.received(`other-${other}`)
+      publisher.committed(1, { from: index, to: index, term: 1 })
+      await clock.advance(10)
+    }
+    return heard.length - before
+  }
+  t.equal(await countBeside(2), 40, 'three nodes publish ten times a second')
+  t.equal(await countBeside(5), 10, 'six nodes publish every 400 ms')
+  t.equal(await countBeside(29), 8, 'no node waits longer than 500 ms')
+  t.equal(await countBeside(0), 40, 'nodes that have stopped publishing no longer count')
+})
+
 t.test('all partitions and all commits of a flush travel in one message', async t => {
   const { clock, publisher, heard } = await setting()
   await clock.advance(1000)
