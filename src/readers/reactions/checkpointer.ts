@@ -116,6 +116,8 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
   /** At most one write into the log and one outside it are in progress. */
   let writing: Promise<void> | undefined
   let keeping: Promise<void> | undefined
+  /** Counts the writes into the log. */
+  const writes = { begun: 0, ended: 0 }
   const flushAlarm = new Alarm(clock, () => void flush())
   let cancelKeep: Cancel | undefined
 
@@ -139,12 +141,19 @@ export function createCheckpointer(init: CheckpointerInit): Checkpointer {
   }
 
   async function flush(): Promise<void> {
-    while (writing !== undefined) await writing
+    // Any write that begins after this call includes the caller's progress, so callers that wait together share one.
+    const sufficient = writes.begun + 1
+    while (writing !== undefined) {
+      await writing
+      if (writes.ended >= sufficient) return
+    }
     if (signal.aborted) return
     if (!writer.needsNewPart() && Object.keys(pending.positions).length === 0 && timerChanges() === 0) return
     const through = totals.performed
+    writes.begun += 1
     writing = writer.write(take()).finally(() => {
       writing = undefined
+      writes.ended += 1
       if (!signal.aborted) totals.durable = Math.max(totals.durable, through)
     })
     await writing

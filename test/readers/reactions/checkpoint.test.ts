@@ -103,6 +103,23 @@ t.test('a part begins with all that is known, and the next one after so many ent
   })
 })
 
+t.test('callers that wait for the same write share the next one, although progress continues', async t => {
+  const world = createWorld()
+  const { checkpointer, over } = leadIn(world, nothing())
+  t.teardown(() => over.abort())
+  const start = async (index: number): Promise<boolean> => {
+    const key = `handler/h${index}`
+    checkpointer.note(key, 1, { passed: 0 })
+    await checkpointer.flush()
+    const isWritten = world.written.some(({ positions }) => positions?.[key] === 1)
+    checkpointer.note(key, 2, { passed: 1 })
+    return isWritten
+  }
+  const results = await Promise.all(Array.from({ length: 50 }, (_, index) => start(index)))
+  t.notOk(results.includes(false), 'each position is written before its caller continues')
+  t.equal(world.written.length, 2)
+})
+
 t.test(
   'a part that a leader began and did not end does not count, and no other begins at its number',
   async t => {
