@@ -68,7 +68,7 @@ export const queryLimits: QueryLimits = {
   paceMs: 10,
   unreadPaceMs: 100,
   unreadPaceMsMax: 500,
-  checkpointMs: 5000,
+  checkpointMs: 30_000,
   watchedCheckpointMs: 200,
   readMsMax: 30_000,
   startMsMax: 3000,
