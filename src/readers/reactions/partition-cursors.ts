@@ -16,7 +16,7 @@ import type { Restores } from './restores.ts'
 import { RoutedCursor } from './routed-cursor.ts'
 
 /** How soon after a commit the checkpointer learns that the other reactions have skipped it. */
-const recordSkippedMs = 1000
+const recordSkippedMs = 5000
 
 /** The slowest handler or process manager of a partition. All others are done up to its position. */
 export interface LastReader {

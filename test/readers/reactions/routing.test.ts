@@ -138,7 +138,7 @@ t.test('skipped entries are checkpointed after 5000, however many handlers have 
   const checkpointsAfter = async (count: number): Promise<number> => {
     partition.happen('first')
     for (let sent = 1; sent < count; sent += 1) partition.happen('other')
-    await settle(2)
+    await settle(6)
     partition.happen('last')
     return partition.lastEventOf('last').index - partition.lastEventOf('first').index - count
   }
