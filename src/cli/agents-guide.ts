@@ -81,7 +81,7 @@ npx glyn-node status                  # says what is wrong, and what to do
 
 | task | pages |
 | --- | --- |
-| learn | ${page('Tutorial', 'start/tutorial.md')}, ${page('How it works', 'start/how-it-works.md')}, ${page('Guarantees', 'start/guarantees.md')}, ${page('Glossary', 'reference/glossary.md')} |
+| learn | ${page('Tutorial', 'start/tutorial.md')}, ${page('How it works', 'start/how-it-works.md')}, ${page('Designing an application', 'start/designing-an-application.md')}, ${page('Guarantees', 'start/guarantees.md')}, ${page('Glossary', 'reference/glossary.md')} |
 | write rules | ${page('Aggregates', 'build/aggregates.md')}, ${page('Commands and retries', 'build/commands.md')}, ${page('Unique values', 'build/aggregates.md#unique-values')}, ${page('Types', 'build/types.md')} |
 | read data | ${page('Queries', 'build/queries.md')}, ${page('Global order', 'build/queries.md#global-order')}, ${page('Read models in your database', 'connect/projections.md')}, ${page('Subscriptions', 'connect/subscriptions.md')} |
 | react to events | ${page('Event handlers', 'build/handlers.md')}, ${page('Calling outside services', 'build/activities.md')}, ${page('Process managers', 'build/process-managers.md')}, ${page('Timers', 'build/timers.md')} |

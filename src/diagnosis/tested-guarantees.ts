@@ -163,6 +163,7 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
         'stores.md',
         'changing-an-application.md',
         'how-it-works.md',
+        'designing-an-application.md',
         'coming-from-other-systems.md',
         'glossary.md',
         'commands.md',

@@ -1,21 +1,16 @@
 // The pages about aggregates and their history, each from an empty project.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { blocksOutside, stepsIn, stepsOf, stepsOutside } from './support/page.ts'
+import { blocksOutside, stepsIn, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
-t.test('docs/build/aggregates.md', async t =>
-  follow(t, await createProject(t), stepsOutside(t.name, 'Unique values', 'Snapshots')),
-)
+t.test('docs/build/retention.md', async t => follow(t, await createProject(t), stepsOf(t.name)))
 
-for (const page of ['docs/build/retention.md', 'docs/build/aggregates.md#unique-values'])
-  t.test(page, async t => follow(t, await createProject(t), stepsOf(page)))
-
-t.test('docs/build/aggregates.md#snapshots', async t => {
+t.test('docs/build/aggregates.md', async t => {
   const project = await createProject(t)
-  await follow(t, project, stepsOf('docs/build/aggregates.md#snapshots'))
+  await follow(t, project, stepsOf(t.name))
   await check(t, project, 'npx glyn-node snapshot rebuild meter m-1')
 })
 
@@ -46,6 +41,13 @@ t.test('docs/build/changing-an-application.md', async t => {
     // `doctor` fails on any problem in `status`, and a busy machine can cause a temporary one.
     await check(t, project, 'npx glyn-node doctor --deep', { poll: true })
   })
+})
+
+t.test('docs/start/designing-an-application.md', async t => {
+  const project = await createProject(t)
+  await follow(t, project, stepsOf(t.name), { 'zenith/zoe': { exitCode: 2 } })
+  await check(t, project, 'npx glyn-node state account ann', { output: /"cents": 700/ })
+  await check(t, project, 'npx glyn-node processes', { output: /^transfer: .*2 ended/m })
 })
 
 t.test('docs/build/erasure.md', async t => {

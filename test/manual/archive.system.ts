@@ -4,10 +4,23 @@ import { damageIncrementWith } from './support/damage-archive.ts'
 import { check, follow } from './support/follow.ts'
 import { mentioned } from './support/mentioned.ts'
 import { curl, openAccount, syncArchive } from './support/node-api.ts'
-import { blocksOf, blockWith, stepsIn, stepsOf, stepsOutside } from './support/page.ts'
+import { blockWith, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
+import { createBankProject } from './support/prose.ts'
 
 t.setTimeout(900_000)
+
+const backups = 'docs/operate/backups.md'
+const start = blockWith(backups, '--keys-to').text.trim()
+
+t.test(`${backups}: Set up backups`, async t => {
+  const project = await createBankProject(t, backups)
+  project.masks.push(/\d[\w. ]* ago/g)
+  await project.succeed('mkdir /mnt/archive /mnt/keys')
+  await follow(t, project, stepsOf(backups, 'Set up backups'))
+  await check(t, project, 'npx glyn-node backup verify /mnt/backups/bank/*', { output: /\b1 event\b/ })
+  await check(t, project, 'npx glyn-node status', { output: /^No problems\./m })
+})
 
 t.test('one node with an archive', async t => {
   const project = await createProject(t)
@@ -16,9 +29,8 @@ t.test('one node with an archive', async t => {
   project.copy('config')
   project.copy('examples/erasure/config/aggregates/customer.ts', 'config/aggregates/customer.ts')
 
-  await t.test('docs/operate/archive.md', t =>
-    follow(t, project, stepsOutside(t.name, 'Buckets and folders', 'Verify and repair an archive')),
-  )
+  await project.start(start)
+  await syncArchive(project)
 
   await t.test('docs/operate/archive.md#verify-and-repair-an-archive', async t => {
     // The writer checks the first and the newest object every minute, so the damage is in between.
@@ -40,7 +52,7 @@ t.test('one node with an archive', async t => {
 
   await t.test('docs/operate/backups.md#back-up-encryption-keys', async t => {
     const page = t.name
-    await follow(t, project, stepsIn(blocksOf(page).filter(({ headings }) => headings.length === 2)))
+    await project.start(start)
     const register = { command: 'Register', data: { name: 'Ann', email: 'ann@example.org' } }
     await project.succeed(curl('aggregates/customer/4711/commands', register))
     await syncArchive(project)

@@ -48,10 +48,14 @@ async function followDeploying(t: Test, cluster: Cluster): Promise<void> {
   first.save(`new/${query}`, changed)
   distribute(cluster, 'new')
 
-  await t.test('Check the release in CI', async t => {
-    first.replace('https://prod.example.org', 'http://127.0.0.1:8080')
-    await follow(t, first, stepsOf(page, t.name))
-  })
+  await check(
+    t,
+    first,
+    'npx glyn-node check --config new/config --against old/config --url http://127.0.0.1:8080',
+    {
+      output: /^! query balance: will be rebuilt/m,
+    },
+  )
 
   await t.test('Rehearse new code on a copy', async t => {
     await syncArchive(first)
@@ -84,7 +88,7 @@ async function followDeploying(t: Test, cluster: Cluster): Promise<void> {
     first.save(query, changed.replace('amount + ? where id = ?', 'amount + ? where id = ? and currency = 1'))
     await first.start(first.command)
     await waitForProblem(second, /no such column/)
-    const output = `…${blockWith(page, 'no such column').text}…`
+    const output = `…${blockWith(`${page}#roll-back`, 'no such column').text}…`
     await check(t, second, 'npx glyn-node status', { output, masks: [/(?<=column: currency).*/g] })
     const readiness = `curl --silent --write-out ' %{http_code}' http://127.0.0.1:8080/readyz`
     await check(t, first, readiness, { output: /queries.* 503$/, poll: true })

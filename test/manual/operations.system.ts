@@ -28,7 +28,8 @@ import { blockWith, stepsIn, stepsOf } from './support/page.ts'
 t.setTimeout(900_000)
 
 const troubleshooting = 'docs/runbooks/troubleshooting.md'
-const failedEvents = 'docs/runbooks/failed-events.md'
+const failedEvents = 'docs/runbooks/failed-events.md#handlers-and-consumers'
+const stalledReader = 'docs/runbooks/failed-events.md#fix-a-stalled-reader'
 const replaceNode = 'docs/runbooks/node-and-disk-faults.md#replace-a-node'
 const rotateSecrets = 'docs/operate/security.md#rotate-secrets'
 const quorumLoss = 'docs/runbooks/quorum-loss.md'
@@ -122,7 +123,7 @@ async function followOutsideCause(t: Test, cluster: Cluster): Promise<void> {
   await openAccount(first, 'acc-0')
   await waitForProblem(first, /handler mail is failing/)
   // The number of waiting entries includes those that Raft has written for itself.
-  await follow(t, first, stepsIn([blockWith(troubleshooting, 'is failing on an event')]), {
+  await follow(t, first, stepsIn([blockWith(stalledReader, 'is failing on an event')]), {
     status: {
       masks: [/(?<=on )node-\d/g, /on an event[^:]*/g, /(?<=no such mailbox).*/g],
     },
@@ -134,7 +135,7 @@ async function followOutsideCause(t: Test, cluster: Cluster): Promise<void> {
     const name = status.members.find(({ peerId }) => peerId === leader)?.name
     return await (cluster.find(machine => machine.name === name) ?? first).run(command)
   }
-  await follow(t, { ...first, run }, stepsIn([blockWith(troubleshooting, 'last error')]), {
+  await follow(t, { ...first, run }, stepsIn([blockWith(stalledReader, 'last error')]), {
     handlers: { masks: [/(?<=retrying +)\d+/g] },
   })
 
@@ -161,9 +162,9 @@ async function followPoisonEvent(
   // A retry that is repeated on a new leader would count no event.
   await check(t, machine, curl('placement'), { output: /"asWanted":true/, poll: true })
   await waitForProblem(machine, /handler mail has parked/)
-  await follow(t, machine, stepsIn([blockWith(troubleshooting, 'handlers parked mail')]))
+  await follow(t, machine, stepsIn([blockWith(stalledReader, 'handlers parked mail')]))
   await machine.succeed('touch /tmp/mailbox-acc-1')
-  await follow(t, machine, stepsIn([blockWith(troubleshooting, 'handlers retry mail')]))
+  await follow(t, machine, stepsIn([blockWith(stalledReader, 'handlers retry mail')]))
   await check(t, machine, 'cat /tmp/mailbox-acc-1', welcome)
   await checkHealthy(t, machine)
 }

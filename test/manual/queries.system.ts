@@ -3,7 +3,7 @@ import t from 'tap'
 import { eventually } from '../support/eventually.ts'
 import { clientOf } from './support/client.ts'
 import { follow } from './support/follow.ts'
-import { stepsOf, stepsOutside } from './support/page.ts'
+import { stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
@@ -16,17 +16,13 @@ t.test('queries', async t => {
   }
 
   await t.test('docs/build/queries.md', t =>
-    follow(t, project, stepsOutside(t.name, 'Global order'), {
+    follow(t, project, stepsOf(t.name), {
       'queries --watch': {
         output: /^turnover /m,
         after: async () => t.equal(await project.job('--watch').stop(), 0, 'Ctrl-C ends it'),
       },
       sqlite_schema: { output: /CREATE TABLE/i },
     }),
-  )
-
-  await t.test('docs/build/queries.md#global-order', t =>
-    follow(t, project, stepsOf('docs/build/queries.md#global-order')),
   )
 
   await t.test('docs/runbooks/failed-events.md: queries', async t => {

@@ -24,7 +24,7 @@ t.test('one node that offloads its events', async t => {
   await t.test('the archive moves, and no voter has a full copy', async t => {
     t.equal(await project.node().stop(), 0)
     const start = blockWith(page, '--keep-local 30d').text.trim().replace('/mnt/archive', '/mnt/new')
-    const refusal = blockWith('docs/operate/archive.md#verify-and-repair-an-archive', 'were offloaded').text
+    const refusal = blockWith('docs/operate/archive.md', 'were offloaded').text
     await check(t, project, start, { background: false, output: `…${refusal}…`, exitCode: 2 })
 
     await project.succeed('cp -r /mnt/archive/. /mnt/new')

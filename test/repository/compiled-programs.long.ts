@@ -24,6 +24,7 @@ const documents = [
   'docs/build/testing.md',
   'docs/build/timers.md',
   'docs/start/tutorial.md',
+  'docs/start/designing-an-application.md',
   'docs/build/types.md',
 ]
 

@@ -3,7 +3,8 @@
 export const answerRecipe = 'docs/operate/deploying.md#call-answers-with-examples'
 export const applyRecipe = 'docs/operate/deploying.md#states-in-between'
 export const clientRecipes = 'docs/operate/deploying.md#keep-running-clients-working'
-export const versionsPage = 'docs/build/process-managers.md#change-a-running-process-manager'
-export const stateRecipe = `${versionsPage}#add-or-rename-a-state-field`
-export const timerRecipe = `${versionsPage}#rename-a-timer`
-export const correlateRecipe = `${versionsPage}#change-correlate`
+const processesPage = 'docs/build/process-managers.md'
+export const versionsPage = `${processesPage}#change-a-running-process-manager`
+export const stateRecipe = `${processesPage}#add-or-rename-a-state-field`
+export const timerRecipe = `${processesPage}#rename-a-timer`
+export const correlateRecipe = `${processesPage}#replace-a-process-manager`

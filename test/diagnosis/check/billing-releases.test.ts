@@ -53,7 +53,7 @@ const broken: Record<string, readonly [Files, ...RegExp[]]> = {
   ],
   'correlate changes': [
     inProcess('event => event.aggregate.id', "event => 'plan-' + event.aggregate.id"),
-    /^evidence correlate:billing: 4 running instances would be orphaned.* now goes to the instance plan-done \|.*#change-correlate/,
+    /^evidence correlate:billing: 4 running instances would be orphaned.* now goes to the instance plan-done \|.*#replace-a-process-manager/,
   ],
   'correlate drops an event': [
     inProcess('event => event.aggregate.id', "event => event.type === 'Paid' ? null : event.aggregate.id"),
