@@ -6,7 +6,7 @@ import { watchLimits } from '../../src/features/live-queries/watch-limits.ts'
 import { consumersMax } from '../../src/readers/consumer/consumer.ts'
 import { parkedMax } from '../../src/readers/dead-letters/parked-events.ts'
 import { refusedMax } from '../../src/readers/dead-letters/refused-commands.ts'
-import { defaultQueryLimits } from '../../src/readers/query/query-limits.ts'
+import { queryLimits } from '../../src/readers/query/query-limits.ts'
 import { sqlLimits } from '../../src/readers/query/sql/sql-limits.ts'
 import { readDocument } from '../support/anchors.ts'
 
@@ -20,11 +20,11 @@ const expected: Readonly<Record<string, readonly number[]>> = {
   'the metadata': [limits.metadataEntriesMax],
   'ids, names': [limits.nameBytesMax],
   'the other aggregates': [limits.aggregatesPerCommandMax],
-  'one call of `handle`': [defaultQueryLimits.batchMsMax / 1000],
-  'the waiting questions': [defaultQueryLimits.asksMax],
-  'the [parked and held entries]': [defaultQueryLimits.parkedMax],
+  'one call of `handle`': [queryLimits.batchMsMax / 1000],
+  'the waiting questions': [queryLimits.asksMax],
+  'the [parked and held entries]': [queryLimits.parkedMax],
   'a [message to queries]': [limits.messageBytesMax / kibibyte],
-  'the waiting messages': [defaultQueryLimits.messagesMax, defaultQueryLimits.messageBytesMax / mebibyte],
+  'the waiting messages': [queryLimits.messagesMax, queryLimits.messageBytesMax / mebibyte],
   'the result of an [SQL': [sqlLimits.rowsMax, sqlLimits.rowsDefault, sqlLimits.bytesMax / mebibyte],
   'the memory of an SQL': [sqlLimits.heapBytesMax / mebibyte],
   'running SQL statements': [sqlLimits.atOnceMax],
