@@ -231,6 +231,8 @@ export {
   type UsersDefinition,
 } from './features/users/define-users.ts'
 export type { Allow, Grant, GrantedIds, Grants } from './features/users/grants.ts'
+export type { LogStoreChoice } from './log-engine/log-choice.ts'
+export { postgresLog } from './log-engine/postgres/postgres-log.ts'
 export { createNode } from './node/create-node.ts'
 export type { HttpOptions, NodeOptions } from './options/node-options.ts'
 export type { LastError } from './plugin/error-text.ts'

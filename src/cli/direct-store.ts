@@ -13,7 +13,10 @@ export interface StoreFlags extends TargetFlags {
 
 export const addStoreOptions = (command: Command): Command =>
   command
-    .option('--store <url>', 'use this PostgreSQL database (postgres://…) directly, without a node')
+    .option(
+      '--store <url>',
+      'use this PostgreSQL database (postgres://…, not mode=log) directly, without a node',
+    )
     .option(
       '--scope <scope>',
       'with --store, for a new database: the scope of the cluster (default: default)',

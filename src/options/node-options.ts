@@ -25,6 +25,7 @@ export interface NodeOptions {
   /**
    * Where events are stored. Defaults to SQLite in the data directory.
    * - `sqliteStore({ path })` or `memoryStore()`: the nodes replicate the events.
+   * - `postgresLog(options)`: PostgreSQL commits the log, and the data directory is only a cache.
    * - A shared store (`postgresStore` or your own): all nodes connect to it. The node opens and closes it.
    * - Any of these, wrapped in a `glynStore`.
    */

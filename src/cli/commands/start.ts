@@ -41,12 +41,13 @@ Examples:
   # Serve the HTTP API and the dashboard
   $ glyn-node start --topic bank_events --http 127.0.0.1:8080
 
-  # Store the events in PostgreSQL
-  $ GLYN_STORE=postgres://bank:secret@db.example/bank glyn-node start --topic bank_events
+  # Keep the log in PostgreSQL; the same command starts the next node
+  $ GLYN_STORE='postgres://bank:secret@db.example/bank?mode=log' glyn-node start --topic bank_events
 
 With an empty data directory, the node forms a new cluster, unless you pass
 --bootstrap or --expect. With --bootstrap, it retries until it has joined. A
-data directory that belongs to a cluster always rejoins that cluster.
+data directory that belongs to a cluster always rejoins that cluster. With
+mode=log, the node finds its cluster in the database, or forms it there.
 
 Stop the node with Ctrl-C or SIGTERM. It transfers its leaderships first.
 
@@ -153,7 +154,7 @@ async function runNode(
   const unguard = guardProcess(log, error => end.fail(error))
   let served: ServedNode<NodeApi> | null = null
   try {
-    const store = settings.store.includes('://') ? { store: await sharedStore(settings.store) } : {}
+    const options = await optionsWithStore(run.loaded)
     served = await serveNode({
       server: {
         socketPath: join(dataDirectory, controlSocketName),
@@ -176,9 +177,8 @@ async function runNode(
       signal: end.signal,
       create: ({ signal, onProgress, certificateEnds }) =>
         run.createNode({
-          ...optionsFromSettings(settings),
+          ...options,
           dataDirectory: settings.store === 'memory' ? null : dataDirectory,
-          ...store,
           configDirectory,
           ...(run.isDev ? { reload: true } : {}),
           ...(secret === undefined ? {} : { secret }),
@@ -196,7 +196,13 @@ async function runNode(
         }),
     })
     const { node, socketPath, url } = served
-    await announceReady(io, node, { socketPath, url, token: generated, isJson: run.isJson })
+    await announceReady(io, node, {
+      socketPath,
+      url,
+      token: generated,
+      isJson: run.isJson,
+      isLog: isLog(options.store),
+    })
     notifySystemd(io, log)
     // Otherwise the compile cache would be saved only when the process exits normally.
     flushCompileCache()
@@ -258,8 +264,17 @@ async function warnOfIgnoredSettings(
     )
 }
 
-const sharedStore = async (text: string): Promise<NonNullable<NodeOptions['store']>> =>
-  (await import('../../platform/store-from-text.ts')).storeFromText(text)
+async function optionsWithStore({ settings, explicit }: StartSettings): Promise<NodeOptions> {
+  const options = optionsFromSettings(settings)
+  if (!settings.store.includes('://')) return options
+  const store = (await import('../../node/store-from-url.ts')).storeFromUrl(settings.store)
+  // A log refuses `replicas`, so the flag's default must not count as a choice.
+  const { replicas: _, ...withoutReplicas } = options
+  return { ...(isLog(store) && !explicit.includes('replicas') ? withoutReplicas : options), store }
+}
+
+const isLog = (store: NodeOptions['store']): boolean =>
+  store !== undefined && 'kind' in store && store.kind === 'log'
 
 async function announceReady(
   io: Io,
@@ -270,6 +285,7 @@ async function announceReady(
     /** The access token that `dev` has generated. */
     readonly token: string | undefined
     readonly isJson: boolean
+    readonly isLog: boolean
   },
 ): Promise<void> {
   const { peerId, clusterId } = node
@@ -295,7 +311,7 @@ async function announceReady(
     `${paint('green', 'ready')}; Ctrl-C stops it`,
     `  aggregates  ${[...aggregates.keys()].join(', ') || 'none'}`,
     `  queries     ${queries.join(', ') || 'none'}`,
-    `  others join with --bootstrap ${addresses[0]}`,
+    `  others join with ${ready.isLog ? 'the same --store' : `--bootstrap ${addresses[0]}`}`,
     ...(url === null ? [] : [`  dashboard and HTTP API: ${paint('bold', url)}`]),
     ...(ready.token === undefined ? [] : [`  access token for the dashboard: ${ready.token}`]),
   ]
