@@ -14,7 +14,7 @@ const documents = [
   'README.md',
   'docs/build/aggregates.md',
   'docs/connect/subscriptions.md',
-  'docs/build/handlers.md',
+  'docs/build/handlers.md#write-a-handler',
   'docs/build/changing-an-application.md',
   'docs/connect/library.md',
   'docs/build/process-managers.md',
@@ -67,7 +67,7 @@ t.test('the programs of the documents compile', async t => {
     const folders = foldersOf(document)
     t.ok((folders[0]?.size ?? 0) > 0, `${document} has programs`)
     for (const [edition, files] of folders.entries()) {
-      const folder = join(top, `${basename(document, '.md')}-${edition + 1}`)
+      const folder = join(top, `${basename(document).replace(/\.md.*/, '')}-${edition + 1}`)
       cpSync(join(root, 'config'), join(folder, 'config'), { recursive: true })
       for (const [file, text] of files) {
         mkdirSync(dirname(join(folder, file)), { recursive: true })
