@@ -227,6 +227,11 @@ export const commandGroups: Readonly<Record<string, readonly CommandEntry[]>> = 
       load: async context => (await import('./commands/recover.ts')).createRecoverCommand(context),
     },
     {
+      name: 'store',
+      summary: 'confirm a failover or a restore of a PostgreSQL log',
+      load: async context => (await import('./commands/store.ts')).createStoreCommand(context),
+    },
+    {
       name: 'lost-events',
       summary: 'list and release aggregates quarantined by a restore',
       load: async context => (await import('./commands/lost-events.ts')).createLostEventsCommand(context),

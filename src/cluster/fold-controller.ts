@@ -1,5 +1,6 @@
 // Reads the cluster state from the controller's log of a node that is not running.
 
+import type { Entry } from '../raft/entry.ts'
 import type { LogReader } from '../raft/raft.ts'
 import { decodeRecord } from '../store/record-codec.ts'
 import {
@@ -11,24 +12,34 @@ import {
 
 const pageBytesMax = 1024 * 1024
 
-/** Applies every entry up to `lastIndex`, committed or not. `sequence` is that of the last command. */
-export function foldController(
-  log: LogReader,
-  lastIndex: number,
-): { readonly state: ClusterState; readonly sequence: number } {
-  let state = emptyClusterState
-  let sequence = 0
+export interface FoldedController {
+  readonly state: ClusterState
+  /** That of the last command. */
+  readonly sequence: number
+}
+
+/** Applies every entry up to `lastIndex`, committed or not. */
+export function foldController(log: LogReader, lastIndex: number): FoldedController {
+  let folded: FoldedController = { state: emptyClusterState, sequence: 0 }
   for (let next = 1; next <= lastIndex; ) {
     const entries = log.entries(next, lastIndex, pageBytesMax)
     if (entries.length === 0) break
-    for (const { kind, payload, index } of entries) {
-      next = index + 1
-      if (kind !== 'command') continue
-      const { events, firstSequence } = decodeRecord(payload)
-      for (const { data } of events)
-        state = applyControllerCommand(state, JSON.parse(data) as ControllerCommand)
-      sequence = firstSequence + events.length - 1
-    }
+    folded = foldEntries(folded, entries)
+    next += entries.length
+  }
+  return folded
+}
+
+export function foldEntries(
+  { state, sequence }: FoldedController,
+  entries: readonly Entry[],
+): FoldedController {
+  for (const { kind, payload } of entries) {
+    if (kind !== 'command') continue
+    const { events, firstSequence } = decodeRecord(payload)
+    for (const { data } of events)
+      state = applyControllerCommand(state, JSON.parse(data) as ControllerCommand)
+    sequence = firstSequence + events.length - 1
   }
   return { state, sequence }
 }

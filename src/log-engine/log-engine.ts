@@ -30,6 +30,7 @@ import type { ConfirmedView, LogStore, NodeReport, NodeRow } from './log-store.t
 import { defaultLogTiming, type LogTiming } from './log-timing.ts'
 import { createMemberMirror, type MirroredController } from './mirror-members.ts'
 import { createPlacements } from './placements.ts'
+import { createServerCheck } from './server-check.ts'
 
 /** How long a stop waits for the commits in flight, and then again for the release of the rows. */
 const stopMsMax = 1000
@@ -51,6 +52,8 @@ export interface LogEngineInit {
   readonly record: () => ClusterNode
   /** Called with running nodes whose addresses the mesh may not know. */
   readonly onNodes: (nodes: readonly ClusterNode[]) => void
+  /** Called when `isServerUnconfirmed` has changed. */
+  readonly onServerChanged: () => void
   readonly maySpeak: (peerId: string) => boolean
   readonly nameOf: (peerId: string) => string
   readonly listenerOf: (partition: number) => GroupListener
@@ -133,6 +136,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
       leadership.stepDown('the database is unavailable')
     },
   })
+  const serverCheck = createServerCheck(context, { store, onChanged: init.onServerChanged })
   const mirrorMembers = createMemberMirror(context, { liveness, controller })
 
   function guard(action: () => void): void {
@@ -148,7 +152,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     state = 'stopped'
     heartbeats.stop()
     if (error instanceof CacheMismatch)
-      resolveMismatch(error, { database, store, clusterId }).then(init.onFatal, init.onFatal)
+      resolveMismatch(error, { database, store, clusterId, clock }).then(init.onFatal, init.onFatal)
     else init.onFatal(error instanceof Error ? error : new Error(String(error)))
   }
 
@@ -196,6 +200,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
   }
 
   function onView(view: ConfirmedView, own: NodeRow): void {
+    serverCheck.observe(view)
     liveness.observe(view, own)
     if (view.halt !== null) leadership.stepDown('the cluster is halted')
     for (const row of view.partitions) {
@@ -279,6 +284,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     quorumOf: () => 1,
     managesMembers: true,
     database: health.read,
+    isServerUnconfirmed: serverCheck.isUnconfirmed,
     notes: createLeaderNotes(context),
     touch(partition) {
       const group = groups.get(partition)

@@ -68,7 +68,7 @@ export async function openCache(init: OpenCacheInit): Promise<OpenedCache> {
     return { cluster, view, wasRemoved, isNewMember: known === undefined && members.size > 0 }
   } catch (error) {
     if (!(error instanceof CacheMismatch)) throw error
-    throw await resolveMismatch(error, { database, store, clusterId: settings.clusterId })
+    throw await resolveMismatch(error, { database, store, clusterId: settings.clusterId, clock: init.clock })
   }
 }
 

@@ -28,6 +28,7 @@ export interface LaterParts {
   readonly host: AggregateHost
   readonly order: EventOrder | undefined
   readonly logCopy: LogCopy
+  readonly reviewPauses: () => void
   readonly listenerOf: (partition: number) => GroupListener
 }
 
@@ -170,6 +171,7 @@ function createEngine(
     timing: init.logTiming,
     controller: () => later().cluster.controller,
     record: () => later().cluster.membership.self(),
+    onServerChanged: () => later().reviewPauses(),
     onNodes: nodes => later().cluster.membership.learn(nodes),
   })
 }

@@ -62,7 +62,14 @@ export function assembleNode(init: NodePartsInit): NodeParts {
   const listenerOf = createGroupListeners({ ...common, controller, announcer })
   serveCommands(common)
   const logCopy = createLogCopy(common)
-  const later: LaterParts = { cluster, host, order, logCopy, listenerOf }
+  const later: LaterParts = {
+    cluster,
+    host,
+    order,
+    logCopy,
+    listenerOf,
+    reviewPauses: reactions.reviewPauses,
+  }
 
   const parts = {
     ...kernel,

@@ -24,7 +24,7 @@ import type { ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { RestorePoints } from '../features/backup/index.ts'
 import type { ClaimReservations, DuplicateClaims } from '../features/claims/index.ts'
-import type { Erasure } from '../features/erasure/index.ts'
+import type { Erasure, ExternalKeys } from '../features/erasure/index.ts'
 import type { EventOrder } from '../features/ordering/index.ts'
 import type { RemovalMarks } from '../features/retention/index.ts'
 import type { LogStore } from '../log-engine/log-store.ts'
@@ -67,6 +67,8 @@ export interface NodePartsInit {
   readonly shared?: SharedStore
   /** The database that commits the log, of which `store` is then a cache. If omitted, Raft commits it. The caller closes it. */
   readonly database?: LogStore | undefined
+  /** Present with `database`. */
+  readonly externalKeys?: ExternalKeys | undefined
   /** Overrides the pace of the log engine in tests and simulations. */
   readonly logTiming?: Partial<LogTiming>
   /** The caller closes it. */

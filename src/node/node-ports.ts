@@ -4,6 +4,7 @@ import { createCommandId } from '../api/command-id.ts'
 import type { Clock, Random } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { type ObjectStore, openObjectStore } from '../features/archive/index.ts'
+import type { KeyDatabase } from '../features/erasure/index.ts'
 import type { NodeQueries } from '../features/queries/index.ts'
 import { parseContactAddress } from '../mesh/listen-address.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -61,6 +62,8 @@ export interface NodePorts {
   startMesh(request: MeshRequest): Promise<Mesh>
   /** Opens the archive or the key location. Throws INVALID_ARGUMENT. */
   openObjectStore(location: string): Promise<ObjectStore>
+  /** Opens the database that `keysStore` names. By default it is in PostgreSQL. */
+  readonly openKeyDatabase?: (url: string) => Promise<KeyDatabase>
   /** Starts the thread of a query file or a handler file. The threads of the store belong to the directory. */
   readonly startThread: StartThread
   /** Opens the read models of queries that are given in code. By default they are files in the data directory. */

@@ -3,18 +3,27 @@ import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import { removedError } from '../cluster/removed-peers.ts'
 import { GlynError } from '../core/errors.ts'
 import { thisRelease } from '../core/level.ts'
+import type { ExternalKeys } from '../features/erasure/index.ts'
+import { removingInLog } from '../features/retention/index.ts'
+import { haltedError } from '../log-engine/cache-mismatch.ts'
 import type { LogStoreChoice } from '../log-engine/log-choice.ts'
 import type { LogStore } from '../log-engine/log-store.ts'
 import { type OpenedCache, openCache, whenAvailable } from '../log-engine/open-cache.ts'
+import { forgetFollowedServer } from '../log-engine/server-check.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { NodeOptions } from '../options/node-options.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
+import type { ApplicationCode } from './application-code.ts'
 import type { NodePorts } from './node-ports.ts'
 import type { NodeShutdown } from './node-shutdown.ts'
 import type { NodeTuning } from './node-tuning.ts'
+import { connectLogKeys } from './start-log-keys.ts'
 
 export interface StartedLog extends OpenedCache {
   readonly database: LogStore
+  /** The data directory, whose store also removes events from the database. */
+  readonly directory: DataDirectory
+  readonly externalKeys: ExternalKeys
 }
 
 /** The options that mean nothing if a database commits the log: the flag of each, and the reason. */
@@ -46,7 +55,7 @@ export function refuseCache(directory: DataDirectory, settings: ClusterSettings 
   )
 }
 
-/** Throws MEMBER_REMOVED if the directory needs a new identity, and the errors of `openCache`. */
+/** Throws MEMBER_REMOVED if the directory needs a new identity, HISTORY_TRUNCATED during a halt, and the errors of `openCache`. */
 export async function startLog(
   choice: LogStoreChoice,
   directory: DataDirectory,
@@ -55,14 +64,25 @@ export async function startLog(
     readonly tuning: NodeTuning
     readonly ports: NodePorts
     readonly shutdown: NodeShutdown
+    readonly code: ApplicationCode
   },
 ): Promise<StartedLog> {
   const { options, tuning, ports, shutdown } = start
   const { topic, scope, partitions, replicas, role, log, onProgress } = options
   const { peerId } = directory.identity
   const context = { clock: ports.clock, log, signal: shutdown.signal, onProgress }
-  const database = await whenAvailable(context, () => choice.open(context))
-  shutdown.onClose(() => database.close())
+  const logStore = await whenAvailable(context, () => choice.open(context))
+  shutdown.onClose(() => logStore.close())
+  const { keysStore } = options
+  const keys = await connectLogKeys(context, {
+    keysStore,
+    code: start.code,
+    ports,
+    shutdown,
+    logStore,
+    store: directory.keys,
+  })
+  const database: LogStore = { ...logStore, halt: (...halt) => logStore.halt(...halt).then(keys.rescue) }
   const opened = await openCache({
     ...context,
     database,
@@ -73,6 +93,12 @@ export async function startLog(
     createClusterId: ports.createClusterId,
     understood: (tuning.release ?? thisRelease).understood,
   })
-  if (opened.wasRemoved) throw removedError(peerId, opened.cluster.settings.clusterId)
-  return { ...opened, database }
+  const externalKeys = await keys.open()
+  if (opened.view.halt !== null) throw haltedError(database.location, opened.view.halt)
+  if (opened.wasRemoved) {
+    await forgetFollowedServer(directory.store)
+    throw removedError(peerId, opened.cluster.settings.clusterId)
+  }
+  const store = removingInLog(directory.store, database)
+  return { ...opened, database, directory: { ...directory, store }, externalKeys }
 }

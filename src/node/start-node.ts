@@ -37,6 +37,7 @@ import { claimsSubject } from '../features/claims/index.ts'
 import { attachStore } from '../features/glyn-store/index.ts'
 import { startQueries } from '../features/queries/index.ts'
 import { checkStoreMode, type SharedStart, startShared } from '../features/shared-store/index.ts'
+import { whenAvailable } from '../log-engine/open-cache.ts'
 import { createClientQueues } from '../mesh/client-queues.ts'
 import { createRpc } from '../mesh/create-rpc.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -223,7 +224,7 @@ async function openStorage(
   })
   shutdown.onClose(() => threads.close())
   return {
-    directory,
+    directory: startedLog?.directory ?? directory,
     archive,
     keysTo,
     offloadedHistory,
@@ -262,6 +263,7 @@ async function startParts(
     store,
     ...(gate === undefined ? {} : { shared: gate.store }),
     database: startedLog?.database,
+    externalKeys: startedLog?.externalKeys,
     keys: directory.keys,
     clock,
     random: ports.random,
@@ -353,6 +355,9 @@ async function enterCluster(
   if (parts.sharedFeed !== undefined) await sharing.awaitHeads(parts.sharedFeed)
   // Data that was forgotten while this node was down must not be served again.
   await parts.erasure.whenReady()
+  // Nor must removed events, which a returning cache still holds.
+  if (startedLog !== undefined)
+    await whenAvailable({ ...entry, onProgress: options.onProgress }, parts.removalMarks.scanAll)
   return { settings, unknownHeads: () => heads?.unknown() ?? 0 }
 }
 

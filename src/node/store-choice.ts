@@ -34,6 +34,11 @@ export function chooseStore(input: NodeOptions): ChosenStore {
     inner === undefined || isLocalChoice(inner) || isLogChoice(inner) ? undefined : checkShared(inner)
   const logChoice = inner !== undefined && isLogChoice(inner) ? inner : undefined
   if (logChoice !== undefined) checkLogOptions(input)
+  else if (input.keysStore !== undefined)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      'keysStore (--keys-store) needs a store that holds the log (mode=log). Omit it, or use --keys-to for a copy of the keys',
+    )
   const dataDirectory =
     local === undefined ? input.dataDirectory : reconcile('dataDirectory', input.dataDirectory, local.path)
   if (dataDirectory === undefined)

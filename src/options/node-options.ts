@@ -81,6 +81,13 @@ export interface NodeOptions {
    */
   readonly keysTo?: string
   /**
+   * The PostgreSQL database for the encryption keys, if `store` is a `postgresLog`: `postgres://user:password@host/database`,
+   * with `?schema=name` for a schema other than `glyn`. An aggregate with a `subject` requires it. It may be the log's
+   * database, but a separate server with short backup retention is safer, because a backup holds keys that are forgotten
+   * later. Use the same value on all nodes.
+   */
+  readonly keysStore?: string
+  /**
    * Offloads compressed events older than this to the archive, from which readers then fetch them. The local copy is
    * deleted only when this node has verified the archived copy, all readers have processed the events, and another
    * voter keeps them.

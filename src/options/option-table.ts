@@ -120,6 +120,23 @@ export const optionTable = {
       },
     ],
   },
+  keysStore: {
+    setting: {
+      group: 'Node',
+      flag: [
+        '--keys-store <url>',
+        'with --store …?mode=log: the PostgreSQL database for the encryption keys, which an aggregate with a subject requires; set a URL with a password in GLYN_KEYS_STORE',
+      ],
+      value: ({ z }) => ({
+        schema: z
+          .string()
+          .regex(/^postgres(ql)?:\/\/.+$/)
+          .optional(),
+        allowed: 'postgres://user:password@host:5432/database',
+        hasSecret: true,
+      }),
+    },
+  },
   sharedThreads: {
     check(count) {
       if (Number.isInteger(count) && count >= 1 && count <= sharedThreadsMax) return

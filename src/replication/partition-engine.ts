@@ -83,6 +83,8 @@ export interface PartitionEngine {
   readonly managesMembers: boolean
   /** Returns the state of the database that commits the log, or null if the nodes commit it. It is cheap. */
   database(): DatabaseHealth | null
+  /** True while the database runs on a new server that may have lost commits. Handlers and activities must wait. */
+  isServerUnconfirmed(): boolean
   /** Null if the engine has no place for notes, so that the voters must keep them. */
   readonly notes: LeaderNotes | null
   /** Schedules a group that has received external work: a proposal, a read or a change. */

@@ -414,6 +414,7 @@ export function createRaftEngine(init: RaftEngineInit): PartitionEngine {
     quorumOf: majorityOf,
     managesMembers: false,
     database: () => null,
+    isServerUnconfirmed: () => false,
     notes: null,
     touch(partition, { inFlight } = { inFlight: 0 }) {
       const group = awake.get(partition)

@@ -1,7 +1,7 @@
 // Runs tests that were written for Raft on the log engine. `ENGINE=database node FILE` does that for one file.
 import { readClusterSettings } from '../../src/cluster/node-settings.ts'
 import type { VirtualWorld } from '../../src/testing/cluster/virtual-world.ts'
-import { createVirtualDatabase, type VirtualDatabase } from './virtual-database.ts'
+import { createVirtualDatabase, keysStore, type VirtualDatabase } from './virtual-database.ts'
 
 export const isSecondEngineRun = (): boolean => process.env['ENGINE'] === 'database'
 
@@ -41,7 +41,7 @@ export function startInsteadOfRaft(world: VirtualWorld, first: VirtualDatabase):
     // A test that covers days slows the ticks of Raft, and the heartbeats must follow.
     const pace = options.timing === undefined ? {} : { heartbeatMs: 2.5 * options.timing.tickMs }
     const limits = { logTiming: { ...neverRemoved, ...pace }, ...tuning.limits }
-    const own = { ...allowed, store: database.storeFor(name), bootstrap: [] }
-    return world.start(name, own, { ...tuning, limits }, replacePorts)
+    const own = { ...allowed, store: database.storeFor(name), keysStore, bootstrap: [] }
+    return world.start(name, own, { ...tuning, limits }, database.portsFor(name, replacePorts))
   }
 }

@@ -16,7 +16,7 @@ import { scratchRoot } from './scratch-root.ts'
 import { isSecondEngineRun, startInsteadOfRaft } from './second-engine.ts'
 import { seed as defaultSeed } from './seed.ts'
 import { createVirtualBucket, type VirtualBucket } from './virtual-bucket.ts'
-import { createVirtualDatabase } from './virtual-database.ts'
+import { createVirtualDatabase, keysStore } from './virtual-database.ts'
 
 export type World = ReturnType<typeof createWorld>['world']
 
@@ -68,8 +68,13 @@ function createWorld(seed: number, engine: 'raft' | 'database' | 'instead of raf
   }
 
   const database = createVirtualDatabase(clock)
-  const onDatabase: typeof base.start = (name, options, ...rest) =>
-    base.start(name, { store: database.storeFor(name), bootstrap: [], ...options }, ...rest)
+  const onDatabase: typeof base.start = (name, options, tuning, replacePorts) =>
+    base.start(
+      name,
+      { store: database.storeFor(name), keysStore, bootstrap: [], ...options },
+      tuning,
+      database.portsFor(name, replacePorts),
+    )
   const start = {
     raft: base.start,
     database: onDatabase,

@@ -11,7 +11,12 @@ import { KeyAudit, type KeyAuditReport } from '../../features/archive/keys/key-a
 import { type OtherClusterReport, openOtherRemovals } from '../../features/archive/restore/other-removals.ts'
 import type { ArchivedPoint } from '../../features/archive/restore/read-archive.ts'
 import { planLoss } from '../../features/backup/plan-loss.ts'
-import { type RestoreSummary, restoreBackup } from '../../features/backup/restore-backup.ts'
+import {
+  type RestoreOptions,
+  type RestoreSummary,
+  restoreBackup,
+} from '../../features/backup/restore-backup.ts'
+import type { Databases } from '../../features/log-admin/index.ts'
 import { toFileError } from '../../platform/file-error.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
 import { asCalled } from '../as-called.ts'
@@ -38,10 +43,14 @@ Examples:
   # Also bring back an aggregate that was deleted after that time
   $ glyn-node restore file:///mnt/archive --data-dir ./new --at 2026-12-24T08:00 --undelete account/acc-1
 
+  # Restore into an empty PostgreSQL schema, which then holds the log
+  $ glyn-node restore bank.backup --data-dir ./new --store 'postgres://db.example/bank?mode=log'
+
 The directory must be empty or not exist. It becomes the data directory of a new
 cluster with one node, and every event keeps its position. The output ends with
 the command that starts the node. Add more nodes with
-\`glyn-node start --bootstrap\`.
+\`glyn-node start --bootstrap\`. With --store, the directory is only the first
+node's cache, and the other nodes start with the same --store.
 
 WARNING: Stop the old cluster permanently before clients use the new one,
 because the two are independent.
@@ -56,10 +65,14 @@ interface RestoreFlags extends ArchivedFlags {
   readonly undelete?: readonly AggregateKey[]
   readonly erasuresFrom?: readonly string[]
   readonly skipDamaged?: boolean
+  readonly store?: string
+  readonly keysStore?: string
 }
 
 interface Report extends RestoreSummary {
   readonly dataDir: string
+  /** The database that holds the log. Only with `--store`. */
+  readonly store?: string
   readonly keys: KeyAuditReport
   readonly otherClusters: readonly OtherClusterReport[]
   readonly warnings: readonly string[]
@@ -97,11 +110,18 @@ export function createRestoreCommand({ io }: CommandContext): Command {
       '--skip-damaged',
       'restore what is intact, list what is lost, and quarantine the affected aggregates',
     )
+    .option(
+      '--store <url>',
+      'also upload the history into this empty PostgreSQL schema (postgres://…?mode=log)',
+    )
+    .option('--keys-store <url>', 'with --store: the database for the encryption keys')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
     .action(async (file: string, flags: RestoreFlags) => {
       const progress = createReadProgress(io, 'restore', { isJson: flags.json })
-      const report = await restore(io, file, flags, progress).finally(progress.stop)
+      const report = await withTarget(io, flags, target =>
+        restore(io, file, flags, { progress, target }),
+      ).finally(progress.stop)
       if (flags.json === true) await writeJson(io.stdout, report)
       else await printReport(io, flags.dataDir, report)
     })
@@ -116,7 +136,54 @@ function parseAggregate(text: string): AggregateKey {
   )
 }
 
-async function restore(io: Io, file: string, flags: RestoreFlags, progress: ReadProgress): Promise<Report> {
+/** The databases of `--store` and `--keys-store`. */
+interface Target {
+  readonly databases: Databases
+  /** Returns the options that make a restore end with an upload. */
+  uploading(
+    audit: KeyAudit,
+    progress: ReadProgress,
+    signal: AbortSignal,
+  ): Pick<RestoreOptions, 'engine' | 'onRestored'>
+}
+
+/** The variable GLYN_STORE is ignored here, because it usually names the database of the old cluster. */
+async function withTarget(
+  io: Io,
+  { store, keysStore }: RestoreFlags,
+  action: (target: Target | undefined) => Promise<Report>,
+): Promise<Report> {
+  if (store === undefined) {
+    if (keysStore !== undefined) throw new GlynError('INVALID_ARGUMENT', '--keys-store needs --store')
+    return await action(undefined)
+  }
+  const { checkUploadTarget, uploadDirectory, withDatabases } = await import(
+    '../../features/log-admin/index.ts'
+  )
+  const log = createStderrLog(io, { level: 'warn' })
+  return await withDatabases({ store, keysStore, log }, async databases => {
+    await checkUploadTarget(databases)
+    return await action({
+      databases,
+      uploading: (audit, progress, signal) => ({
+        engine: 'database',
+        onRestored: directory =>
+          uploadDirectory(databases, directory, {
+            hasEncryptedEvents: audit.report().encryptedEvents > 0,
+            signal,
+            onProgress: (done, total) => progress.onCount('uploading', done, total),
+          }),
+      }),
+    })
+  })
+}
+
+async function restore(
+  io: Io,
+  file: string,
+  flags: RestoreFlags,
+  { progress, target }: { readonly progress: ReadProgress; readonly target: Target | undefined },
+): Promise<Report> {
   const { undelete = [], skipDamaged: skipsDamage = false } = flags
   const path = resolve(io.cwd, file)
   const dataDir = resolve(io.cwd, flags.dataDir)
@@ -168,6 +235,7 @@ async function restore(io: Io, file: string, flags: RestoreFlags, progress: Read
           : undefined,
         keys: audit,
         otherRemovals,
+        ...target?.uploading(audit, progress, signal),
       })
       return { summary, others: otherRemovals.report() }
     })
@@ -179,7 +247,8 @@ async function restore(io: Io, file: string, flags: RestoreFlags, progress: Read
       ...otherClusterWarnings(others),
     ]
     const startCommand = startCommandOf(summary, flags, openPoint === null ? undefined : file)
-    return { dataDir, ...summary, keys, otherClusters: others.clusters, warnings, startCommand }
+    const store = target === undefined ? {} : { store: target.databases.admin.location }
+    return { dataDir, ...store, ...summary, keys, otherClusters: others.clusters, warnings, startCommand }
   } catch (error) {
     const isGap =
       hasCode(error, 'FILE_DAMAGED') && (error.details as { isGap?: true } | undefined)?.isGap === true
@@ -199,7 +268,7 @@ const withSkipAdvice = (error: GlynError): GlynError =>
 /** The new cluster writes under its own id, so it can share the locations of the old one. */
 function startCommandOf(
   { cluster: { topic, scope } }: RestoreSummary,
-  { dataDir, keys }: RestoreFlags,
+  { dataDir, keys, store, keysStore }: RestoreFlags,
   archive: string | undefined,
 ): string {
   const args = [
@@ -209,7 +278,12 @@ function startCommandOf(
     ...(archive === undefined ? [] : ['--archive', archive]),
     ...(archive === undefined || keys === undefined ? [] : ['--keys-to', keys]),
   ]
-  return args.map(quoted).join(' ')
+  // The URLs may hold passwords, so they are not repeated.
+  const urls = [
+    ...(store === undefined ? [] : ['--store <the same URL>']),
+    ...(keysStore === undefined ? [] : ['--keys-store <the same URL>']),
+  ]
+  return [...args.map(quoted), ...urls].join(' ')
 }
 
 async function printReport(io: Io, directory: string, report: Report): Promise<void> {
@@ -220,6 +294,7 @@ async function printReport(io: Io, directory: string, report: Report): Promise<v
     `${directory} is restored: ${counted(entries, 'entry', 'entries')}, ${counted(events, 'event')} of ${counted(commands, 'command')}`,
     `as of    ${describeTime(report)}`,
     `cluster  ${clusterId} (was ${cluster.clusterId})`,
+    ...(report.store === undefined ? [] : [`store    ${report.store}`]),
     `hash     ${hash}`,
     `token    ${token}`,
     ...describeKeys(report.keys),

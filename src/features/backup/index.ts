@@ -11,6 +11,7 @@ export {
 } from './backup-contents.ts'
 export { backupMagic, encodeFrame, frameBytesMax, frameKinds, readFrames } from './backup-frames.ts'
 export { encodeBackup } from './encode-backup.ts'
+export { forkedSettings } from './forked-settings.ts'
 export { type BackupHealthSources, backupsCheck } from './health-checks.ts'
 export { createNoteBackup } from './note-backup.ts'
 export { fillStore, type OtherRemovals, type RestoredHistory } from './restore-backup.ts'

@@ -9,7 +9,6 @@ import { clusterSettingsRow } from '../../cluster/node-settings.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
-import { forkHistory, identifyHistory } from '../../core/history-identity.ts'
 import type { Log } from '../../core/log.ts'
 import { levelForLosses } from '../../core/lost-events.ts'
 import { controllerPartition, partitionOf } from '../../core/partition-of.ts'
@@ -32,6 +31,7 @@ import { chainEntries, restoredPayload, tombstonePayload } from './appended-entr
 import type { BackupHeader, BackupPart, BackupSummary } from './backup-contents.ts'
 import { checkUndeleted } from './check-undeleted.ts'
 import { createGapFiller } from './fill-gaps.ts'
+import { forkedSettings } from './forked-settings.ts'
 import type { AffectedAggregate, LossPlan } from './plan-loss.ts'
 import { readBackup } from './read-backup.ts'
 import { reapplyRemovals } from './reapply-removals.ts'
@@ -70,6 +70,10 @@ export interface RestoreOptions {
   /** Checks the keys of encrypted events, and supplies them. */
   readonly keys?: KeySource
   readonly otherRemovals?: OtherRemovals
+  /** The engine of the new cluster, whatever made the backup. Undefined means Raft. */
+  readonly engine?: ClusterSettings['engine']
+  /** The last step, with the complete directory. If it throws, the restore fails. */
+  readonly onRestored?: (directory: { readonly store: LocalStore; readonly keys: KeyStore }) => Promise<void>
 }
 
 export interface RestoreSummary extends BackupSummary {
@@ -173,6 +177,7 @@ async function fill(
     const summary = await fillStore(source, name, { ...options, ...own })
     await options.keys?.installInto(opened.keys)
     await options.otherRemovals?.applyErasures(opened.keys, summary.cluster)
+    await options.onRestored?.(opened)
     return summary
   } finally {
     await opened.close()
@@ -215,7 +220,7 @@ export async function fillStore(
       filler.checkEnd(summary)
       await writer.flush()
       const voter = replicaId({ peerId, storageId: store.storageId })
-      const cluster = restoredSettings(summary, { clusterId, timeMs })
+      const cluster = restoredSettings(summary, { clusterId, timeMs, engine: options.engine })
       const locate = (aggregate: AggregateKey) => {
         const partition = partitionOf(aggregate, cluster.partitions, cluster.groupedTypes?.[aggregate.type])
         return { partition, throughIndex: filler.last(partition)?.index ?? 0 }
@@ -289,20 +294,17 @@ async function deletedByOthers(
  * a new list of barriers starts when the order is first requested.
  */
 function restoredSettings(
-  summary: BackupSummary,
-  { clusterId, timeMs }: { readonly clusterId: string; readonly timeMs: number },
-): ClusterSettings {
-  const { cluster, restorePoint, takenAt, lostRanges } = summary
-  const { cuts, ...rest } = cluster
-  const restoredFrom = { clusterId: cluster.clusterId, takenAt, restoredAt: new Date(timeMs).toISOString() }
-  const history = forkHistory(
-    identifyHistory(cluster) ?? cluster.clusterId,
+  { cluster, restorePoint, takenAt, lostRanges, token }: BackupSummary,
+  {
     clusterId,
-    parseToken(summary.token),
-  )
-  const settings = { ...rest, clusterId, restoredFrom, history }
+    timeMs,
+    engine,
+  }: Pick<ClusterSettings, 'clusterId'> & Pick<RestoreOptions, 'engine'> & { readonly timeMs: number },
+): ClusterSettings {
+  const fork = { clusterId, timeMs, takenAt, forkPoint: parseToken(token) }
+  const { cuts, engine: _, ...settings } = forkedSettings(cluster, fork)
   const keepsOrder = cuts !== undefined && restorePoint?.isMade === true && lostRanges === undefined
-  return keepsOrder ? { ...settings, cuts } : settings
+  return { ...settings, ...(keepsOrder ? { cuts } : {}), ...(engine === undefined ? {} : { engine }) }
 }
 
 /**

@@ -10,6 +10,7 @@ export {
   type RetentionHealthSources,
 } from './health-checks.ts'
 export { createRemovalMarks, type RemovalMarks } from './removal-marks.ts'
+export { removingInLog } from './remove-in-log.ts'
 export { retentionAggregate, retentionKey } from './retention-aggregate.ts'
 export { backupFrom, createRunningCopies, type RunningCopies, type RunningCopy } from './running-copies.ts'
 export { startRetention } from './start-retention.ts'

@@ -25,7 +25,17 @@ export function withStoreLine(notReached: readonly NotReached[]): readonly NotRe
   return [...notReached, { text: mixedStores, nodes }]
 }
 
-export function remainingDataOf(aggregate: AggregateKey, answers: MemberAnswers): readonly NotReached[] {
+const inDatabase = (location: string): readonly string[] => [
+  `the database ${location}: the rows of the events are replaced, but its files, WAL and backups keep the text until they are overwritten or expire. Restoring such a backup brings the events back`,
+  'the disks of nodes that have stopped and were removed may hold the events: delete their data directories',
+]
+
+/** `database` is the location of the database that commits the log, if there is one. */
+export function remainingDataOf(
+  aggregate: AggregateKey,
+  answers: MemberAnswers,
+  database?: string,
+): readonly NotReached[] {
   const readModels = answers.flatMap(({ node, answer }) =>
     (typeof answer === 'string' ? [] : answer.queries)
       .filter(({ filter, isStandby }) => isStandby !== true && readsType(filter, aggregate))
@@ -35,7 +45,9 @@ export function remainingDataOf(aggregate: AggregateKey, answers: MemberAnswers)
     if (typeof answer === 'string') return { node, text: unknownStore }
     return { node, text: answer.erasesRows === true ? erasingStore : olderStore }
   })
-  return groupByText([...readModels, ...stores, ...answers.map(({ node }) => ({ node, text: outside }))])
+  const everywhere = [...(database === undefined ? [] : inDatabase(database)), outside]
+  const shared = everywhere.flatMap(text => answers.map(({ node }) => ({ node, text })))
+  return groupByText([...readModels, ...stores, ...shared])
 }
 
 function describeReadModel({ name, form, filter }: QueryRemovalProgress): string {

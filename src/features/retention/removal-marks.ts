@@ -49,6 +49,8 @@ export interface RemovalMarks {
   notifyEntry(partition: number, index: number): Promise<void>
   /** Applies all committed removals to the local store, and returns the index that the scan has reached. */
   scan(partition: number): Promise<number>
+  /** Like `scan`, for all partitions. */
+  scanAll(): Promise<void>
   start(): void
   stop(): void
 }
@@ -195,6 +197,7 @@ export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
       await turns.run(() => scanPartition(partition))
       return scanPositionOf(partition)
     },
+    scanAll: () => turns.run(scanAll),
     start() {
       const scanInBackground = async (): Promise<void> => {
         try {

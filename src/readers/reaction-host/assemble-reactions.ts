@@ -74,7 +74,7 @@ export function assembleReactions(init: {
   readonly state: () => ClusterState
   readonly remote: RemoteAggregates
   readonly members: MemberCalls
-  readonly engine: Pick<PartitionEngine, 'status' | 'notes'>
+  readonly engine: Pick<PartitionEngine, 'status' | 'notes' | 'isServerUnconfirmed'>
   readonly isConnected: (peerId: string) => boolean
   readonly clusterId: () => string
   readonly dataPartitions: () => readonly number[]
@@ -94,6 +94,7 @@ export function assembleReactions(init: {
       router: init.eventRouter,
       ...(shared === undefined ? { all: readAll(init) } : {}),
       renamed: upcaster.renamed,
+      isServerUnconfirmed: init.engine.isServerUnconfirmed,
       whyUnread: type => (init.aggregates.has(type) ? undefined : init.aggregateProblems?.()[0]),
       reasons: createReasons(cipher, init.isPersonal),
       level: init.level,

@@ -67,6 +67,8 @@ export interface PartitionReactions {
   committed(index: number): void
   /** Starts reactions that were added or changed since the leadership began, and those that are no longer held. */
   refresh(): void
+  /** Called when the environment's `isServerUnconfirmed` has changed. */
+  reviewPauses(): void
   /** Returns undefined until all positions are known. */
   lastReader(): LastReader | undefined
   /** Returns undefined until the checkpoint is loaded, and while draining. */
@@ -168,6 +170,10 @@ class LedPartition implements PartitionReactions {
     if (this.#active === undefined) return
     const { checkpointer, cursors } = this.#active
     cursors.refresh(this.#init.reactionsOf({ partition: this.partition, timers: this.#timers, checkpointer }))
+  }
+
+  reviewPauses(): void {
+    this.#running?.cursors.reviewPauses()
   }
 
   consumer(consumer: StoredConsumer): ConsumerPartition | undefined {

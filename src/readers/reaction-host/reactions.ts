@@ -121,6 +121,8 @@ export interface Reactions
   setUnloadedProcesses(files: readonly string[]): void
   /** Holds or resumes the processes whose active version has changed. */
   activeVersionsChanged(): void
+  /** Call this when the environment's `isServerUnconfirmed` has changed. */
+  reviewPauses(): void
   /** Serves the clients that consume events from outside the cluster. */
   readonly consumers: ConsumerHost
   /**
@@ -227,10 +229,18 @@ export function createReactions(init: ReactionsInit): Reactions {
     loadedVersions: hosted.loadedVersions,
     holds: hosted.holds,
     activeVersionsChanged: oncePerTurn(clock, reviewHolds),
+    reviewPauses() {
+      for (const partition of led.values()) partition.reviewPauses()
+    },
     serveReads: hosted.runtime.serveReads,
     openStep: step => openStep(environment.reasons ?? plainReasons, step),
     originalName: (kind, name) => hosted.find(kind, name).formerly,
     async setPaused(partition, name, isPaused) {
+      if (!isPaused && init.environment.isServerUnconfirmed?.() === true)
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          "all handlers and activities wait, because the database's server has changed. See glyn-node store status",
+        )
       need()
       if (await led.get(partition)?.setPaused(name, isPaused)) return
       throw new GlynError('UNAVAILABLE', `the handlers of partition ${partition} do not run on this node`)

@@ -61,6 +61,8 @@ export interface PartitionCursors {
   lastReader(): LastReader | undefined
   /** Pauses or resumes a handler, by its original name. The caller flushes the checkpoint. */
   setPaused(name: string, isPaused: boolean): void
+  /** Called when `isServerUnconfirmed` has changed. */
+  reviewPauses(): void
   /** Called for each commit. It wakes no reaction, and takes constant time. */
   committed(): void
   /** Passes the entries that the reactions have skipped to the checkpointer now. */
@@ -82,10 +84,17 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     for (const routed of cursors.values()) routed.recordSkipped()
   }
 
+  const pausedByServer = (): 'restore' | undefined =>
+    environment.isServerUnconfirmed?.() === true ? 'restore' : undefined
+
   function reviewHold(key: string): void {
     const cursor = cursors.get(key)?.cursor
     cursor?.pauseChanged()
     cursor?.advance()
+  }
+
+  function reviewPauses(): void {
+    for (const { cursor } of cursors.values()) cursor.pauseChanged()
   }
 
   /** Restarts a reaction whose reloaded file wants other events, as a new leader would. */
@@ -143,7 +152,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     const isOtherFilter = missed !== undefined && Object.values(missed.notes).some(from => from > 0)
     const { parkedBy: owner } = reaction
     const cursorInit: Omit<CursorInit, 'commitIndex'> = {
-      ...(handler === undefined ? {} : { pausedBy: () => pauses.by(handler) }),
+      ...(handler === undefined ? {} : { pausedBy: () => pauses.by(handler) ?? pausedByServer() }),
       isNew: known === undefined,
       reaction: waitingForFiles(reaction, environment),
       partition,
@@ -221,8 +230,9 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     },
     setPaused(name, isPaused) {
       pauses.set(name, isPaused ? 'operator' : undefined)
-      for (const { cursor } of cursors.values()) cursor.pauseChanged()
+      reviewPauses()
     },
+    reviewPauses,
     committed() {
       if (cursors.size > 0 && !isEnding()) skippedAlarm.within(recordSkippedMs)
     },

@@ -154,6 +154,8 @@ export interface ReactionEnvironment {
   readonly all?: AllEvents
   /** The event types that were renamed. */
   readonly renamed: RenamedTypes
+  /** True while the log's database may have been restored. It pauses all handlers and activities. */
+  readonly isServerUnconfirmed?: () => boolean
   /** Returns why the current names of this aggregate type's events are unknown. If omitted, they are always known. */
   readonly whyUnread?: (aggregateType: string) => string | undefined
   readonly clock: Clock

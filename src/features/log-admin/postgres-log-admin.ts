@@ -1,0 +1,104 @@
+// The LogAdmin in PostgreSQL.
+import type { Log } from '../../core/log.ts'
+import { controllerPartition } from '../../core/partition-of.ts'
+import { entryValues, insertEntriesSql } from '../../log-engine/postgres/entry-rows.ts'
+import { openLogSchema } from '../../log-engine/postgres/log-schema.ts'
+import { createPostgresLogStore } from '../../log-engine/postgres/postgres-log-store.ts'
+import { serverIdentitySql } from '../../log-engine/postgres/server-facts.ts'
+import { createConnections, type Session } from '../../store/postgres/connections.ts'
+import {
+  checkPostgresOptions,
+  type PostgresOptions,
+  quoteSchema,
+} from '../../store/postgres/postgres-options.ts'
+import { type Adoption, changedMeanwhile, type LogAdmin, type LogPage, notEmpty } from './log-admin.ts'
+
+/** Reading a page from a slow disk may take longer than a node may pause in a transaction. */
+const idleMsMax = 60_000
+
+/** Connects at the first call. Throws INVALID_CONFIGURATION for an invalid option. */
+export function createPostgresLogAdmin(options: PostgresOptions, log: Log): LogAdmin {
+  const settings = checkPostgresOptions(options)
+  const { location } = settings
+  const schema = quoteSchema(settings.schema)
+  const store = createPostgresLogStore(settings, log)
+  const connections = createConnections(settings)
+
+  const inTransaction = (action: (session: Session) => Promise<void>): Promise<void> =>
+    connections.run(session =>
+      session.transaction(async () => {
+        await session.query(`set local idle_in_transaction_session_timeout = ${idleMsMax}`)
+        await action(session)
+      }),
+    )
+
+  async function append(session: Session, pages: Iterable<LogPage>): Promise<void> {
+    for (const page of pages) {
+      const last = page.entries.at(-1)
+      if (last === undefined) continue
+      await session.query(insertEntriesSql(schema), entryValues([page]))
+      await session.query(
+        `insert into ${schema}.partitions (partition, term, last_idx, last_hash) values ($1, $2, $3, $4)
+         on conflict (partition) do update set term = $2, leader = null, last_idx = $3, last_hash = $4`,
+        [page.partition, last.term, last.index, Buffer.from(last.hash)],
+      )
+    }
+  }
+
+  /** The locks make a commit or a takeover wait, which then finds another term. */
+  async function lockAsExpected(session: Session, expected: Adoption['expected']): Promise<void> {
+    const [cluster] = await session.query<{ id: string }>(
+      `select settings ->> 'clusterId' as id from ${schema}.cluster where id = 1 for update`,
+    )
+    const rows = await session.query<{ term: number; hash: Buffer }>(
+      `select term, last_hash as hash from ${schema}.partitions order by partition for update`,
+    )
+    const isSame = expected.partitions.every(
+      ({ term, end }, at) => rows[at]?.term === term && rows[at].hash.equals(end.hash),
+    )
+    if (cluster?.id !== expected.clusterId || !isSame) throw changedMeanwhile(location)
+  }
+
+  return {
+    ...store,
+    async countEntries({ type, id }) {
+      const [row] = await connections.run(
+        session =>
+          session.query<{ count: number }>(
+            `select count(*) from ${schema}.log where aggregate_type = $1 and aggregate_id = $2`,
+            [type, id],
+          ),
+        { isRepeatable: true },
+      )
+      return row?.count ?? 0
+    },
+    async upload(cluster, pages) {
+      await openLogSchema(connections, settings.schema)
+      await inTransaction(async session => {
+        // Nobody sees this row before the commit. A node that starts meanwhile waits for it, and forms no cluster.
+        const inserted = await session.query(
+          `insert into ${schema}.cluster (id, settings, key_store, server)
+           values (1, $1, $2, ${await serverIdentitySql(session)}) on conflict do nothing returning id`,
+          [JSON.stringify(cluster.settings), cluster.keyStore],
+        )
+        if (inserted.length === 0) throw notEmpty(location)
+        await append(session, pages())
+      })
+    },
+    adopt: adoption =>
+      inTransaction(async session => {
+        await lockAsExpected(session, adoption.expected)
+        await session.query(`delete from ${schema}.log where partition = ${controllerPartition}`)
+        await session.query(`delete from ${schema}.nodes`)
+        await append(session, adoption.pages)
+        await session.query(
+          `update ${schema}.cluster set settings = $1, key_store = $2, halt = null, server = ${await serverIdentitySql(session)}
+           where id = 1`,
+          [JSON.stringify(adoption.settings), adoption.keyStore],
+        )
+      }),
+    async close() {
+      await Promise.all([store.close(), connections.close()])
+    },
+  }
+}
