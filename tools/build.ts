@@ -5,6 +5,7 @@ import { dirname, join, resolve } from 'node:path'
 import { type BuildOptions, build } from 'esbuild'
 import { clientEntryPoint, entryPoints } from '../src/core/entry-points.ts'
 import { buildClient } from './build-client.ts'
+import { writeDocPointers } from './doc-pointers.ts'
 
 const root = join(import.meta.dirname, '..')
 
@@ -39,4 +40,8 @@ export async function buildDist(folder: string, changes: BuildOptions = {}): Pro
 }
 
 // Node.js 23 and 24.0 have no `import.meta.main`.
-if (import.meta.main ?? process.argv[1] === import.meta.filename) await buildDist(process.argv[2] ?? root)
+if (import.meta.main ?? process.argv[1] === import.meta.filename) {
+  const [folder] = process.argv.slice(2)
+  await buildDist(folder ?? root)
+  if (folder === undefined) writeDocPointers(join(root, 'docs'))
+}

@@ -41,6 +41,7 @@ const sources = [
   'tsconfig.build.json',
   'tools/build.ts',
   'tools/build-client.ts',
+  'tools/doc-pointers.ts',
   'tools/hide-prepare.ts',
   'tools/api-docs/package.json',
   'tools/api-docs/typedoc.json',
