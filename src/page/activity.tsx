@@ -9,14 +9,38 @@ import { formatCount, formatMs, formatNumber, formatRate, formatTime } from './f
 const pollMs = 10_000
 /** The current rate is averaged over this many samples, because one sample is noisy. */
 const rateSamples = 3
+/** A chart shows at least this many samples. */
+const samplesMin = 12
 
 export function Activity(): JSX.Element {
   const { answer } = usePolled<ClusterActivity>('v1/activity', pollMs)
+  const shown = answer === null ? null : withoutIdleStart(answer)
+  const period =
+    shown === null || shown.from === answer?.from ? 'in the last hour' : `since ${formatTime(shown.from)}`
   return (
-    <Section id="activity" title="Commands" about="the whole cluster, in the last hour">
-      {answer === null ? <div class="charts empty" /> : <Charts activity={answer} />}
+    <Section id="activity" title="Commands" about={`the whole cluster, ${period}`}>
+      {shown === null ? <div class="charts empty" /> : <Charts activity={shown} />}
     </Section>
   )
+}
+
+/** Drops the steps before the first command. The traffic of a new cluster would otherwise be a sliver at the right edge. */
+function withoutIdleStart(activity: ClusterActivity): ClusterActivity {
+  const { from, stepSeconds, accepted, rejected, failed, p50Ms, p99Ms } = activity
+  const first = accepted.findIndex(
+    (count, index) => count + (rejected[index] ?? 0) + (failed[index] ?? 0) > 0,
+  )
+  const idle = Math.min(first - 1, accepted.length - samplesMin)
+  if (idle <= 0) return activity
+  return {
+    ...activity,
+    from: new Date(Date.parse(from) + idle * stepSeconds * 1000).toISOString(),
+    accepted: accepted.slice(idle),
+    rejected: rejected.slice(idle),
+    failed: failed.slice(idle),
+    p50Ms: p50Ms.slice(idle),
+    p99Ms: p99Ms.slice(idle),
+  }
 }
 
 const sum = (numbers: readonly (number | null)[]): number =>

@@ -34,6 +34,8 @@ export interface Arrow {
 
 /** The distance between arrows that start or end at the same box. */
 const spacing = 9
+/** A little less than the distance between two lanes in style.css. */
+const laneGap = 48
 
 export function arrowsOf(
   boxes: readonly Pick<StoryBox, 'id' | 'because' | 'told'>[],
@@ -63,6 +65,8 @@ function curve(from: Rectangle, to: Rectangle, down: number): string {
   const isRight = to.left > from.left
   const startX = isRight ? from.left + from.width : from.left
   const endX = isRight ? to.left - 1 : to.left + to.width + 1
-  const bend = (endX - startX) / 2
-  return `M${round(startX)} ${round(startY)}C${round(startX + bend)} ${round(startY)} ${round(endX - bend)} ${round(endY)} ${round(endX)} ${round(endY)}`
+  // The curve reaches its target's row within the first gap, so that it does not pass behind the boxes of other lanes.
+  const turn = Math.sign(endX - startX) * Math.min(Math.abs(endX - startX), laneGap)
+  const middleX = round(startX + turn / 2)
+  return `M${round(startX)} ${round(startY)}C${middleX} ${round(startY)} ${middleX} ${round(endY)} ${round(startX + turn)} ${round(endY)}H${round(endX)}`
 }

@@ -179,7 +179,13 @@ function Box(props: {
           {timers.map(({ name, due, state, commands: later }) => (
             <p key={name} class={state === 'waits' ? 'wait' : 'dim'}>
               {name.startsWith('#') ? 'timer' : `timer ${name}`}{' '}
-              {{ waits: `at ${formatTime(due)}`, fired: 'fired', cancelled: 'was cancelled' }[state]}
+              {
+                {
+                  waits: `at ${formatTime(due)}`,
+                  fired: 'set, and fired later',
+                  cancelled: 'set, and cancelled later',
+                }[state]
+              }
               {state === 'waits' && `: ${later.map(({ command }) => command).join(', ') || askedAgain}`}
             </p>
           ))}

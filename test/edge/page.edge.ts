@@ -20,32 +20,31 @@ mkdirSync(pictures, { recursive: true })
 const wanted = readdirSync(pictures)
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 
-// The orders of the example, a query that needs a mail server, and a handler that fails at one order.
+// The orders of the example, a query with a bug that the tests switch on, and a handler that fails at one order.
 const config = join(workplace.folder, 'config')
-const outage = join(workplace.folder, 'outage')
+const bug = join(workplace.folder, 'bug')
 const invoices = join(workplace.folder, 'invoices')
 cpSync(join(repository, 'examples/orders/config'), config, { recursive: true })
 writeFileSync(invoices, '')
 writeFileSync(
-  join(config, 'queries/mails.ts'),
+  join(config, 'queries/payments.ts'),
   `import { existsSync } from 'node:fs'
 import { defineQuery } from 'glyn-node'
 import { z } from 'glyn-node/zod'
 export default defineQuery({
-  name: 'mails',
+  name: 'payments',
   filter: { eventTypes: ['OrderPaid'] },
   onError: 'park',
   attempts: 1,
-  init(db) { db.exec('create table if not exists mails (id text)') },
+  init(db) { db.exec('create table if not exists payments (id text not null)') },
   handle(id, events, { db }) {
-    if (existsSync(${JSON.stringify(outage)})) throw new Error('the mail server is down')
-    db.prepare('insert into mails values (?)').run(id)
+    db.prepare('insert into payments values (?)').run(existsSync(${JSON.stringify(bug)}) ? null : id)
   },
   answer: {
-    all: db => db.prepare('select * from mails').all(),
+    all: db => db.prepare('select * from payments').all(),
     to: {
       parameters: z.strictObject({ order: z.string(), limit: z.int().optional() }),
-      answer: (db, { order }) => db.prepare('select id, 1 as mails from mails where id = ?').all(order),
+      answer: (db, { order }) => db.prepare('select id, 1 as payments from payments where id = ?').all(order),
     },
   },
 })`,
@@ -105,12 +104,19 @@ const view = (page: Page, name: string) =>
     .getByRole('link', { name: new RegExp(`^${name}`) })
     .click()
 
-/** At a desk and on a phone, light and dark: nothing for axe to complain of, and nothing wider than the screen. */
-async function look(t: Test, page: Page, name: string): Promise<void> {
-  for (const [device, viewport, pictureHeight] of [
-    // What is further down says little.
-    ['desk', { width: 1280, height: 900 }, 600],
-    ['phone', { width: 390, height: 844 }, 844],
+/**
+ * At a desk and on a phone, light and dark: nothing for axe to complain of, and nothing wider than the screen. A picture
+ * ends below the element `last`.
+ */
+async function look(
+  t: Test,
+  page: Page,
+  name: string,
+  last = page.locator('main > :last-child'),
+): Promise<void> {
+  for (const [device, viewport] of [
+    ['desk', { width: 1280, height: 900 }],
+    ['phone', { width: 390, height: 844 }],
   ] as const) {
     await page.setViewportSize(viewport)
     for (const colorScheme of ['light', 'dark'] as const) {
@@ -131,8 +137,9 @@ async function look(t: Test, page: Page, name: string): Promise<void> {
       t.ok(width <= viewport.width, `${name} fits a ${device}`)
       const picture = `${name}-${device}-${colorScheme}.png`
       if (wanted.length > 0 && !wanted.includes(picture)) continue
-      const clip = { x: 0, y: 0, width: viewport.width, height: pictureHeight }
-      await page.screenshot({ path: join(pictures, picture), clip })
+      const bottom = await last.evaluate(element => element.getBoundingClientRect().bottom + scrollY)
+      const clip = { x: 0, y: 0, width: viewport.width, height: Math.ceil(bottom) + 16 }
+      await page.screenshot({ path: join(pictures, picture), clip, fullPage: true })
     }
   }
   await page.setViewportSize({ width: 1280, height: 900 })
@@ -160,6 +167,7 @@ t.test(
     await send('o-300', 'PayOrder')
     await page.getByRole('article', { name: 'order/o-300: OrderConfirmed' }).waitFor()
     await page.getByText('finished').waitFor()
+    await page.getByText('timer payment set, and cancelled later').waitFor()
     await look(t, page, 'story')
     await reserved.getByText('StockReserved').click()
     await reserved.getByText('"orderId": "o-300"').waitFor()
@@ -172,6 +180,9 @@ t.test(
     await page.getByRole('link', { name: 'The story of order/o-301' }).click()
     await page.getByText('stock/rare refused Reserve: 1 are there, asked for 2.').waitFor()
     await look(t, page, 'refused')
+    await view(page, 'Map')
+    await page.getByRole('link', { name: 'fulfilment' }).waitFor()
+    await look(t, page, 'healthy-map')
   },
 )
 
@@ -186,7 +197,7 @@ t.test('from a red line to the event that causes it, put aside, and the orders b
   await invoice.getByText('7 orders wait behind order/typo.').waitFor()
   await invoice.getByText('The event', { exact: true }).click()
   await invoice.getByText('"sku": "gadgte"').waitFor()
-  await look(t, page, 'failing')
+  await look(t, page, 'failing', invoice.getByRole('link', { name: 'Story', exact: true }))
   await view(page, 'Map')
   await page.getByRole('link', { name: 'fulfilment' }).waitFor()
   await look(t, page, 'map')
@@ -222,37 +233,44 @@ t.test('an operator pauses and resumes a handler', async t => {
 })
 
 t.test('somebody retries what the query of each node could not do', async t => {
-  writeFileSync(outage, '')
+  writeFileSync(bug, '')
   await send('o-1', 'PayOrder')
   await send('o-2', 'PayOrder')
   const page = await openPage(t)
   await page.getByRole('status').getByText('1 problem').waitFor()
   await view(page, 'Processing')
-  const mails = page.getByRole('region', { name: 'query mails' })
-  await mails.getByText('on node-1, node-2, node-3').first().waitFor()
-  await look(t, page, 'processing')
-  rmSync(outage)
-  await mails.getByRole('button', { name: 'Retry all' }).click()
-  await mails.waitFor({ state: 'detached' })
+  const payments = page.getByRole('region', { name: 'query payments' })
+  await payments.getByText('on node-1, node-2, node-3').first().waitFor()
+  await look(t, page, 'processing', payments)
+  rmSync(bug)
+  await payments.getByRole('button', { name: 'Retry all' }).click()
+  await payments.waitFor({ state: 'detached' })
   await page.getByRole('status').getByText('Healthy').waitFor()
   for (const { ready } of [first, second, third]) {
     const node = createControlClient({ socketPath: ready.control })
-    const rows = (await node.query('mails', 'all', {})) as readonly { readonly id: string }[]
+    const rows = (await node.query('payments', 'all', {})) as readonly { readonly id: string }[]
     t.same(new Set(rows.map(({ id }) => id)), new Set(['o-300', 'o-1', 'o-2']), 'each node has them now')
     await node.close()
   }
 })
 
 t.test('the command line retries it on every node, too', async t => {
-  writeFileSync(outage, '')
+  writeFileSync(bug, '')
   await send('o-3', 'PayOrder')
   const isParked = async (): Promise<boolean> => {
     const { owners } = await client.failures.list()
     return owners.some(({ failures }) => failures.some(({ nodes }) => nodes.length === 3))
   }
   await eventually(isParked, 'each node has put it aside')
-  rmSync(outage)
-  const { code, out } = await runCli(workplace.folder, ['queries', 'retry', 'mails', '--all', '--url', url])
+  rmSync(bug)
+  const { code, out } = await runCli(workplace.folder, [
+    'queries',
+    'retry',
+    'payments',
+    '--all',
+    '--url',
+    url,
+  ])
   t.same([code, out], [0, '3 handled on node-1, node-2, node-3; 0 left\n'])
 })
 
@@ -308,13 +326,13 @@ t.test('somebody asks a query, and a colleague opens the address of the answer',
   const page = await openPage(t)
   await view(page, 'Questions')
   await look(t, page, 'questions')
-  await page.getByLabel('Question').selectOption('mails to')
+  await page.getByLabel('Question').selectOption('payments to')
   const form = page.getByRole('form', { name: 'Ask' })
   await form.getByLabel('order').fill('o-300')
   await form.getByRole('button', { name: 'Ask' }).click()
   const answer = page.getByRole('table', { name: 'Answer' })
   await answer.getByRole('row', { name: 'o-300 1' }).waitFor()
-  t.match(page.url(), /#\/questions\/mails\/to\?order=o-300$/)
+  t.match(page.url(), /#\/questions\/payments\/to\?order=o-300$/)
   const colleague = await openPage(t, {}, page.url())
   await colleague.getByRole('table', { name: 'Answer' }).getByRole('row', { name: 'o-300 1' }).waitFor()
 
@@ -408,6 +426,7 @@ t.test('somebody sees that the cluster is healthy, and which node is dead after 
   const status = page.getByRole('status')
   await status.getByText('Healthy').waitFor()
   await page.getByText('The partition and the controller have a leader and their replicas.').waitFor()
+  await page.getByText(/^the whole cluster, since /).waitFor()
   await look(t, page, 'cluster')
   await third.kill('SIGKILL')
   await status.getByText('1 problem').waitFor()
@@ -420,7 +439,7 @@ t.test('somebody sees that the cluster is healthy, and which node is dead after 
   await page
     .getByText('The cluster accepts commands. If another node fails, commands will be blocked.')
     .waitFor()
-  await look(t, page, 'dead-node')
+  await look(t, page, 'dead-node', page.getByText('Leaders and replicas'))
 })
 
 t.test('nothing failed in the page meanwhile', async t => {
