@@ -3,7 +3,7 @@ import { type Bound, type Figure, findFigure, type Row, type TableName, tableHea
 import { labels } from './labels.ts'
 import { type Report, rowsOf } from './report.ts'
 
-const peers: readonly string[] = [labels.emmett, labels.restate, labels.nats, labels.natsCluster]
+const peers: readonly string[] = [labels.emmett, labels.restate, labels.nats]
 const list = new Intl.ListFormat('en-GB')
 
 /** Three significant digits are more than two runs agree on. */
@@ -43,22 +43,21 @@ function describeMachine({ machine, isQuick, results }: Report): string {
   )
 }
 
-/** States where `own` is not faster than each of the others. Returns nothing if either side was not measured. */
-function compare(rows: readonly Row[], subject: string, own: string, others: readonly string[]): string[] {
-  const ours = rows.find(({ table, label }) => table === 'throughput' && label === own)
-  const theirs = rows.filter(({ table, label }) => table === 'throughput' && others.includes(label))
-  if (ours === undefined || theirs.length === 0) return []
-  const nameOf = ({ label }: Row): string => label.replace(/, (.+)/, ' ($1)')
-  const losses = theirs.flatMap(peer => {
-    const loads = Object.entries(ours.figures)
-      .filter(([column, { value }]) => value <= (peer.figures[column]?.value ?? 0))
-      .map(([column]) => `${Number.parseInt(column, 10)}`)
-    return loads.length === 0 ? [] : [`${nameOf(peer)} at ${list.format(loads)} in flight`]
+/** Says in one sentence how one node compares with the other single-node systems. Returns nothing without both sides. */
+function compare(rows: readonly Row[]): string {
+  const ours = rows.find(({ label }) => label === labels.oneNode)
+  const theirs = rows.filter(({ label }) => peers.includes(label))
+  if (ours === undefined || theirs.length === 0) return ''
+  const verdicts = Map.groupBy(theirs, ({ figures }) => {
+    const wins = Object.entries(ours.figures).map(([load, { value }]) => value > (figures[load]?.value ?? 0))
+    if (wins.every(Boolean)) return 'faster than'
+    return wins.some(Boolean) ? 'faster only at some loads than' : 'slower than'
   })
-  if (losses.length === 0)
-    return [`- ${subject} is ahead of ${list.format(theirs.map(nameOf))} at every load.`]
-  const rest = losses.length < theirs.length ? ' It is ahead in every other comparison.' : ''
-  return [`- ${subject} is **not** ahead of ${losses.join(', or of ')}.${rest}`]
+  const clauses = [...verdicts].map(
+    ([verdict, systems]) =>
+      `${verdict} ${list.format(systems.map(({ label }) => label.replace(/, .+/, '')))}`,
+  )
+  return `On one node, glyn-node is ${clauses.join(', and ')}.`
 }
 
 /** The README's table: throughput and failover, followed by how glyn-node compares. */
@@ -78,11 +77,7 @@ function formatHeadline(rows: readonly Row[]): string | null {
         : one,
     )
   if (systems.length === 0) return null
-  const verdicts = [
-    ...compare(rows, 'A single node', labels.oneNode, peers),
-    ...compare(rows, 'A cluster of three', labels.threeNodes, [labels.natsCluster]),
-  ]
-  return [formatTable(tableHeadings.throughput, systems), verdicts.join('\n')].join('\n\n').trim()
+  return [formatTable(tableHeadings.throughput, systems), compare(systems)].join('\n\n').trim()
 }
 
 /** Returns the blocks that a page can include, by name. A table without rows is absent. */

@@ -48,8 +48,7 @@ t.test("the README's table has throughput and failover, and says where a peer is
     '| NATS JetStream, one node | 2,000 | 3,000 | – | – |',
     '| NATS JetStream, three nodes | 499 | 3,900 | – | – |',
     '',
-    '- A single node is **not** ahead of NATS JetStream (one node) at 1 in flight. It is ahead in every other comparison.',
-    '- A cluster of three is ahead of NATS JetStream (three nodes) at every load.',
+    'On one node, glyn-node is faster than Emmett on PostgreSQL, and faster only at some loads than NATS JetStream.',
   ])
 })
 

@@ -3,11 +3,17 @@ import t from 'tap'
 import { eventually } from '../e2e/real-node.ts'
 import { clientOf } from './support/client.ts'
 import { check, follow } from './support/follow.ts'
-import { stepsOf } from './support/page.ts'
+import { blockWith, stepsIn, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
 import { followReadmeExample } from './support/readme-example.ts'
 
 t.setTimeout(900_000)
+
+t.test('the demo prints what the README shows', async t => {
+  await follow(t, await createProject(t), stepsIn([blockWith('README.md', '$ npx glyn-node demo')]), {
+    demo: { masks: [/(?<![\w-])\d[\d,]*/g], timeoutMs: 600_000 },
+  })
+})
 
 t.test('README.md', async t => {
   const project = await createProject(t)
@@ -27,7 +33,7 @@ t.test('README.md', async t => {
   t.strictSame(
     queries.filter(({ lastError }) => lastError !== null),
     [],
-    'the queries of the bank accept the events of the counter',
+    'the queries of the bank accept the events of the seat',
   )
   await check(t, project, 'npx glyn-node init my-bank && ls my-bank', { output: /^AGENTS\.md\nconfig$/m })
 })

@@ -10,7 +10,8 @@ export async function followReadmeExample(t: Test, project: Project): Promise<vo
   const start = stepsIn([blockWith('README.md', 'npm ci && npx glyn-node start')])
   await follow(t, project, start)
   await follow(t, project, stepsOf('README.md', 'An example'), {
-    'counter.ts': { after: () => follow(t, project, start) },
+    'seat-hold.ts': { after: () => follow(t, project, start) },
+    'glyn-node story': { masks: [/[\d-]{10} [\d:]{8}/g, /\+[\d.]+ s/g] },
     'state bank_account': { output: /"balance": 70\b/ },
     'query balance': { output: /\bacc-1\b.*\b70\b/s },
   })
