@@ -118,7 +118,7 @@ t.test('every link, anchor, image and script of every page exists in the site', 
         broken.add(`${path}: ${target}`)
     }
   }
-  t.strictSame([...broken], [])
+  t.strictSame([...broken].slice(0, 50), [])
   t.ok(pages.size > 300 && anchors > 1000, `${pages.size} pages, ${anchors} links to anchors`)
 })
 

@@ -36,9 +36,7 @@ async function prepare(): Promise<number | null> {
   const missing = await missingForKubernetes()
   if ((await refusal(tool, '--version')) !== null) missing.push(tool)
   if (missing.length > 0)
-    exitWithUsageError(
-      `not on this machine: ${missing.join(', ')}; CONTRIBUTING.md says where they come from`,
-    )
+    exitWithUsageError(`not on this machine: ${missing.join(', ')}; test/README.md says where they come from`)
   if (process.getuid?.() !== 0) exitWithUsageError('only root can make a host of its own')
   const folder = mkdtempSync(join(tmpdir(), 'glyn-kubernetes-'))
   try {

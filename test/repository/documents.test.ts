@@ -23,8 +23,7 @@ const documents = [
   join('examples', 'subscriptions', 'README.md'),
   join('proto', 'README.md'),
   join('test', 'chaos', 'history-format.md'),
-  join('test', 'manual', 'README.md'),
-  join('test', 'parity', 'README.md'),
+  ...globSync(['{test,tools}/README.md', '{test,tools}/*/README.md'], { cwd: root }),
   ...globSync('src/**/README.md', { cwd: root }),
 ]
 
@@ -140,13 +139,14 @@ t.test('npm scripts that documents name are there', async t => {
   }
 })
 
-t.test('the lock file names no registry, and the packages of every platform', async t => {
-  const { packages } = JSON.parse(read('package-lock.json')) as Lock
-  const names = new Set(Object.keys(packages).map(path => path.replace(/^.*node_modules\//, '')))
-  for (const [path, { resolved, link, optionalDependencies = {} }] of Object.entries(packages)) {
-    // A folder of this repository is no registry.
-    if (resolved !== undefined && link !== true) t.fail(`${path} is resolved to ${resolved}`)
-    // npm drops those that it did not find when it wrote the lock, and `npm ci` then fails for want of them.
-    for (const name of Object.keys(optionalDependencies)) t.ok(names.has(name), `${path}: ${name}`)
-  }
-})
+for (const lock of ['package-lock.json', 'tools/site/package-lock.json'])
+  t.test(`${lock} names no registry, and the packages of every platform`, async t => {
+    const { packages } = JSON.parse(read(lock)) as Lock
+    const names = new Set(Object.keys(packages).map(path => path.replace(/^.*node_modules\//, '')))
+    for (const [path, { resolved, link, optionalDependencies = {} }] of Object.entries(packages)) {
+      // A folder of this repository is no registry.
+      if (resolved !== undefined && link !== true) t.fail(`${path} is resolved to ${resolved}`)
+      // npm drops those that it did not find when it wrote the lock, and `npm ci` then fails for want of them.
+      for (const name of Object.keys(optionalDependencies)) t.ok(names.has(name), `${path}: ${name}`)
+    }
+  })
