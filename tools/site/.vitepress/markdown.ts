@@ -18,7 +18,7 @@ export function renderAsOnGitHub(markdown: MarkdownRenderer): void {
   const { fence } = rules
   if (fence === undefined) throw new Error('markdown-it has no rule fence.')
   rules.fence = (tokens, index, ...rest) => {
-    const { info, content } = tokens[index]
+    const { info = '', content = '' } = tokens[index] ?? {}
     const [language, fileName] = info.trim().split(/ +/)
     if (language === 'mermaid') return `<MermaidDiagram source="${encodeURIComponent(content)}" />`
     const caption = fileName === undefined ? '' : `<p class="file-name">${escapeHtml(fileName)}</p>`

@@ -2,7 +2,7 @@
 // browser as text, so they cannot use anything outside themselves.
 import type { DefaultTheme } from 'vitepress'
 
-export const search: DefaultTheme.Config['search'] = {
+export const search: NonNullable<DefaultTheme.Config['search']> = {
   provider: 'local',
   options: {
     detailedView: true,
