@@ -16,7 +16,7 @@ import { readWithFetch } from '../store/read-with-fetch.ts'
 import { decodeRecord } from '../store/record-codec.ts'
 import type { Truncation } from '../store/shared-log.ts'
 import type { LocalStore } from '../store/store.ts'
-import { oncePerTurn } from '../time/waiting.ts'
+import { oncePerTurn, sharingNext } from '../time/waiting.ts'
 import { readEntriesFor } from './fetched-entries.ts'
 import { RecentEntries } from './recent-entries.ts'
 import { decodeEntries, encodeEntries, type TopicMessage } from './topic-message.ts'
@@ -106,6 +106,11 @@ export interface Feed {
   onTruncated?(listener: (truncation: Truncation) => void): () => void
   /** Records that the partition is committed up to this index, even if the local replica still lags. */
   updateHead(partition: number, index: number): void
+  /**
+   * Asks the replicas for their heads if these positions are ahead of the known ones, so that a reader that waits for
+   * them need not wait for gossip. The positions are not trusted. Absent on a shared store.
+   */
+  expect?(positions: ReadonlyMap<number, number>): void
   /** Records that the local replica has committed up to this index. */
   committed(partition: number, index: number): void
   /** Handles a topic message from a member. */
@@ -342,8 +347,12 @@ export function createFeed(init: FeedInit): Feed {
       init.isConnected,
     )
     const peer = peers[watched++ % Math.max(1, peers.length)]
-    if (peer === undefined) return
-    rpc.request(peer, headsMethod, new Uint8Array(), { timeoutMs: fetchTimeoutMs }).then(
+    if (peer !== undefined) void askForHeads(peer)
+  }
+
+  /** Never rejects. */
+  function askForHeads(peer: string): Promise<void> {
+    return rpc.request(peer, headsMethod, new Uint8Array(), { timeoutMs: fetchTimeoutMs }).then(
       answer => {
         for (const row of decodeJson<HeadRow[]>(answer)) {
           const [partition, index, leader, term] = row
@@ -354,6 +363,14 @@ export function createFeed(init: FeedInit): Feed {
       (error: unknown) => log.debug({ peer, error: String(error) }, 'feed: a peer did not report its heads'),
     )
   }
+
+  /** The peers whose heads a reader waits for. Concurrent readers share one round of calls. */
+  const expectedFrom = new Set<string>()
+  const askExpected = sharingNext(() => {
+    const peers = [...expectedFrom]
+    expectedFrom.clear()
+    return Promise.all(peers.map(askForHeads))
+  })
 
   function scheduleWatchdog(): void {
     cancelWatchdog = clock.after(watchdogMs, () => {
@@ -382,6 +399,15 @@ export function createFeed(init: FeedInit): Feed {
       return isAvailableLocally()
         ? await readWithFetch(store, () => readLocal(partition, range))
         : await readRemote(partition, range, signal)
+    },
+    expect(positions) {
+      const peers = [...positions].flatMap(([partition, index]) =>
+        init.isLocal(partition) || index <= headOf(partition)
+          ? []
+          : (init.replicasOf(partition).find(init.isConnected) ?? []),
+      )
+      for (const peer of peers) expectedFrom.add(peer)
+      if (peers.length > 0) void askExpected()
     },
     updateHead(partition, index) {
       reportedHeads.set(partition, Math.max(index, reportedHeads.get(partition) ?? 0))

@@ -5,12 +5,14 @@ import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
 import type { Positions } from '../../core/position.ts'
 import { parseToken } from '../../core/token.ts'
+import type { Feed } from '../../pubsub/feed.ts'
 import { sharingNext, withHardDeadline } from '../../time/waiting.ts'
 
 export interface ResolveAfterNeeds {
   readonly clock: Clock
   readonly partitions: number
   readonly heads: NodeApi['heads']
+  readonly feed: Pick<Feed, 'expect'>
 }
 
 /**
@@ -22,12 +24,16 @@ export type ResolveAfter = (
   options: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
 ) => Promise<{ readonly after: Positions; readonly leftMs: number }>
 
-export function createResolveAfter({ clock, partitions, heads }: ResolveAfterNeeds): ResolveAfter {
+export function createResolveAfter({ clock, partitions, heads, feed }: ResolveAfterNeeds): ResolveAfter {
   // Concurrent questions share one round of calls to the leaders.
   const sharedHeads = sharingNext(() => heads())
 
   return async (after, { timeoutMs, signal }) => {
-    if (after !== 'now') return { after: parseAfter(after, partitions), leftMs: timeoutMs }
+    if (after !== 'now') {
+      const positions = parseAfter(after, partitions)
+      feed.expect?.(positions)
+      return { after: positions, leftMs: timeoutMs }
+    }
     const deadlineMs = clock.now() + timeoutMs
     const text = `after is "now", but the leaders of the partitions did not all confirm their positions within ${timeoutMs} ms. Retry, or leave out after to accept an older answer`
     const late = (): GlynError => new GlynError('UNAVAILABLE', text)
