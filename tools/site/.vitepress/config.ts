@@ -5,11 +5,15 @@ import { defineConfig } from 'vitepress'
 import { anchorOf } from '../anchor-of.ts'
 import { contentsPath, parseContents } from '../contents.ts'
 import { renderAsOnGitHub } from './markdown.ts'
-import { search } from './search.ts'
+import { createSearch } from './search.ts'
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '..', path), 'utf8')
 const { version, description } = JSON.parse(read('../../package.json'))
-const sections = parseContents(read(`.pages/${contentsPath}`)).map(({ title, entries }) => ({
+const contents = parseContents(read(`.pages/${contentsPath}`))
+const topics = new Map(
+  contents.flatMap(({ entries }) => entries.map(({ path, topics }) => [path.slice(2), topics] as const)),
+)
+const sections = contents.map(({ title, entries }) => ({
   text: title,
   collapsed: false,
   items: entries.map(({ title, path }) => ({
@@ -60,6 +64,6 @@ export default defineConfig({
       ...sections,
     ],
     outline: [2, 3],
-    search,
+    search: createSearch(topics),
   },
 })
