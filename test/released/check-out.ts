@@ -1,5 +1,5 @@
 // The code of a released revision, ready to run beside this one.
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -32,8 +32,15 @@ export function hasPackagesOf(other: string, here: string): boolean {
   )
 }
 
-/** Of a release, such as 0.1.0, or of any commit. Throws when git does not know it. Installs its packages if they are others than those of this checkout. */
-export function checkOut(revision: string): Checkout {
+/** A shallow clone lacks the commits of the releases. */
+export const hasRelease = (release: string): boolean =>
+  spawnSync('git', ['cat-file', '-e', `${releases.get(release)}^{commit}`], { cwd: repository }).status === 0
+
+/**
+ * Of a release, such as 0.1.0, or of any commit. Throws when git does not know it. Installs its packages if they are others than those of
+ * this checkout, unless `sharesPackages` says that the difference does not matter.
+ */
+export function checkOut(revision: string, { sharesPackages = false } = {}): Checkout {
   const git = (...args: readonly string[]): Buffer =>
     execFileSync('git', args, { cwd: repository, maxBuffer: 1024 ** 3 })
   const commit = git('rev-parse', '--verify', `${releases.get(revision) ?? revision}^{commit}`)
@@ -43,7 +50,7 @@ export function checkOut(revision: string): Checkout {
   const close = (): void => rmSync(folder, { recursive: true, force: true })
   try {
     execFileSync('tar', ['-x', '-C', folder], { input: git('archive', commit) })
-    if (hasPackagesOf(folder, repository))
+    if (sharesPackages || hasPackagesOf(folder, repository))
       symlinkSync(join(repository, 'node_modules'), join(folder, 'node_modules'))
     else execFileSync('npm', ['ci'], { cwd: folder, stdio: 'inherit' })
   } catch (error) {

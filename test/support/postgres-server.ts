@@ -192,8 +192,9 @@ export async function startPostgres(
     kill: () => end('SIGKILL'),
     signal(signal) {
       if (server === null) return
-      for (const pid of childrenOf(server)) killOne(pid, signal)
+      // The server comes first, so that it starts no child that would miss SIGSTOP.
       server.kill(signal)
+      for (const pid of childrenOf(server)) killOne(pid, signal)
     },
     start,
     shutDown: () => end('SIGINT'),

@@ -43,7 +43,7 @@ export function createDurableStatements(
   const { location } = connections
   const confirmations = createConfirmations(connections)
   /** Identifies our statements in `pg_stat_activity`, so that no other session is ever terminated. */
-  const marker = `/* glyn-node log ${schemaName} */`
+  const marker = `/* glyn-node: log in ${schemaName} */`
   const texts = new WeakMap<StatementParts, string>()
 
   async function evictFrozen(session: Session): Promise<void> {
