@@ -154,6 +154,7 @@ export function assembleCluster(init: {
             isReachable: isThere,
           }),
     levelLeftMs: () => levelRaiser.leftMs(),
+    database: () => engine.database(),
     missingVoters() {
       const voters = controllerVoters()
       const missing = voters.filter(peerId => !isThere(peerId))

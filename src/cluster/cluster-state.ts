@@ -245,9 +245,12 @@ export interface PendingErasures {
 /** The number of backups to remember. The interval between them predicts when the next one is due. */
 const backupsMax = 2
 
+/** The number of removed nodes to remember if a database commits the log. */
+const removedNodesMax = 16
+
 export interface ClusterState {
   readonly settings: ClusterSettings | undefined
-  /** The nodes by peer id. Removed nodes stay in the map, so that they are refused permanently. */
+  /** The nodes by peer id. With Raft, removed nodes stay in the map, so that they are refused permanently. */
   readonly nodes: ReadonlyMap<string, ClusterNode>
   /** The desired placement of each partition, as replica ids. */
   readonly wanted: ReadonlyMap<number, Placement>
@@ -301,7 +304,10 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
     case 'remove-node': {
       const node = state.nodes.get(command.peerId)
       if (node === undefined || (command.isLeaving === true && !isLeaving(state, node))) return state
-      return withNode(state, { ...node, state: 'removed' })
+      const removed = { ...node, state: 'removed' } as const
+      return state.settings?.engine === 'database'
+        ? withLatestRemoved(state, removed)
+        : withNode(state, removed)
     }
     case 'place': {
       const wanted = new Map(state.wanted)
@@ -399,6 +405,17 @@ const withNode = (state: ClusterState, node: ClusterNode): ClusterState => ({
   ...state,
   nodes: new Map(state.nodes).set(node.peerId, node),
 })
+
+/**
+ * If a database commits the log, every deployment may replace all nodes, so only the latest removed ones are kept. They
+ * need the record to learn of their removal. A forgotten one would join again, which is safe because it holds no votes.
+ */
+function withLatestRemoved(state: ClusterState, removed: ClusterNode): ClusterState {
+  const others = [...state.nodes.values()].filter(({ peerId }) => peerId !== removed.peerId)
+  const forgotten = others.filter(node => node.state === 'removed').slice(0, 1 - removedNodesMax)
+  const kept = [...others.filter(node => !forgotten.includes(node)), removed]
+  return { ...state, nodes: new Map(kept.map(node => [node.peerId, node])) }
+}
 
 const marksOf = ({ isMissing, replaces }: ClusterNode): Pick<ClusterNode, 'isMissing' | 'replaces'> => ({
   ...(isMissing === undefined ? {} : { isMissing }),

@@ -27,7 +27,7 @@ const settleTimeoutMs = 10_000
 
 /** The components of the starting node that forming and joining use. */
 export interface EntryNeeds {
-  readonly engine: Pick<PartitionEngine, 'id' | 'bootstrap' | 'managesMembers'>
+  readonly engine: Pick<PartitionEngine, 'id' | 'bootstrap' | 'managesMembers' | 'isCurrent'>
   readonly membership: Pick<Membership, 'join' | 'learn' | 'putSelf'>
   readonly controller: Pick<ControllerLog, 'isLeader' | 'submit'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
@@ -132,7 +132,9 @@ export async function awaitClusterState(
 ): Promise<void> {
   const self = parts.engine.id.slice(0, parts.engine.id.indexOf('/'))
   const isListed = (): boolean =>
-    parts.state().nodes.has(self) && parts.state().wanted.size === settings.partitions
+    parts.engine.isCurrent() &&
+    parts.state().nodes.has(self) &&
+    parts.state().wanted.size === settings.partitions
   const signal = options.signal
   const mustRegister = (): boolean => parts.controller.isLeader() && !parts.state().nodes.has(self)
   while (!isListed()) {

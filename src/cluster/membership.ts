@@ -135,7 +135,7 @@ export function createMembership(init: MembershipInit): Membership {
   function becomeRemoved(): void {
     if (isRemoved || isStopped) return
     isRemoved = true
-    init.onRemoved(removedError(mesh.peerId, init.settings()?.clusterId ?? ''))
+    init.onRemoved(removedError(mesh.peerId, init.settings()?.clusterId ?? '', init.settings()?.engine))
   }
 
   const isMember = (peerId: string): boolean => {

@@ -72,9 +72,11 @@ export function createRemovedPeers(init: {
   }
 }
 
-export const removedError = (peerId: string, clusterId: string): GlynError =>
+export const removedError = (peerId: string, clusterId: string, engine?: 'database'): GlynError =>
   new GlynError(
     'MEMBER_REMOVED',
-    `node ${peerId} was permanently removed from cluster ${clusterId}; start it with an empty data directory`,
+    engine === 'database'
+      ? `node ${peerId} was removed from cluster ${clusterId}. Start it again: it joins as a new member, and keeps its cache`
+      : `node ${peerId} was permanently removed from cluster ${clusterId}; start it with an empty data directory`,
     { details: { clusterId } },
   )

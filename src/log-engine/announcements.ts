@@ -38,7 +38,7 @@ export function createAnnouncements(
   context: EngineContext,
   init: {
     readonly mesh: Pick<Mesh, 'isConnected'>
-    /** It must take no detours, because it tests the direct links. */
+    /** It may take detours: an answer through a relay also proves that this node reaches a member. */
     readonly rpc: Rpc
     readonly liveness: Liveness
     readonly maySpeak: (peerId: string) => boolean
@@ -53,7 +53,6 @@ export function createAnnouncements(
   const sending = new Map<string, Map<number, PartitionRow>>()
   /** The number of heartbeats since a member has answered. A starting node has not reached any yet. */
   let unanswered = cutOffBeats
-  let lastAnswerFrom: string | undefined
 
   /** Returns the rows that the next announcement to this peer will carry. */
   function unsentTo(peerId: string): Map<number, PartitionRow> {
@@ -78,7 +77,6 @@ export function createAnnouncements(
     rpc.request(peerId, method, encodeJson({ clusterId, rows } satisfies Announcement), { timeoutMs }).then(
       () => {
         unanswered = 0
-        lastAnswerFrom = peerId
         next()
       },
       (error: unknown) => {
@@ -103,11 +101,15 @@ export function createAnnouncements(
       for (const peerId of peers) if (mesh.isConnected(peerId)) unsentTo(peerId).set(row.partition, row)
     },
     probe() {
-      peers = [...liveness.nodes().keys()].filter(id => id !== self && liveness.isAlive(id)).map(peerIdOf)
+      peers = [...liveness.nodes().keys()]
+        .filter(id => id !== self && liveness.isAlive(id))
+        .map(peerIdOf)
+        .sort()
       const connected = peers.filter(peerId => mesh.isConnected(peerId))
-      // One answer is enough, so the others are asked only when that peer fails.
-      const isEnough = unanswered <= 1 && lastAnswerFrom !== undefined && connected.includes(lastAnswerFrom)
-      for (const peerId of connected) if (!isEnough || peerId === lastAnswerFrom) unsentTo(peerId)
+      // One answer is enough. The peers take turns, so that the mesh also learns of a broken link that carries nothing else.
+      const due = liveness.beats() % connected.length
+      for (const [position, peerId] of connected.entries())
+        if (unanswered > 1 || position === due) unsentTo(peerId)
       unanswered = peers.length === 0 ? 0 : unanswered + 1
     },
     isCutOff: () => unanswered >= cutOffBeats,

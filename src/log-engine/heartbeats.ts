@@ -5,8 +5,8 @@ import { checkRow, otherClusterError } from './cache-mismatch.ts'
 import type { EngineContext } from './engine-context.ts'
 import type { ConfirmedView, NodeReport, NodeRow } from './log-store.ts'
 
-/** A killed predecessor's last heartbeats may still arrive, but not this many. */
-const foreignBeatsMax = 8
+/** The heartbeats of a killed predecessor may still arrive, but not those of half a minute. */
+const foreignBeatsMax = 120
 
 export interface Heartbeats {
   start(): void
@@ -19,7 +19,7 @@ export function createHeartbeats(
   context: EngineContext,
   init: {
     readonly report: () => NodeReport
-    readonly onView: (view: ConfirmedView, own: NodeRow) => void
+    readonly onView: (view: ConfirmedView, own: NodeRow, startedAt: number) => void
     /** Called once when no heartbeat has succeeded for so long that other nodes may be taking over. */
     readonly onLost: () => void
   },
@@ -29,8 +29,8 @@ export function createHeartbeats(
   let cancelNext: Cancel = () => {}
   let cancelLost: Cancel = () => {}
   let sent = 0
-  /** The lowest difference so far between the row's counter and the number of heartbeats that this process has sent. */
-  let offset = Number.POSITIVE_INFINITY
+  /** The row's counter and the number of heartbeats sent, when this process first saw the row. */
+  let base: { readonly counter: number; readonly sent: number } | undefined
 
   /** A timer must do this, because the statement may hang. */
   function expectSuccess(): void {
@@ -75,7 +75,7 @@ export function createHeartbeats(
         if (state === 'beating') {
           expectSuccess()
           health.confirmed(view)
-          init.onView(view, { id: self, counter: sent, report })
+          init.onView(view, { id: self, counter: sent, report }, startedAt)
         }
         next()
       },
@@ -88,9 +88,10 @@ export function createHeartbeats(
 
   /** Two processes with one identity would take the partitions from each other indefinitely. */
   function checkOwnCounter(row: NodeRow | undefined): void {
-    const found = (row?.counter ?? 0) - sent
-    offset = Math.min(offset, found)
-    if (found - offset <= foreignBeatsMax) return
+    if (row === undefined) return
+    // A heartbeat that has failed may still arrive, so all that were sent count.
+    base ??= { counter: row.counter, sent }
+    if (row.counter - base.counter - (sent - base.sent) <= foreignBeatsMax) return
     throw new GlynError(
       'IDENTITY_MISMATCH',
       `another running node has the identity ${self}, because its data directory is a copy of this one. Start one of ` +

@@ -1,4 +1,5 @@
 // Changes the leaders in the partitions' rows: takeovers, transfers and releases. Each is a compare-and-set of the term.
+import type { ClusterNode } from '../cluster/cluster-state.ts'
 import { messageOf } from '../core/errors.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
@@ -35,7 +36,8 @@ export function createLeadership(
   init: {
     readonly liveness: Liveness
     readonly configurationOf: (partition: number) => Configuration
-    readonly isRemoved: (id: ReplicaId) => boolean
+    /** The node's state in the controller's log, or undefined if it is not listed. */
+    readonly stateOf: (id: ReplicaId) => ClusterNode['state'] | undefined
     readonly onAssigned: (row: PartitionRow) => void
   },
 ): Leadership {
@@ -48,13 +50,17 @@ export function createLeadership(
   let hasResigned = false
   let refusedAt = Number.NEGATIVE_INFINITY
 
-  const mayLead = (id: ReplicaId): boolean => liveness.mayLead(id) && !init.isRemoved(id)
+  const mayLead = (id: ReplicaId): boolean => liveness.mayLead(id) && init.stateOf(id) !== 'removed'
 
-  /** If no placed node can lead the controller, any full node does, so that it can place itself. */
+  /**
+   * If no placed node can lead, any full node takes the controller, so that it can place itself. A leaving node is never
+   * placed again, so it takes the other partitions as it is.
+   */
   function successorOf(partition: number): ReplicaId | undefined {
     const placed = init.configurationOf(partition).voters.find(mayLead)
-    if (placed !== undefined || partition !== controllerPartition) return placed
-    return [...liveness.nodes().keys()].filter(mayLead).sort()[0]
+    if (placed !== undefined) return placed
+    const others = [...liveness.nodes().keys()].filter(mayLead).sort()
+    return others.find(id => partition === controllerPartition || init.stateOf(id) === 'draining')
   }
 
   function learn(

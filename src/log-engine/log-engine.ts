@@ -3,7 +3,7 @@ import type { ClusterNode, ClusterSettings } from '../cluster/cluster-state.ts'
 import { InvariantError, invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
-import { peerIdOf, type ReplicaId, replicaId } from '../core/replica-id.ts'
+import { peerIdOf, replicaId } from '../core/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { caughtUpEntriesMaxDefault } from '../raft/replication.ts'
@@ -16,6 +16,7 @@ import { createAnnouncements } from './announcements.ts'
 import { CacheMismatch, resolveMismatch } from './cache-mismatch.ts'
 import { createCacheWriter } from './cache-writer.ts'
 import { createCommitter } from './committer.ts'
+import { createCurrency } from './currency.ts'
 import { createHealthRecord } from './database-health.ts'
 import type { EngineContext } from './engine-context.ts'
 import { cachedEndOf, cachedPartitions } from './fill-cache.ts'
@@ -104,6 +105,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
       )
     },
   }
+  const currency = createCurrency(context)
   const cache = createCacheWriter(context, { store, onFailed: failStore })
   const follower = createFollower(context, { cache })
   const committer = createCommitter(context, {
@@ -114,7 +116,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
   const leadership = createLeadership(context, {
     liveness,
     configurationOf,
-    isRemoved: (id: ReplicaId) => controller().state().nodes.get(peerIdOf(id))?.state === 'removed',
+    stateOf: id => controller().state().nodes.get(peerIdOf(id))?.state,
     onAssigned: row => announcements.announce(row),
   })
   const announcements = createAnnouncements(context, {
@@ -199,8 +201,9 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     }
   }
 
-  function onView(view: ConfirmedView, own: NodeRow): void {
+  function onView(view: ConfirmedView, own: NodeRow, startedAt: number): void {
     serverCheck.observe(view)
+    currency.confirmed(view, startedAt)
     liveness.observe(view, own)
     if (view.halt !== null) leadership.stepDown('the cluster is halted')
     for (const row of view.partitions) {
@@ -285,6 +288,8 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     managesMembers: true,
     database: health.read,
     isServerUnconfirmed: serverCheck.isUnconfirmed,
+    isCurrent: currency.isCurrent,
+    checkCurrent: currency.check,
     notes: createLeaderNotes(context),
     touch(partition) {
       const group = groups.get(partition)

@@ -6,6 +6,7 @@ import {
   replicaIdOfNode,
 } from '../cluster/cluster-state.ts'
 import { type ControllerLog, isTransientClusterError } from '../cluster/controller-log.ts'
+import { lastNodeObstacle } from '../cluster/decommission/removal-obstacle.ts'
 import { levelOf } from '../core/level.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
 import type { EngineContext } from './engine-context.ts'
@@ -52,7 +53,8 @@ export function createMemberMirror(
       if (isNew(row) && !(await submit({ type: 'put-node', node: row.report.node }))) return
     for (const node of members(init.controller().state())) {
       const id = replicaIdOfNode(node)
-      if (!isGone(id)) continue
+      // The last placeable node stays listed while all others are leaving.
+      if (!isGone(id) || lastNodeObstacle(init.controller().state(), node.peerId) !== null) continue
       const hasStopped = liveness.nodes().get(id)?.report.phase === 'stopped'
       if (!(await submit({ type: 'remove-node', peerId: node.peerId }))) return
       const fields = { peer: node.peerId, name: node.name }

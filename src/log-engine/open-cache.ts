@@ -1,6 +1,6 @@
 // The start of a node, before its first heartbeat: it finds or forms the cluster, and makes its data directory a warm
 // cache of the database. Every member is therefore warm.
-import type { ClusterNode, ClusterSettings } from '../cluster/cluster-state.ts'
+import type { ClusterNode, ClusterSettings, ClusterState } from '../cluster/cluster-state.ts'
 import { foldController } from '../cluster/fold-controller.ts'
 import { readClusterSettings, readRemoval, writeClusterSettings } from '../cluster/node-settings.ts'
 import { counted } from '../core/counted.ts'
@@ -44,7 +44,7 @@ export interface OpenedCache {
   readonly view: ConfirmedView
   /** True if the data directory was empty, and the cluster already had members. */
   readonly isNewMember: boolean
-  /** True if the cluster has removed this identity, so that the node needs a new one. */
+  /** True if the cluster has removed this identity, or knows it with another disk, so that the node needs a new one. */
   readonly wasRemoved: boolean
 }
 
@@ -64,7 +64,9 @@ export async function openCache(init: OpenCacheInit): Promise<OpenedCache> {
   if (known === undefined) await writeClusterSettings(store, settings)
   try {
     const { view, members } = await fill(init, settings)
-    const wasRemoved = members.get(init.peerId)?.state === 'removed' || readRemoval(store) !== undefined
+    const listed = members.get(init.peerId)
+    const isForeign = listed !== undefined && listed.storageId !== store.storageId
+    const wasRemoved = listed?.state === 'removed' || isForeign || readRemoval(store) !== undefined
     return { cluster, view, wasRemoved, isNewMember: known === undefined && members.size > 0 }
   } catch (error) {
     if (!(error instanceof CacheMismatch)) throw error
@@ -142,6 +144,7 @@ async function fill(
   const wanted = new Set(cachedPartitions(partitions, init.role))
   const startedAt = clock.now()
   let entries = 0
+  let state: ClusterState | undefined
   for (let pass = 1; ; pass += 1) {
     const view = await whenAvailable(init, () => init.database.confirm())
     if (view.clusterId !== clusterId) throw otherClusterError(location, clusterId, view.clusterId)
@@ -149,8 +152,10 @@ async function fill(
     // The level decides whether this release may read the other partitions.
     const controllerRows = view.partitions.filter(({ partition }) => partition === controllerPartition)
     entries += await fillCache(controllerRows, filling)
-    const { state } = foldController(store.log(controllerPartition), controllerRows[0]?.end.index ?? 0)
-    if (state.level > understood) throw releaseTooOld('this node', { level: state.level, understood })
+    // A running node notices later changes itself.
+    state ??= foldController(store.log(controllerPartition), controllerRows[0]?.end.index ?? 0).state
+    if (state.level > understood)
+      throw releaseTooOld(`this node (${init.peerId})`, { level: state.level, understood })
     const added = await fillCache(
       view.partitions.filter(({ partition }) => wanted.has(partition)),
       filling,

@@ -63,6 +63,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
   })
   const contacts = createContacts({ mesh, clock })
   const engine: PartitionEngine = createEngine(init, later, {
+    rpc,
     clusterId,
     dataPartitions,
     lookup: () => lookup,
@@ -127,15 +128,13 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
 function createEngine(
   init: NodePartsInit,
   later: () => LaterParts,
-  kernel: Pick<Kernel, 'clusterId' | 'dataPartitions'> & { readonly lookup: () => ClusterLookup },
+  kernel: Pick<Kernel, 'rpc' | 'clusterId' | 'dataPartitions'> & { readonly lookup: () => ClusterLookup },
 ): PartitionEngine {
   const { database, mesh, store, clock, settings } = init
   const { lookup } = kernel
   const common = {
     store,
     mesh,
-    // Both engines judge their direct links, so this takes no detours.
-    rpc: init.rpc,
     clock,
     log: init.log,
     caughtUpEntriesMax: init.caughtUpEntriesMax,
@@ -152,6 +151,8 @@ function createEngine(
     return createRaftEngine({
       ...common,
       peerId: mesh.peerId,
+      // A node vouches only for the data directories that it meets directly, so this takes no detours.
+      rpc: init.rpc,
       random: init.random,
       timing: init.timing,
       copyPace: createCopyPace({ clock, commands: () => later().host.timings.read().values() }),
@@ -166,6 +167,7 @@ function createEngine(
   return createLogEngine({
     ...common,
     database,
+    rpc: kernel.rpc,
     settings: known,
     role: init.role,
     timing: init.logTiming,

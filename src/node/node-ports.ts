@@ -26,6 +26,8 @@ export interface DirectoryRequest {
   readonly onProgress: ((text: string) => void) | undefined
   /** Called when another process has taken over the directory. */
   readonly onTaken: (error: Error) => void
+  /** True if a database holds the log. */
+  readonly isCache: boolean
   /** True if the directory must get a new peer id, and keep everything else. */
   readonly renewsIdentity: boolean
   /** Undefined turns compression off. */
@@ -88,10 +90,11 @@ export const systemPorts: NodePorts = {
   createClusterId: () => uuidv7(),
   createCommandId,
   createSubjectKey,
-  async openDirectory({ path, log, signal, onProgress, onTaken, renewsIdentity, packing }) {
+  async openDirectory({ path, log, signal, onProgress, onTaken, isCache, renewsIdentity, packing }) {
     await waitForDiskSpace(path, { clock: systemClock, log, signal, onProgress })
     const opening = openDataDirectory(path, log, {
       onTaken,
+      isCache,
       renewsIdentity,
       ...(packing === undefined ? {} : { packing }),
     })

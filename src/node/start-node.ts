@@ -169,6 +169,7 @@ async function openStorage(
     signal,
     onProgress,
     onTaken: shutdown.fail,
+    isCache: logChoice !== undefined,
     renewsIdentity: start.renewsIdentity,
     packing: compressAfter === undefined ? undefined : { ...tuning.blocks, newestEvents: compressAfter },
   })

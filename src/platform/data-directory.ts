@@ -50,6 +50,8 @@ export async function openDataDirectory(
      */
     readonly onTaken?: (error: Error) => void
     readonly packing?: PackingOptions
+    /** True if a database holds the log, so that the entries here need no fsync. */
+    readonly isCache?: boolean
     /** Replaces the identity. That is safe only for a cache, which holds no votes. */
     readonly renewsIdentity?: boolean
   } = {},
@@ -84,7 +86,13 @@ export async function openDataDirectory(
   ]
   const close = (): Promise<void> => closeInReverse(closers)
   try {
-    const store = await openSqliteStore({ path: databasePath, log, lock, packing: options.packing })
+    const store = await openSqliteStore({
+      path: databasePath,
+      log,
+      lock,
+      packing: options.packing,
+      isCache: options.isCache,
+    })
     closers.push(store.close)
     await Promise.all([lock.path, databasePath].map(keeper.keep))
     if (options.renewsIdentity === true) await discardIdentity(keyPath, store)

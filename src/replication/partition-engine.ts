@@ -85,6 +85,13 @@ export interface PartitionEngine {
   database(): DatabaseHealth | null
   /** True while the database runs on a new server that may have lost commits. Handlers and activities must wait. */
   isServerUnconfirmed(): boolean
+  /**
+   * False if the cluster may be about to remove this node without its knowledge. It would then miss
+   * erasures, so it must not answer from its own copies. With Raft, a removal needs an operator or a replacement.
+   */
+  isCurrent(): boolean
+  /** Throws UNAVAILABLE with the reason, unless {@link isCurrent}. */
+  checkCurrent(): void
   /** Null if the engine has no place for notes, so that the voters must keep them. */
   readonly notes: LeaderNotes | null
   /** Schedules a group that has received external work: a proposal, a read or a change. */

@@ -415,6 +415,8 @@ export function createRaftEngine(init: RaftEngineInit): PartitionEngine {
     managesMembers: false,
     database: () => null,
     isServerUnconfirmed: () => false,
+    isCurrent: () => true,
+    checkCurrent() {},
     notes: null,
     touch(partition, { inFlight } = { inFlight: 0 }) {
       const group = awake.get(partition)

@@ -28,7 +28,7 @@ export interface LeaveProgress {
   readonly waitsFor: readonly string[]
   /**
    * The number of voters per partition after the node has left. `copiesWanted` is the desired number. Nodes before
-   * 0.4.0 omit both.
+   * 0.4.0 omit both, and so do nodes whose log is in a database.
    */
   readonly copiesLeft?: number | undefined
   readonly copiesWanted?: number | undefined
@@ -190,7 +190,11 @@ function progressOf(
     waitsFor.push(controllerTrouble)
   const wanted = state.settings?.replicas ?? 0
   const others = placeableNodes(state).filter(({ peerId }) => peerId !== self).length
-  const copies = { copiesLeft: oddAtMost(Math.min(wanted, others)), copiesWanted: wanted }
+  // A database keeps the log, however few nodes remain.
+  const copies =
+    state.settings?.engine === 'database'
+      ? {}
+      : { copiesLeft: oddAtMost(Math.min(wanted, others)), copiesWanted: wanted }
   return { replicas, leads, total: Math.max(from.total, replicas), waitsFor, ...copies }
 }
 

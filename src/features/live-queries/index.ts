@@ -17,6 +17,7 @@ import { findLoss } from '../../core/history-identity.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken, packedLevel, packToken, parseToken } from '../../core/token.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { interruptible } from '../../time/interruptible.ts'
 import type { ResolveAfter } from '../queries/index.ts'
 import { QueryWatches } from './query-watches.ts'
@@ -25,6 +26,7 @@ import { Watcher } from './watcher.ts'
 
 export interface LiveQueriesNeeds {
   readonly clock: Clock
+  readonly engine: Pick<PartitionEngine, 'checkCurrent'>
   readonly queries: {
     readonly host: Pick<QueryHost, 'askJson' | 'revisionOf' | 'onChange' | 'mayBeIncomplete'>
   }
@@ -76,6 +78,7 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
   /** Validates a new watch, and waits until the read model is complete. Returns the positions that `after` stands for. */
   async function prepare(name: string, options: NonNullable<WatchArguments[3]>, timeoutMs: number) {
     const { signal, failover } = options
+    needs.engine.checkCurrent()
     const { after, leftMs } = await needs.resolveAfter(options.after ?? '', { timeoutMs, signal })
     closed.throwIfAborted()
     if (host.mayBeIncomplete(name))

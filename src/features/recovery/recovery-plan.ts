@@ -180,6 +180,11 @@ function checkedCluster(survivors: readonly Survivor[]): { clusterId: string; pa
         'INVALID_ARGUMENT',
         `${survivor.path} belongs to no cluster: there is nothing to recover`,
       )
+    if (settings.engine === 'database')
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `${survivor.path} is only a cache of a log in a database, so there is no quorum to recover. Start one node with the same --store. If the database was restored, run glyn-node store adopt first`,
+      )
   }
   const ours = found[0]?.settings
   for (const { survivor, settings } of found) {

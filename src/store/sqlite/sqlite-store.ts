@@ -28,6 +28,8 @@ export interface SqliteStoreOptions {
    * read.
    */
   readonly packing?: PackingOptions | undefined
+  /** True if a database holds the log. Only batches with settings are then synced to disk. */
+  readonly isCache?: boolean | undefined
 }
 
 /** The limit on reported damage. `doctor --deep` finds the rest. */
@@ -45,7 +47,7 @@ export async function openSqliteStore(options: SqliteStoreOptions): Promise<Loca
     if (options.lock === undefined) lock.release()
   }
   try {
-    const writer = await startWriterClient({ path, log, packing: options.packing })
+    const writer = await startWriterClient({ path, log, packing: options.packing, isCache: options.isCache })
     try {
       return createStore({ path, log, writer, releaseLock, compresses: options.packing !== undefined })
     } catch (error) {

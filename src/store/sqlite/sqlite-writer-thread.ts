@@ -51,7 +51,7 @@ const closeEraseMsMax = 1000
 
 invariant(parentPort !== null, 'sqlite-writer-thread runs as a worker thread only')
 const port = parentPort
-const { path, isClosing, sent, packing } = workerData as WriterInit
+const { path, isClosing, sent, packing, isCache } = workerData as WriterInit
 
 let hasFailed = false
 
@@ -96,6 +96,7 @@ function open(onErased: () => void): SqliteWriter {
         onMigrating: formats => send({ type: 'migrating', ...formats }),
         waiting: createLockWaiting(Number.POSITIVE_INFINITY),
         packing,
+        isCache,
         onPackingFault: fault => send({ type: 'not-packed', ...fault }),
         onNotDeleted: partition => send({ type: 'not-deleted', partition }),
         onRebuilding: tables => send({ type: 'rebuilding', tables }),

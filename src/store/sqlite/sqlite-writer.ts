@@ -449,7 +449,10 @@ function createWriter(
   return {
     storageId,
     commit(group) {
-      commit({ ...group, writes: group.writes.filter(canDo) })
+      const write = (): void => commit({ ...group, writes: group.writes.filter(canDo) })
+      // A cache can read its entries again, but its settings, such as its identity, exist only here.
+      if (options.isCache === true && group.settings.length === 0) unsynced(database, write)
+      else write()
       return performance.now() - writtenAtMs
     },
     committed(indexes) {

@@ -83,13 +83,14 @@ export async function startWriterClient(options: {
   readonly path: string
   readonly log: Log
   readonly packing?: PackingOptions | undefined
+  readonly isCache?: boolean | undefined
   /** The thread's module, which tests replace to simulate failures. */
   readonly thread?: URL
 }): Promise<WriterClient> {
-  const { path, log, packing, thread = writerThread } = options
+  const { path, log, packing, isCache, thread = writerThread } = options
   const isClosing = new Int32Array(new SharedArrayBuffer(4))
   const sent = new Int32Array(new SharedArrayBuffer(4))
-  const init: WriterInit = { path, isClosing, sent, packing }
+  const init: WriterInit = { path, isClosing, sent, packing, isCache }
   const problems = createStoreProblems({ path, log })
   const worker = new Worker(thread, { workerData: init, name: 'glyn-store' })
   /** The thread's first message. A migration gets a longer timeout. */

@@ -68,6 +68,8 @@ export interface SqliteWriterOptions extends Pick<Parameters<typeof migrate>[1],
   readonly waiting?: LockWaiting
   /** If omitted, entries stay in rows. */
   readonly packing?: PackingOptions | undefined
+  /** True if a database holds the log. Entries are then written without an fsync, and a power cut may lose the last of them. */
+  readonly isCache?: boolean | undefined
   readonly onPackingFault?: (fault: PackingFault) => void
   /** Called if a partition's log could not be discarded, because a block's pages are damaged. */
   readonly onNotDeleted?: (partition: number) => void

@@ -15,6 +15,8 @@ export interface WriterInit {
   readonly sent: Int32Array
   /** If omitted, nothing is packed into blocks. */
   readonly packing?: PackingOptions | undefined
+  /** As in `SqliteWriterOptions`. */
+  readonly isCache?: boolean | undefined
 }
 
 /** One or more batches, in order. */
