@@ -153,9 +153,13 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
   function fail(error: unknown): void {
     state = 'stopped'
     heartbeats.stop()
-    if (error instanceof CacheMismatch)
-      resolveMismatch(error, { database, store, clusterId, clock }).then(init.onFatal, init.onFatal)
-    else init.onFatal(error instanceof Error ? error : new Error(String(error)))
+    if (!(error instanceof CacheMismatch)) {
+      init.onFatal(error instanceof Error ? error : new Error(String(error)))
+      return
+    }
+    resolveMismatch(error, { database, store, clusterId, clock }).then(init.onFatal, init.onFatal)
+    // The halt may take a minute, during which no handler may run.
+    leadership.stepDown('its cache does not match the database')
   }
 
   function failStore(error: unknown): void {

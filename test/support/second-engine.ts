@@ -5,7 +5,7 @@ import { createVirtualDatabase, keysStore, type VirtualDatabase } from './virtua
 
 export const isSecondEngineRun = (): boolean => process.env['ENGINE'] === 'database'
 
-/** These tests expect a member to stay one however long it is down. The tests in `test/log-engine` cover its removal. */
+/** These tests expect a member to stay one until `replaceAfterMs`, if they set it. The tests in `test/log-engine` cover its removal. */
 const neverRemoved = { removedBeats: Number.POSITIVE_INFINITY, stoppedBeats: Number.POSITIVE_INFINITY }
 
 /**
@@ -37,10 +37,11 @@ export function startInsteadOfRaft(world: VirtualWorld, first: VirtualDatabase):
     const database = options.store === undefined ? databaseFor(name, options.bootstrap) : undefined
     databaseOfNode.set(name, database)
     if (database === undefined) return world.start(name, options, tuning, replacePorts)
-    const { replicas: _, expect: __, replaceAfterMs: ___, ...allowed } = options
+    const { replicas: _, expect: __, replaceAfterMs, ...allowed } = options
     // A test that covers days slows the ticks of Raft, and the heartbeats must follow.
     const pace = options.timing === undefined ? {} : { heartbeatMs: 2.5 * options.timing.tickMs }
-    const limits = { logTiming: { ...neverRemoved, ...pace }, ...tuning.limits }
+    const removal = replaceAfterMs ? { ...neverRemoved, removedBeats: replaceAfterMs / 250 } : neverRemoved
+    const limits = { logTiming: { ...removal, ...pace }, ...tuning.limits }
     const own = { ...allowed, store: database.storeFor(name), keysStore, bootstrap: [] }
     return world.start(name, own, { ...tuning, limits }, database.portsFor(name, replacePorts))
   }

@@ -18,7 +18,11 @@ const processState = () => ({
   clock: [setTimeout, setInterval, setImmediate, Date, Date.now, Math.random],
 })
 
-export function runInThisProcess(files: readonly string[]): void {
+/** `prepare` gets the subtest of each file before the file runs. */
+export function runInThisProcess(
+  files: readonly string[],
+  prepare?: (file: string, subtest: Test) => void,
+): void {
   registerHooks({
     resolve(specifier, context, next) {
       const { parentURL = '' } = context
@@ -36,6 +40,7 @@ export function runInThisProcess(files: readonly string[]): void {
     const ended = t.test(file, { timeout: fileTimeoutMs, testdir }, async subtest => {
       before = processState()
       subtests.set(url, subtest)
+      prepare?.(file, subtest)
       await import(url)
     })
     ended.subtest?.on('end', () => {

@@ -114,6 +114,12 @@ function createWorld(seed: number, engine: 'raft' | 'database' | 'instead of raf
       ),
     stop: base.stop,
     kill: base.kill,
+    /** The OS process of a running node, which can be paused. */
+    processOf(name: string) {
+      const machine = base.machines.get(name)
+      if (machine === undefined) throw new Error(`node ${name} is not running`)
+      return machine.process
+    },
     advance: (ms: number) => pause(clock, ms),
     /** Moves every wall clock forward without simulating the time in between. Timers do not fire earlier. */
     turnCalendar: base.time.turnCalendar,
