@@ -176,10 +176,18 @@ for (const [what, write] of [
     `a leader whose disk ${what} loses its partition, and its last commit counts once`,
     onDatabase(async (t, world) => {
       const errors: Error[] = []
+      let broken: string | undefined
+      for (const name of ['node-1', 'node-2']) {
+        const { store, keys } = world.diskOf(name)
+        world.setDisk(name, {
+          keys,
+          store: { ...store, write: batch => (broken === name ? write() : store.write(batch)) },
+        })
+      }
       const nodes = await startCluster(world, 2, { partitions: 1, onFatal: error => errors.push(error) })
       const old = required(leaderOf(world, 1))
       const other = required(nodes.find(node => node !== old))
-      Object.assign(old.store, { write })
+      broken = old.peerId
       await addOnce(world, other, 'c', 'first')
       t.equal(leadersIn(world)[1], other.peerId)
       t.equal(await totalOf(other, 'c'), 1)
