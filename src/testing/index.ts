@@ -42,6 +42,11 @@ export type { ActivityCounts } from './simulator/activities/activity-counts.ts'
 export type { ArchiveCounts } from './simulator/archive/archive-counts.ts'
 export type { ArchiveOptions, ArchivePlan, StorageFaultKind } from './simulator/archive/archive-plan.ts'
 export type { SimulatedClient, SimulatedExecuteOptions, SimulatedState } from './simulator/client.ts'
+export {
+  type DatabaseFaultKind,
+  type DatabasePlan,
+  databaseFaultKinds,
+} from './simulator/database/database-plan.ts'
 export type { GrowthStep } from './simulator/growth.ts'
 export type { Invariant, InvariantView } from './simulator/invariant.ts'
 export { type FaultKind, faultKinds } from './simulator/nemesis.ts'

@@ -16,6 +16,8 @@ const invariants: FieldNames<Invariant> = { name: true, check: true }
 /** `simulate.ts` checks that this list is complete. */
 export const simulateFields = {
   seed: true,
+  engine: true,
+  databaseFaults: true,
   aggregates: true,
   queries: true,
   handlers: true,

@@ -29,6 +29,11 @@ import { addActivityCounts } from './simulator/activities/activity-counts.ts'
 import { type ArchiveOptions, drawArchivePlan } from './simulator/archive/archive-plan.ts'
 import { customer, withCustomers } from './simulator/archive/customers.ts'
 import type { SimulatedClient } from './simulator/client.ts'
+import {
+  type DatabaseFaultKind,
+  databaseFaultKinds,
+  drawDatabasePlan,
+} from './simulator/database/database-plan.ts'
 import { hasForkedReaders, marker } from './simulator/forked-readers.ts'
 import type { GrowthStep } from './simulator/growth.ts'
 import type { Invariant } from './simulator/invariant.ts'
@@ -45,6 +50,15 @@ import { warnOfArgument, warnOfDefinition } from './test-warnings.ts'
 export interface SimulateOptions {
   /** An integer. The same seed and the same code produce the same run. */
   readonly seed: number
+  /**
+   * Who commits the log: Raft among the nodes, which is the default, or a database, as with `postgresLog`. `database`
+   * cannot be combined with `replicas`, `recovers`, `upgrades`, `standstill` and the `keepLocal` of `archive`.
+   */
+  readonly engine?: 'raft' | 'database'
+  /**
+   * The faults of the database, with `engine: 'database'`. If omitted, the seed chooses a mix, unless `faults` is empty.
+   */
+  readonly databaseFaults?: readonly DatabaseFaultKind[]
   /** Your aggregates. Defaults to the simulator's built-in counters. */
   readonly aggregates?: readonly AnyAggregate[]
   readonly queries?: readonly AnyQuery[]
@@ -170,7 +184,20 @@ export interface SimulateReport extends SimulationReport {
 
 /** Derives the plan from the seed and the options. */
 export function planOf(options: SimulateOptions): SimulationPlan {
-  return drawPlan(options, createDice(options.seed).apart('plan'))
+  const dice = createDice(options.seed).apart('plan')
+  if (options.engine !== 'database') return drawPlan(options, dice)
+  const { archive, faults, databaseFaults = faults?.length === 0 ? [] : undefined } = options
+  const plan = drawPlan(
+    archive === undefined ? options : { ...options, archive: { ...archive, keepLocal: false } },
+    dice,
+  )
+  return {
+    ...plan,
+    database: drawDatabasePlan(databaseFaults, dice.apart('database')),
+    growth: plan.growth.map(({ nodes }) => ({ nodes })),
+    upgrades: false,
+    standstill: false,
+  }
 }
 
 /**
@@ -277,6 +304,7 @@ async function runRestored(
       standstill: false,
       restores: false,
       recovers: false,
+      database: null,
       archive: plan.archive && { ...plan.archive, keyHang: 'none', ending: 'none' },
       faultsMs: restoredSeconds * 1000,
     },
@@ -325,9 +353,36 @@ function checkOptions(options: SimulateOptions): void {
   for (const name of ['clockJumps', 'upgrades'] as const)
     if (options.archive !== undefined && options[name] === true)
       refuse(name, true, 'false, together with archive')
+  checkEngine(options, refuse)
   if (options.releases !== undefined) checkReleases(options.processes, options.releases)
   if (options.aggregates !== undefined && options.workload === undefined)
     refuse('workload', 'missing', 'a function, because the built-in workload needs the built-in aggregates')
+}
+
+function checkEngine(
+  options: SimulateOptions,
+  refuse: (name: string, value: unknown, allowed: string) => never,
+): void {
+  const { engine = 'raft', databaseFaults } = options
+  if (engine !== 'raft' && engine !== 'database') refuse('engine', engine, 'raft, database')
+  if (engine === 'raft') {
+    if (databaseFaults !== undefined)
+      refuse('databaseFaults', 'set', "it only together with engine: 'database'")
+    return
+  }
+  for (const kind of databaseFaults ?? [])
+    if (!databaseFaultKinds.includes(kind)) refuse('a database fault', kind, databaseFaultKinds.join(', '))
+  const { replicas, recovers, upgrades, standstill, archive, growth } = options
+  const ofRaft = {
+    replicas,
+    recovers,
+    upgrades,
+    standstill,
+    'keepLocal of archive': archive?.keepLocal,
+    'replicas of growth': growth?.find(step => step.replicas !== undefined)?.replicas,
+  }
+  for (const [name, value] of Object.entries(ofRaft))
+    if (value !== undefined && value !== false) refuse(name, value, "it only together with engine: 'raft'")
 }
 
 function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
@@ -355,6 +410,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     faultsMs: options.seconds === undefined ? dice.integer(4, 15) * 1000 : options.seconds * 1000,
     paceMs: dice.pick([150, 400, 1000]),
     kinds,
+    database: null,
     archive:
       options.archive === undefined ? null : drawArchivePlan(options.archive, kinds, dice.apart('archive')),
     crashElected: kinds.includes('crash') ? dice.pick([0, 0, 0.3]) : 0,
@@ -393,7 +449,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
 }
 
 const hasOnlySeed = (options: SimulateOptions): boolean =>
-  Object.keys(options).every(name => name === 'seed' || name === 'onLine')
+  Object.keys(options).every(name => ['seed', 'onLine', 'engine'].includes(name))
 
 function drawForOrder(
   options: SimulateOptions,

@@ -23,6 +23,8 @@ export interface PlantedBug {
   /** Where it shows, if it is too rare in the worlds that seeds choose. */
   readonly world?: Pick<
     SimulateOptions,
+    | 'engine'
+    | 'databaseFaults'
     | 'archive'
     | 'nodes'
     | 'expect'

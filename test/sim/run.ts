@@ -4,7 +4,7 @@ import { planOf, simulate } from '../../src/testing/simulate.ts'
 import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { rememberFailedSeed } from './failed-seeds.ts'
 import type { SeedDone } from './seed-worker.ts'
-import { isWorldName, worlds } from './worlds.ts'
+import { isWorldName, optionsOf, raftWorlds, worlds } from './worlds.ts'
 
 /** A seed of the default size takes a few seconds of CPU time. One that exceeds this limit is in an endless loop. */
 const seedCpuMsMax = 120_000
@@ -28,7 +28,8 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
   npm run sim -- --seeds 200 --world copies           small clusters whose replicas fall behind and copy history in bulk
   npm run sim -- --seeds 200 --world migrations       small clusters that deploy and roll back versions of a process manager
   npm run sim -- --seeds 200 --world placing          small clusters whose queries run on some nodes only
-  npm run sim -- --seeds 200 --world erasure          small clusters that encrypt personal data and forget subjects`
+  npm run sim -- --seeds 200 --world erasure          small clusters that encrypt personal data and forget subjects
+  npm run sim -- --seeds 200 --engine database        a database commits the log; it works with every world but forks`
 
 const values = parseFlags(usage, {
   seed: { type: 'string' },
@@ -36,11 +37,20 @@ const values = parseFlags(usage, {
   from: { type: 'string', default: '1' },
   jobs: { type: 'string', default: '2' },
   world: { type: 'string', default: 'any' },
+  engine: { type: 'string', default: 'raft' },
   quiet: { type: 'boolean', default: false },
 })
 const world = isWorldName(values.world)
   ? values.world
   : exitWithUsageError(`--world is ${values.world}; allowed: ${Object.keys(worlds).join(', ')}`)
+const engine =
+  values.engine === 'raft' || values.engine === 'database'
+    ? values.engine
+    : exitWithUsageError(`--engine is ${values.engine}; allowed: raft, database`)
+if (engine === 'database' && raftWorlds[world] !== undefined)
+  exitWithUsageError(`--world ${world} needs --engine raft: ${raftWorlds[world]}`)
+/** What identifies a run, besides its seed. */
+const setting = { world, ...(engine === 'raft' ? {} : { engine }) }
 
 if (values.seed !== undefined) await replay(wholeNumber('seed', values.seed))
 else if (values.seeds !== undefined) {
@@ -55,15 +65,18 @@ else if (values.seeds !== undefined) {
 }
 
 async function replay(seed: number): Promise<void> {
-  print(`seed ${seed}: ${JSON.stringify(planOf(worlds[world](seed)))}`)
-  const report = await simulate({ ...worlds[world](seed), ...(values.quiet ? {} : { onLine: print }) })
+  print(`seed ${seed}: ${JSON.stringify(planOf(optionsOf(world, seed, engine)))}`)
+  const report = await simulate({
+    ...optionsOf(world, seed, engine),
+    ...(values.quiet ? {} : { onLine: print }),
+  })
   const { ok, traceHash, virtualMs, events, committed, accepted } = report
   if (!ok) printFailure(report)
   print(
     `${ok ? 'passed' : 'FAILED'}: trace ${traceHash}, ${virtualMs / 1000} s of virtual time, ${events} events, ${committed} entries, ${accepted} commands accepted`,
   )
   if (ok) return
-  rememberFailedSeed({ seed, world, violation: report.violation ?? '' })
+  rememberFailedSeed({ seed, ...setting, violation: report.violation ?? '' })
   process.exitCode = 1
 }
 
@@ -88,7 +101,7 @@ async function runMany(init: {
   /** Runs seeds on one worker thread until none is left. A thread that fails or is terminated is replaced. */
   const job = (): Promise<void> =>
     new Promise((resolve, reject) => {
-      const worker = new Worker(new URL('./seed-worker.ts', import.meta.url), { workerData: world })
+      const worker = new Worker(new URL('./seed-worker.ts', import.meta.url), { workerData: setting })
       let watchdog: NodeJS.Timeout | undefined
       let current = 0
       let dispatched = 0
@@ -130,7 +143,7 @@ async function runMany(init: {
         if (result.ok) return
         failed += 1
         printFailure(result)
-        rememberFailedSeed({ seed: result.seed, world, violation: result.violation ?? '' })
+        rememberFailedSeed({ seed: result.seed, ...setting, violation: result.violation ?? '' })
       }
       worker.on('message', (result: SeedDone) => {
         recordResult(result)
@@ -154,7 +167,8 @@ async function runMany(init: {
 function printFailure({ seed, violation, story }: Pick<SeedDone, 'seed' | 'violation' | 'story'>): void {
   print(`\nseed ${seed} failed: ${violation}`)
   for (const line of story) print(line)
-  print(`replay it with: npm run sim -- --seed ${seed}${world === 'any' ? '' : ` --world ${world}`}\n`)
+  const flags = `${world === 'any' ? '' : ` --world ${world}`}${engine === 'raft' ? '' : ` --engine ${engine}`}`
+  print(`replay it with: npm run sim -- --seed ${seed}${flags}\n`)
 }
 
 function wholeNumber(name: string, text: string): number {

@@ -2,7 +2,7 @@
 // `node seeds-until-found.ts <seeds> [<options of the simulation, as JSON> [true: purses [<world>]]]` prints one line of JSON.
 import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
 import { purses } from './purses.ts'
-import { type WorldName, worlds } from './worlds.ts'
+import { optionsOf, type WorldName } from './worlds.ts'
 
 export interface Search {
   /** The seed that failed, or null if all seeds passed. */
@@ -21,7 +21,10 @@ const world = {
 
 let search: Search = { foundBy: null, violation: null }
 for (let seed = 1; seed <= seeds && search.foundBy === null; seed += 1) {
-  const report = await simulate({ ...worlds[(process.argv[5] ?? 'any') as WorldName](seed), ...world })
+  const report = await simulate({
+    ...optionsOf((process.argv[5] ?? 'any') as WorldName, seed, world.engine),
+    ...world,
+  })
   if (/ReferenceError|\b\w+ is not defined\b/.test([report.violation, ...report.story].join('\n')))
     throw new Error(`the planted code does not run: ${report.violation}`)
   if (!report.ok) search = { foundBy: seed, violation: report.violation }

@@ -2,10 +2,10 @@
 import t from 'tap'
 import { simulate } from '../../src/testing/simulate.ts'
 import { readFailedSeeds } from './failed-seeds.ts'
-import { worlds } from './worlds.ts'
+import { optionsOf, worlds } from './worlds.ts'
 
 const more = Array.from({ length: 18 }, (_, place) => worlds.any(5 + place))
-const failed = readFailedSeeds().map(({ seed, world = 'any' }) => worlds[world](seed))
+const failed = readFailedSeeds().map(({ seed, world = 'any', engine }) => optionsOf(world, seed, engine))
 
 t.setTimeout(1_200_000)
 

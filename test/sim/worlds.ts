@@ -124,3 +124,23 @@ export const worlds = {
 export type WorldName = keyof typeof worlds
 
 export const isWorldName = (name: string): name is WorldName => Object.hasOwn(worlds, name)
+
+export type Engine = NonNullable<SimulateOptions['engine']>
+
+/** The worlds that are about something which only Raft clusters have. */
+export const raftWorlds: Readonly<Partial<Record<WorldName, string>>> = {
+  forks: '`recover` is refused if a database commits the log',
+}
+
+/**
+ * Returns the options of a seed. With a database, they omit what only Raft clusters have:
+ * - `replicas`, `recovers` and `keepLocal`, which the nodes refuse;
+ * - `upgrades`, because no earlier release has that engine;
+ * - `standstill`, because one statement commits all partitions of a node, so none can stall alone.
+ */
+export function optionsOf(world: WorldName, seed: number, engine: Engine = 'raft'): SimulateOptions {
+  const options = worlds[world](seed)
+  if (engine === 'raft') return options
+  const { replicas: _r, recovers: _c, upgrades: _u, standstill: _s, ...rest } = options
+  return { ...rest, engine }
+}

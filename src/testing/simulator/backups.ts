@@ -8,9 +8,9 @@ import type { LogCopy } from '../../readers/log-copy.ts'
 import type { KnownKeys } from '../../store/key-store.ts'
 import { pause } from '../../time/waiting.ts'
 import type { CommitOracle } from './commit-oracle.ts'
+import type { EngineWatch } from './engine-watch.ts'
 import type { Ledger } from './ledger.ts'
 import { clocksApartMs } from './phases.ts'
-import type { RaftWatch } from './raft-watch.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import type { Dice } from './seeded-random.ts'
 import type { SimulatedDisk } from './simulated-disk.ts'
@@ -131,7 +131,7 @@ function backupWithoutPoint({ parts, clock }: RunningNode, dice: Dice): AsyncIte
 export async function restoreTo(
   { peerId, disk }: SimulatedNode,
   { bytes, keys = [], timeMs }: Pick<TakenBackup, 'bytes' | 'keys' | 'timeMs'>,
-  watch: Pick<RaftWatch, 'hardening' | 'durable'>,
+  watch: Pick<EngineWatch, 'hardening' | 'durable'>,
 ): Promise<void> {
   const { storageId, durable } = disk
   const replica = { peerId, storageId, durable }

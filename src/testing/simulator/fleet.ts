@@ -80,12 +80,29 @@ export function createFleet(init: {
     )
   }
 
+  /** A stale cache is as good as a fresh one, so the node must continue as a member. */
+  function restartOnStaleCache(node: SimulatedNode, content: LocalStore): boolean {
+    if (lost.has(node)) return false
+    const { peerId, role, name } = node
+    trace.record(`${peerId} restarts with a stale copy of its cache`)
+    node.crash()
+    lost.add(node)
+    const restarted = createSimulatedNode(
+      { ...world, dice: world.dice.apart('stale cache') },
+      { peerId, role, name, content },
+    )
+    nodes[nodes.indexOf(node)] = restarted
+    start(restarted)
+    return true
+  }
+
   return {
     nodes,
     copies,
     present,
     ready,
-    gone: () => nodes.filter(node => lost.has(node) || node.isGone).map(({ peerId }) => peerId),
+    gone: () =>
+      nodes.flatMap(node => [...node.formerPeerIds, ...(lost.has(node) || node.isGone ? [node.peerId] : [])]),
     expectOthers: (node, count) => void expected.set(node, count),
     start,
     addNode(role, name) {
@@ -100,6 +117,8 @@ export function createFleet(init: {
     lose(node) {
       node.crash()
       lost.add(node)
+      // The members remove a node whose heartbeats have stopped.
+      if (world.database !== undefined) return
       // With the delay, another node may replace the lost one before the operator notices.
       time.after(dice.apart('operator').pick([0, operatorDelayMs]), () => removeLost(node))
     },
@@ -109,6 +128,7 @@ export function createFleet(init: {
      * detected before that.
      */
     restartOnStaleCopy(node: SimulatedNode, copy: LocalStore): boolean {
+      if (world.database !== undefined) return restartOnStaleCache(node, copy)
       const { peerId, role } = node
       const others = present().filter(other => other !== node)
       const isKnown = others.every(({ peerId: witness, disk }) =>

@@ -1,5 +1,5 @@
 // Checks the responses that clients receive against the committed log:
-// - An acknowledged command is durable on a majority, and is never lost.
+// - An acknowledged command is durable, and is never lost.
 // - Each command id has one outcome.
 // - All responses are linearizable.
 
@@ -15,30 +15,16 @@ import { noGroup } from '../../core/decide-in-group.ts'
 import type { Accepted, Outcome, Rejected } from '../../core/outcome.ts'
 import { groupOf } from '../../core/partition-of.ts'
 import type { StoredEvent } from '../../core/record.ts'
-import { peerIdOf, storageIdOf } from '../../core/replica-id.ts'
 import { forgottenEventType, removedEventType } from '../../core/system-types.ts'
-import type { Configuration } from '../../raft/configuration.ts'
-import { majorityOf } from '../../raft/quorum.ts'
-import type { LocalStore } from '../../store/store.ts'
 import { ClaimWatch } from './claim-watch.ts'
-import { type AggregateHistory, type CommitOracle, hasEnded, sameBytes } from './commit-oracle.ts'
+import { type AggregateHistory, type CommitOracle, hasEnded } from './commit-oracle.ts'
+import type { EngineWatch } from './engine-watch.ts'
 import type { TraceSubject } from './trace.ts'
 
 export interface LedgerInit {
   readonly oracle: CommitOracle
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
-  /**
-   * Returns the durable content of a disk by storage id. Lost disks are included, because they counted when they
-   * acknowledged.
-   */
-  readonly disk: (storageId: string) => LocalStore | undefined
-  /** Returns the durable content of every disk, including lost ones. */
-  readonly disks: () => readonly LocalStore[]
-  /**
-   * Returns the configurations from this index on. Uncommitted ones are included, because each takes effect when it is
-   * appended.
-   */
-  readonly configurationsFrom: (partition: number, index: number) => readonly Configuration[]
+  readonly engine: Pick<EngineWatch, 'findNotDurable'>
   readonly violated: (text: string, about: TraceSubject) => void
 }
 
@@ -262,7 +248,8 @@ export class Ledger {
     if (!asked.wasCommitted && !outcome.replayed && first <= asked.seen) {
       report(`${subject} took sequence ${first}, though ${asked.seen} had been seen before it was sent`)
     }
-    this.#checkDurable(outcome, subject)
+    const notDurable = this.#init.engine.findNotDurable(outcome)
+    if (notDurable !== null) this.#init.violated(`${subject} ${notDurable}`, { partition })
     this.#accepted.set(keyOf(aggregate, commandId), outcome)
     this.saw(aggregate, outcome.sequence)
   }
@@ -393,37 +380,6 @@ export class Ledger {
     const contexts = this.#contexts.get(key)
     if (contexts === undefined) return fitsIfFree(decide(definition, state, command))
     return contexts.some(context => fitsIfFree(decide(definition, state, command, { ...context, sequence })))
-  }
-
-  /** Checks guarantee G1: the entry is durable on a majority of a configuration that may be in effect. */
-  #checkDurable({ position: { partition, index }, replicas }: Accepted, subject: string): void {
-    const entry = this.#init.oracle.log(partition)[index - 1]?.entry
-    const configurations = this.#init.oracle.configurations(partition)
-    if (entry === undefined) return
-    const isOn = (disk: LocalStore | undefined): boolean => {
-      const log = disk?.log(partition)
-      const hash = log?.hash(index)
-      // If the entry has been removed since, only its index and term remain.
-      return hash === undefined ? log?.term(index) === entry.term : sameBytes(hash, entry.hash)
-    }
-    const holds = (id: string): boolean => isOn(this.#init.disk(storageIdOf(id)))
-    const held = this.#init.disks().filter(isOn).length
-    if (held < replicas) {
-      this.#init.violated(
-        `${subject} was acknowledged with ${replicas} replicas, but ${held} disks hold it`,
-        {
-          partition,
-        },
-      )
-    }
-    const inEffect = configurations.findLast(known => known.index <= index)
-    const candidates = this.#init
-      .configurationsFrom(partition, inEffect?.index ?? 1)
-      .map(({ voters }) => voters)
-    if (candidates.some(voters => voters.filter(holds).length >= majorityOf(voters.length))) return
-    const holders = [...new Set(candidates.flat())].filter(holds).map(peerIdOf)
-    const text = `${subject} was acknowledged at entry ${index} with ${replicas} replicas, but it is durable only on ${holders.join(', ') || 'no disk'}`
-    this.#init.violated(text, { partition })
   }
 
   #isGrouped({ type }: AggregateKey): boolean {

@@ -1,5 +1,6 @@
 // Checks Raft's safety properties (figure 3 of the paper) at each write, vote, acknowledgement and commit of each
 // replica.
+import type { Accepted } from '../../core/outcome.ts'
 import { peerIdOf, type ReplicaId, replicaId } from '../../core/replica-id.ts'
 import { type Configuration, type ConfigurationEntry, decodeConfiguration } from '../../raft/configuration.ts'
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
@@ -11,28 +12,24 @@ import type { GroupListener } from '../../replication/raft-engine.ts'
 import { decodeRaftFrame } from '../../replication/raft-frame.ts'
 import { isWithNext } from '../../store/record-codec.ts'
 import { isWithinRun } from '../../store/removed-entry.ts'
-import type { LocalStore, PartitionWrite, StoreBatch } from '../../store/store.ts'
+import type { PartitionWrite, StoreBatch } from '../../store/store.ts'
 import { type CommitOracle, sameBytes } from './commit-oracle.ts'
+import type { EngineWatch, WatchedReplica } from './engine-watch.ts'
+import { findMissingMajority } from './majority-watch.ts'
+import type { SimulatedDisk } from './simulated-disk.ts'
 import type { Trace } from './trace.ts'
-
-/** One disk with its peer id. It is a replica of every partition that it holds. */
-export interface WatchedReplica {
-  readonly peerId: string
-  readonly storageId: string
-  readonly durable: LocalStore
-  /** If the disk is a stale copy, these are the peers that can detect it. */
-  readonly isOldFor?: ReadonlySet<string> | undefined
-}
 
 export interface RaftWatchInit {
   readonly oracle: CommitOracle
   readonly trace: Trace
+  /** Every disk, including lost ones. */
+  readonly disks: () => readonly SimulatedDisk[]
   readonly violated: (text: string, about: { readonly partition: number }) => void
   /** Called when a replica on this node becomes leader. */
   readonly elected: (peerId: string) => void
 }
 
-export class RaftWatch {
+export class RaftWatch implements EngineWatch {
   readonly #init: RaftWatchInit
   readonly #leaders = new Map<string, ReplicaId>()
   readonly #votes = new Map<string, ReplicaId>()
@@ -62,8 +59,15 @@ export class RaftWatch {
     this.#init = init
   }
 
+  findNotDurable(outcome: Accepted): string | null {
+    const { oracle, disks } = this.#init
+    const configurationsFrom = (index: number): readonly Configuration[] =>
+      this.#configurationsFrom(outcome.position.partition, index)
+    return findMissingMajority(outcome, { oracle, disks: disks(), configurationsFrom })
+  }
+
   /** Returns the configurations from this index on that any disk has held or any leader has used, committed or not. */
-  configurationsFrom(partition: number, index: number): readonly Configuration[] {
+  #configurationsFrom(partition: number, index: number): readonly Configuration[] {
     const known = [...(this.#configurations.get(partition)?.values() ?? [])]
     return known.filter(one => one.index >= index).map(({ configuration }) => configuration)
   }

@@ -70,7 +70,8 @@ export function assembleCluster(run: SimulationRun, checks: Checks): SimulatedCl
     isRemovalDisabled: ends.isRemovalDisabled,
     hasRefusedCommands: () => refusedCommandsOf(oracle).length > 0,
     failedChecks: () => archive?.failedChecks() ?? [],
-    replicas: () => ready()[0]?.running?.parts.state().settings?.replicas ?? plan.replicas,
+    replicas: () =>
+      plan.database === null ? (ready()[0]?.running?.parts.state().settings?.replicas ?? plan.replicas) : 1,
   })
   const findUnhealthy = (init: ConvergenceInit): ReturnType<typeof findPending> => {
     const missing = findPending(init)
@@ -152,6 +153,7 @@ function createWorld(run: SimulationRun, checks: Checks, fleet: () => Fleet): Si
     dice: dice.apart('nodes'),
     trace,
     network: network.mesh,
+    database: checks.database?.forNodes,
     watch,
     violated,
     aggregates: init.aggregates.map(definition =>

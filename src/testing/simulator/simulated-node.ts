@@ -12,6 +12,8 @@ import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, isGlynError, messageOf } from '../../core/errors.ts'
 import { type ReleaseLevels, thisRelease } from '../../core/level.ts'
 import type { ObjectStore } from '../../features/archive/index.ts'
+import type { LogStore } from '../../log-engine/log-store.ts'
+import type { LogTiming } from '../../log-engine/log-timing.ts'
 import type { MemoryNetwork } from '../../mesh/memory/memory-mesh.ts'
 import type { NodeParts } from '../../node/node-parts.ts'
 import type { NodeInternals, NodePorts } from '../../node/node-ports.ts'
@@ -26,7 +28,7 @@ import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { readModelPaths } from '../../readers/query/thread/read-model-files.ts'
 import type { RaftTiming } from '../../replication/raft-engine.ts'
 import type { LocalStore, StoreBatch } from '../../store/store.ts'
-import type { RaftWatch, WatchedReplica } from './raft-watch.ts'
+import type { EngineWatch, WatchedReplica } from './engine-watch.ts'
 import { createSeededPorts } from './seeded-ports.ts'
 import type { Dice } from './seeded-random.ts'
 import { createSimulatedDisk, type SimulatedDisk, simulatedPace } from './simulated-disk.ts'
@@ -43,13 +45,28 @@ export interface RunningNode extends NodeInternals {
   readonly clock: Clock
 }
 
+/** One process of a node, as a database sees it. */
+export interface DatabaseClient {
+  readonly peerId: () => string
+  readonly storageId: string
+  readonly process: SimulatedProcess
+}
+
+/** The database that commits the log. */
+export interface SimulatedDatabase {
+  readonly timing: Partial<LogTiming>
+  openLog(client: DatabaseClient): LogStore
+}
+
 /** The environment that all nodes of a simulation share. */
 export interface SimulatedWorld {
   readonly time: VirtualTime
   readonly dice: Dice
   readonly trace: Trace
   readonly network: MemoryNetwork
-  readonly watch: Pick<RaftWatch, 'hardening' | 'durable' | 'sent' | 'listener'>
+  readonly watch: Omit<EngineWatch, 'findNotDurable'>
+  /** Omitted if Raft commits the log. */
+  readonly database?: SimulatedDatabase | undefined
   readonly violated: (text: string) => void
   readonly aggregates: readonly AnyAggregate[]
   readonly queriesOf: (peerId: string) => readonly AnyQuery[]
@@ -89,9 +106,12 @@ export interface SimulatedWorld {
 }
 
 export interface SimulatedNode {
+  /** If a database commits the log, a node that was removed returns with a new peer id. */
   readonly peerId: string
+  readonly formerPeerIds: readonly string[]
+  readonly name: string
   readonly role: 'full' | 'query'
-  /** True once the node has left or was removed. This is permanent. */
+  /** True once the node has left or was removed for good. */
   readonly isGone: boolean
   /** True if the node runs, or last ran, a release without global order. */
   readonly isOlder: boolean
@@ -129,6 +149,9 @@ export interface SimulatedNode {
   call<T>(action: (running: RunningNode) => Promise<T>): Promise<T>
 }
 
+/** How a node with an empty disk finds its Raft cluster. */
+type Entry = Pick<NodeOptions, 'bootstrap' | 'expect'>
+
 /** These delays are short, so that a fault of a few seconds triggers a replacement. */
 const replacing = { byNameMs: 1500, backMs: 500 }
 /** The limit is low because a short run produces few checkpoints. */
@@ -143,9 +166,9 @@ export const firstWallTimeMs = Date.UTC(2026, 0, 1)
 export function createSimulatedNode(
   world: SimulatedWorld,
   {
-    peerId,
+    peerId: firstPeerId,
     role,
-    name = peerId,
+    name = firstPeerId,
     olderCopy,
     content = olderCopy?.content,
   }: {
@@ -159,8 +182,10 @@ export function createSimulatedNode(
   },
 ): SimulatedNode {
   const { time, trace } = world
+  let peerId = firstPeerId
+  const formerPeerIds: string[] = []
   const dice = world.dice.apart(peerId)
-  const storageId = `disk-of-${peerId}`
+  const storageId = (world.database && content?.storageId) ?? `disk-of-${peerId}`
   const disk: SimulatedDisk = createSimulatedDisk({
     time,
     dice: dice.apart('disk'),
@@ -175,7 +200,9 @@ export function createSimulatedNode(
     onRefused: error => world.violated(`the disk of ${peerId} refused a write: ${String(error)}`),
   })
   const replica: WatchedReplica = {
-    peerId,
+    get peerId() {
+      return peerId
+    },
     storageId,
     durable: disk.durable,
     isOldFor: olderCopy?.knownTo,
@@ -234,6 +261,23 @@ export function createSimulatedNode(
     world.dropped?.(peerId, basename(path, '.db'), wasComplete)
   }
 
+  function renewIdentity(): void {
+    world.network.crash(peerId)
+    formerPeerIds.push(peerId)
+    peerId = `${firstPeerId}r${formerPeerIds.length}`
+    trace.record(`${formerPeerIds.at(-1)} was removed, and returns as ${peerId}`)
+  }
+
+  /** The options that depend on who commits the log. */
+  function engineOptionsOf(own: SimulatedProcess, entry: Entry): Partial<NodeOptions> {
+    const { database, settings } = world
+    const { replicas, replaceAfterMs } = settings
+    if (database === undefined)
+      return { replicas, ...(replaceAfterMs === undefined ? {} : { replaceAfterMs }), ...entry }
+    const client = { peerId: () => peerId, storageId, process: own }
+    return { store: { kind: 'log', open: async () => database.openLog(client) } }
+  }
+
   function portsOf(own: SimulatedProcess): NodePorts {
     const { clock } = own
     const seeded = createSeededPorts({
@@ -251,7 +295,8 @@ export function createSimulatedNode(
         const created = seeded.createSubjectKey(subject, aggregate)
         return { ...created, key: keyBytesOf(created.id) }
       },
-      async openDirectory() {
+      async openDirectory({ renewsIdentity }) {
+        if (renewsIdentity && process === own) renewIdentity()
         const store = disk.open(own)
         return {
           path: null,
@@ -303,18 +348,14 @@ export function createSimulatedNode(
     }
   }
 
-  async function run(own: SimulatedProcess, entry: Pick<NodeOptions, 'bootstrap' | 'expect'>): Promise<void> {
+  async function run(own: SimulatedProcess, entry: Entry): Promise<void> {
     const isSupported = ({ order }: AnyQuery): boolean => order === undefined || release !== olderRelease
     const activities = release === olderRelease ? [] : (world.activitiesOf?.(peerId, own) ?? [])
     const options: NodeOptions = {
       topic: world.settings.topic,
       scope: world.settings.scope,
       partitions: world.settings.partitions,
-      replicas: world.settings.replicas,
-      ...(world.settings.replaceAfterMs === undefined
-        ? {}
-        : { replaceAfterMs: world.settings.replaceAfterMs }),
-      ...entry,
+      ...engineOptionsOf(own, entry),
       name,
       role,
       dataDirectory: `/${storageId}`,
@@ -324,7 +365,10 @@ export function createSimulatedNode(
       handlers: [...world.handlersOf(peerId), ...activities],
       processes: world.processesOf(peerId),
       onFatal: () => end(own, 'failed'),
-      onLeft: () => end(own, 'failed'),
+      onLeft() {
+        if (process === own) isGone = true
+        end(own, 'failed')
+      },
       ...world.optionsOf?.(peerId),
     }
     const { actorsMax, copyLimits, caughtUpEntriesMax } = world
@@ -333,6 +377,7 @@ export function createSimulatedNode(
       refusesLateRequests: false,
       limits: {
         replacing,
+        ...(world.database && { logTiming: world.database.timing }),
         actorsMax,
         copyLimits,
         paceLimits: simulatedPace,
@@ -362,14 +407,21 @@ export function createSimulatedNode(
       (olderCopy !== undefined && hasCode(error, 'STORE_OUTDATED'))
     if (!isExpected) world.violated(`${peerId} stopped because of a broken invariant: ${error.message}`)
     trace.record(`${peerId} ${cause === 'removed' ? 'exits' : 'stops unexpectedly'}: ${error.message}`)
-    isGone = cause === 'removed'
+    const mayReturn = cause === 'removed' && world.database !== undefined
+    // A starting node takes its new identity in the same process.
+    if (mayReturn && state === 'starting') return
+    isGone = cause === 'removed' && !mayReturn
     failure = error.message
     state = 'stopping'
     running = undefined
   }
 
   return {
-    peerId,
+    get peerId() {
+      return peerId
+    },
+    formerPeerIds,
+    name,
     role,
     disk,
     get state() {

@@ -19,10 +19,13 @@ import { customer } from './archive/customers.ts'
 import { createCauseWatch } from './cause-watch.ts'
 import { CommitOracle } from './commit-oracle.ts'
 import { createCutWatch } from './cut-watch.ts'
+import { createDatabaseWorld, type DatabaseWorld } from './database/database-world.ts'
+import type { EngineWatch } from './engine-watch.ts'
 import { createErasureWatch, type ErasureWatch } from './erasure-watch.ts'
 import type { Fleet } from './fleet.ts'
 import { statesOf } from './invariant.ts'
 import { Ledger } from './ledger.ts'
+import type { Phases } from './phases.ts'
 import { clocksApartMs } from './phases.ts'
 import { RaftWatch } from './raft-watch.ts'
 import { ReactionWatch } from './reaction-watch.ts'
@@ -32,6 +35,7 @@ import { createRollouts } from './releases/rollouts.ts'
 import { createRemovalWatch } from './removal-watch.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import { createSimulatedConsumers, type SimulatedConsumers } from './simulated-consumers.ts'
+import type { SimulatedDisk } from './simulated-disk.ts'
 import { firstWallTimeMs } from './simulated-node.ts'
 import type { SimulationInit } from './simulation-plan.ts'
 import { type SimulationRun, scope } from './simulation-run.ts'
@@ -40,7 +44,8 @@ export interface Checks {
   /** The application's aggregates and those of the system, by type. */
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
   readonly oracle: CommitOracle
-  readonly watch: RaftWatch
+  readonly database: DatabaseWorld | null
+  readonly watch: EngineWatch
   readonly ledger: Ledger
   readonly activities: ActivityWatch
   readonly reactions: ReactionWatch
@@ -91,20 +96,13 @@ export function createChecks(run: SimulationRun, cluster: () => SimulatedCluster
       if (isWhole) checkInvariants()
     },
   })
-  const watch = new RaftWatch({
-    oracle,
-    trace,
-    violated,
-    elected: peerId => cluster().nemesis.elected(peerId),
-  })
-  const ledger: Ledger = new Ledger({
-    oracle,
-    aggregates,
-    disk: storageId => fleet().nodes.find(node => node.disk.storageId === storageId)?.disk.durable,
-    disks: () => fleet().nodes.map(node => node.disk.durable),
-    configurationsFrom: (partition, index) => watch.configurationsFrom(partition, index),
-    violated,
-  })
+  const elected = (peerId: string): void => cluster().nemesis.elected(peerId)
+  const converge: Phases['converge'] = (...wait) => cluster().phases.converge(...wait)
+  const database =
+    plan.database && createDatabaseWorld(plan.database, run, { oracle, fleet, converge, elected })
+  const disks = (): readonly SimulatedDisk[] => fleet().nodes.map(({ disk }) => disk)
+  const watch = database?.watch ?? new RaftWatch({ oracle, trace, violated, elected, disks })
+  const ledger: Ledger = new Ledger({ oracle, aggregates, engine: watch, violated })
   const olderMember = (): string | undefined =>
     fleet()
       .present()
@@ -217,7 +215,7 @@ export function createChecks(run: SimulationRun, cluster: () => SimulatedCluster
       scope,
       isRestored,
       fleet,
-      converge: (...wait) => cluster().phases.converge(...wait),
+      converge,
       findUnhealthy: state => cluster().findUnhealthy(state),
     })
 
@@ -231,6 +229,7 @@ export function createChecks(run: SimulationRun, cluster: () => SimulatedCluster
   return {
     aggregates,
     oracle,
+    database,
     watch,
     ledger,
     activities,

@@ -10,6 +10,7 @@ import type { ActivityCounts } from './activities/activity-counts.ts'
 import type { ArchiveCounts } from './archive/archive-counts.ts'
 import type { ArchivePlan } from './archive/archive-plan.ts'
 import type { SimulatedClient } from './client.ts'
+import type { DatabasePlan } from './database/database-plan.ts'
 import type { GrowthStep } from './growth.ts'
 import type { Invariant } from './invariant.ts'
 import type { FaultKind } from './nemesis.ts'
@@ -74,6 +75,8 @@ export interface SimulationPlan {
   readonly standstill: boolean
   /** Whether backups end at restore points. Without them, the global order starts over after a restore. */
   readonly restorePoints: boolean
+  /** The plan of the database that commits the log, or null if Raft commits it. */
+  readonly database: DatabasePlan | null
   /** The archive plan, or null if the nodes run without an archive. */
   readonly archive: ArchivePlan | null
   /**

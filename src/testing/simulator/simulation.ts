@@ -202,12 +202,14 @@ async function injectFaults(
         isOver: () => stage.isEnding,
       })
   nemesis.start()
+  checks.database?.start()
   rollouts.start(plan.faultsMs)
   idleMigrations.start(() => stage.isEnding)
   erasure.start(() => stage.isEnding)
   const endMs = time.now() + plan.faultsMs
   await phases.runUntil(() => time.now() >= endMs)
   stage.isEnding = true
+  checks.database?.heal()
   nemesis.heal()
   archive?.heal()
   setClocksRight?.()
@@ -255,6 +257,7 @@ async function checkHealedCluster(
       isViolated,
       client: workload.lateClient(0),
     })
+  await checks.database?.wipeAgain()
   await consumers.finish()
   await archive?.finish()
   if (!isViolated()) await orderPhases.rebuild()
