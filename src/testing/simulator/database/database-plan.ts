@@ -25,15 +25,21 @@ export type DatabaseFaultKind = (typeof databaseFaultKinds)[number]
 /** How a simulation uses the database that commits its log. */
 export interface DatabasePlan {
   readonly faults: readonly DatabaseFaultKind[]
+  /** The average virtual time between two of these faults. */
+  readonly paceMs: number
+  /** A statement without a reply fails after this long. */
+  readonly deadlineMs: number
   readonly heartbeatMs: number
   /** A node that is silent for this many heartbeats is removed. A low number makes that happen during short faults. */
   readonly removedBeats: number
 }
 
 export function drawDatabasePlan(faults: readonly DatabaseFaultKind[] | undefined, dice: Dice): DatabasePlan {
-  const heartbeatMs = dice.pick([50, 100, defaultLogTiming.heartbeatMs])
+  const heartbeatMs = dice.pick([25, 50, 50, 100, defaultLogTiming.heartbeatMs])
   return {
     faults: faults ?? databaseFaultKinds.filter(kind => dice.apart(kind).chance(0.6)),
+    paceMs: dice.pick([500, 1500, 3000]),
+    deadlineMs: dice.pick([500, 1000, 5000]),
     heartbeatMs,
     removedBeats: dice.pick([3000, 3000, 15_000]) / heartbeatMs,
   }

@@ -36,7 +36,11 @@ export function createDatabaseWorld(
   const dice = run.init.dice.apart('database')
   const tables = createMemoryLogTables()
   const watch = createLogWatch({ tables, oracle, trace, violated, elected: init.elected })
-  const connections = createSimulatedConnections(time, dice.apart('connections'))
+  const connections = createSimulatedConnections({
+    time,
+    dice: dice.apart('connections'),
+    deadlineMs: plan.deadlineMs,
+  })
   const { heartbeatMs, removedBeats } = plan
 
   function wipe(): void {
@@ -58,7 +62,7 @@ export function createDatabaseWorld(
       wipe,
       dice: dice.apart('faults'),
       kinds: plan.faults,
-      paceMs: 2 * run.init.plan.paceMs,
+      paceMs: plan.paceMs,
       active: connections.faults,
     }),
     watch,

@@ -5,8 +5,6 @@ import type { Dice } from '../seeded-random.ts'
 import type { SimulatedProcess } from '../simulated-process.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 
-/** As with the real adapters, every call settles within a deadline. */
-const deadlineMs = 5000
 const lateMsMax = 6000
 
 /** A fault of the connections of some nodes. */
@@ -45,7 +43,13 @@ type Fate =
   | { readonly type: 'answered' | 'reply-lost' | 'late'; readonly delayMs: () => number }
   | { readonly type: 'closed' | 'silent' | 'refused' }
 
-export function createSimulatedConnections(time: VirtualTime, dice: Dice): SimulatedConnections {
+export function createSimulatedConnections(init: {
+  readonly time: VirtualTime
+  readonly dice: Dice
+  /** As with the real adapters, every call settles within a deadline. */
+  readonly deadlineMs: number
+}): SimulatedConnections {
+  const { time, dice, deadlineMs } = init
   const faults = new Set<LinkFault>()
 
   function drawFate(peerId: string): Fate {
