@@ -14,7 +14,7 @@ import { instanceType, processAggregate } from '../../readers/process/process-ag
 import { checkpointAggregate } from '../../readers/reactions/checkpoint-aggregate.ts'
 import { restoredAggregate } from '../../readers/reactions/restores.ts'
 import { ActivityWatch } from './activities/activity-watch.ts'
-import { createArchiveWorld } from './archive/archive-world.ts'
+import { type ArchiveWorldInit, createArchiveWorld } from './archive/archive-world.ts'
 import { customer } from './archive/customers.ts'
 import { createCauseWatch } from './cause-watch.ts'
 import { CommitOracle } from './commit-oracle.ts'
@@ -25,6 +25,7 @@ import { createErasureWatch, type ErasureWatch } from './erasure-watch.ts'
 import type { Fleet } from './fleet.ts'
 import { statesOf } from './invariant.ts'
 import { Ledger } from './ledger.ts'
+import type { Nemesis } from './nemesis.ts'
 import type { Phases } from './phases.ts'
 import { clocksApartMs } from './phases.ts'
 import { RaftWatch } from './raft-watch.ts'
@@ -33,7 +34,6 @@ import { createIdleMigrations } from './releases/idle-instances.ts'
 import { createMigrationWatch } from './releases/migration-watch.ts'
 import { createRollouts } from './releases/rollouts.ts'
 import { createRemovalWatch } from './removal-watch.ts'
-import type { SimulatedCluster } from './simulated-cluster.ts'
 import { createSimulatedConsumers, type SimulatedConsumers } from './simulated-consumers.ts'
 import type { SimulatedDisk } from './simulated-disk.ts'
 import { firstWallTimeMs } from './simulated-node.ts'
@@ -64,8 +64,14 @@ export interface Checks {
   checkInvariants(): void
 }
 
+interface CheckedCluster extends Pick<ArchiveWorldInit, 'findUnhealthy'> {
+  readonly fleet: Fleet
+  readonly phases: Phases
+  readonly nemesis: Pick<Nemesis, 'elected'>
+}
+
 /** `cluster` is a function because the nodes report to the checks, and are therefore built after them. */
-export function createChecks(run: SimulationRun, cluster: () => SimulatedCluster): Checks {
+export function createChecks(run: SimulationRun, cluster: () => CheckedCluster): Checks {
   const { init, time, trace, stage, violated, isViolated, isRestored, mayThrow } = run
   const { plan, dice, restored } = init
   const fleet = (): Fleet => cluster().fleet
