@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type GlynError, hasCode } from '../core/errors.ts'
 import { type DoctorCheck, notOk, ok } from '../diagnosis/doctor/doctor-check.ts'
+import type { LogStoreChoice } from '../log-engine/log-choice.ts'
 import { nodeSettingNames } from '../options/node-settings.ts'
 import { findPath } from './clean-value.ts'
 import type { Io } from './io.ts'
@@ -59,6 +60,17 @@ function sharesThreads(io: Io, flags: { readonly config?: string }): boolean {
     if (hasCode(error, 'INVALID_CONFIGURATION')) return false
     throw error
   }
+}
+
+/** Returns the database that commits the log, if the settings name one. Throws INVALID_CONFIGURATION for a wrong URL. */
+export async function configuredDatabase(
+  io: Io,
+  flags: { readonly config?: string },
+): Promise<LogStoreChoice | undefined> {
+  const { store } = loadSettings(['store'], sourcesOf(io, flags)).settings
+  if (!store.includes('://')) return undefined
+  const choice = (await import('../node/store-from-url.ts')).storeFromUrl(store)
+  return 'kind' in choice && choice.kind === 'log' ? choice : undefined
 }
 
 const complaintsOf = (error: GlynError): readonly Complaint[] =>

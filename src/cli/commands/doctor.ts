@@ -7,8 +7,10 @@ import type { NodeStatus } from '../../api/node-api.ts'
 import { createControlClient } from '../../client/control-client.ts'
 import { hasCode } from '../../core/errors.ts'
 import type { DoctorCheck, DoctorProgress } from '../../diagnosis/doctor/doctor.ts'
+import { notOk } from '../../diagnosis/doctor/doctor-check.ts'
+import type { LogStoreChoice } from '../../log-engine/log-choice.ts'
 import { asCalled } from '../as-called.ts'
-import { checkSettings } from '../check-settings.ts'
+import { checkSettings, configuredDatabase } from '../check-settings.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { formatTable } from '../table.ts'
 
@@ -48,16 +50,18 @@ export function createDoctorCommand({ io, setExitCode }: CommandContext): Comman
     .action(async (flags: DoctorFlags) => {
       const { check, dataDirectory, configDirectory, sharesThreads } = checkSettings(io, flags)
       const { examine } = await import('../../diagnosis/doctor/doctor.ts')
+      const { database, check: settings } = await findDatabase(io, flags, check)
       const bar = createBar(io)
       try {
         const options = {
           dataDirectory,
           configDirectory,
           sharesThreads,
+          database,
           deep: flags.deep === true,
           onProgress: bar.show,
         }
-        const checks = [check, ...(await examine(options, await askNode(dataDirectory)))]
+        const checks = [settings, ...(await examine(options, await askNode(dataDirectory)))]
         bar.close()
         const failed = checks.filter(({ state }) => state === 'failed').length
         if (flags.json === true)
@@ -68,6 +72,21 @@ export function createDoctorCommand({ io, setExitCode }: CommandContext): Comman
         bar.close()
       }
     })
+}
+
+/** A wrong URL fails the check of the settings, unless that has failed already. */
+async function findDatabase(
+  io: Io,
+  flags: DoctorFlags,
+  check: DoctorCheck,
+): Promise<{ readonly database?: LogStoreChoice | undefined; readonly check: DoctorCheck }> {
+  try {
+    return { database: await configuredDatabase(io, flags), check }
+  } catch (error) {
+    if (!hasCode(error, 'INVALID_CONFIGURATION')) throw error
+    const remedy = 'correct the store, or the node will not start'
+    return { check: check.state === 'ok' ? notOk(check.name, error.message, { remedy }) : check }
+  }
 }
 
 /** Returns undefined if no node is running, and the error if a running node fails to report its status. */

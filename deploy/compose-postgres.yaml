@@ -1,0 +1,49 @@
+# Three disposable nodes whose log is in PostgreSQL, on one machine. Only the database keeps data. In a checkout:
+#   npx glyn-node keygen deploy/swarm.key && chmod 644 deploy/swarm.key
+#   export POSTGRES_PASSWORD="$(openssl rand -hex 16)"
+#   docker compose -f deploy/compose-postgres.yaml up --build --wait
+#   docker compose -f deploy/compose-postgres.yaml exec node glyn-node status
+# Keep that password, because the database's volume remembers it. This server has no standby and no backup, so in production, point
+# GLYN_STORE to one that has both. See docs/operate/stores.md.
+name: glyn-postgres
+
+services:
+  node:
+    image: glyn-node
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
+    deploy: { replicas: 3 }
+    restart: on-failure
+    stop_grace_period: 20s
+    depends_on:
+      postgres: { condition: service_healthy }
+    secrets: [swarm.key]
+    environment:
+      GLYN_TOPIC: bank_events
+      GLYN_SECRET_FILE: /run/secrets/swarm.key
+      GLYN_STORE: postgres://bank@postgres/bank?mode=log
+      PGPASSWORD: ${POSTGRES_PASSWORD:?set it as the first lines of this file say}
+    # This mounts only your code. The cache in /data needs no named volume.
+    volumes: ["../config:/app/config:ro"]
+
+  postgres:
+    image: postgres:15
+    restart: on-failure
+    environment:
+      POSTGRES_USER: bank
+      POSTGRES_DB: bank
+      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?set it as the first lines of this file say}
+    healthcheck:
+      # While the image creates the database, it listens only on a Unix socket.
+      test: [CMD, pg_isready, --host=127.0.0.1, --username=bank]
+      interval: 2s
+      retries: 30
+    volumes: ["postgres:/var/lib/postgresql/data"]
+
+volumes:
+  postgres: {}
+
+secrets:
+  swarm.key:
+    file: ./swarm.key
