@@ -2,8 +2,7 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type GlynError, hasCode } from '../core/errors.ts'
-import { type DoctorCheck, notOk, ok } from '../diagnosis/doctor/doctor-check.ts'
-import type { LogStoreChoice } from '../log-engine/log-choice.ts'
+import { type DoctorCheck, type DoctorOptions, notOk, ok } from '../diagnosis/doctor/doctor-check.ts'
 import { nodeSettingNames } from '../options/node-settings.ts'
 import { findPath } from './clean-value.ts'
 import type { Io } from './io.ts'
@@ -66,7 +65,7 @@ function sharesThreads(io: Io, flags: { readonly config?: string }): boolean {
 export async function configuredDatabase(
   io: Io,
   flags: { readonly config?: string },
-): Promise<LogStoreChoice | undefined> {
+): Promise<DoctorOptions['database']> {
   const { store } = loadSettings(['store'], sourcesOf(io, flags)).settings
   if (!store.includes('://')) return undefined
   const choice = (await import('../node/store-from-url.ts')).storeFromUrl(store)

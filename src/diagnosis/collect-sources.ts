@@ -17,6 +17,7 @@ import { eventFieldsOf } from '../core/event-fields.ts'
 import type { EventFilter } from '../core/event-filter.ts'
 import { nonJsonSchemasOfAggregate } from '../core/non-json-schemas.ts'
 import type { OwnedFields } from '../core/unknown-fields.ts'
+import type { Erasure } from '../features/erasure/index.ts'
 import type { NodeQueries } from '../features/queries/index.ts'
 import { findRetentionBlockingQueries } from '../features/retention/index.ts'
 import type { StoreGate } from '../features/shared-store/index.ts'
@@ -51,7 +52,11 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
   readonly table: LeaderTable
-  readonly engine: Pick<PartitionEngine, 'status' | 'leaderships' | 'quorumOf' | 'database'>
+  readonly engine: Pick<
+    PartitionEngine,
+    'status' | 'leaderships' | 'quorumOf' | 'database' | 'isServerUnconfirmed'
+  >
+  readonly erasure: Pick<Erasure, 'problem'>
   readonly contacts: Contacts
   readonly memberContacts: Pick<MemberContacts, 'lostLinks'>
   readonly membership: Pick<
@@ -136,6 +141,8 @@ export function createSourceCollector(
     missingOf: needs.missingOf,
     quorumOf: voters => engine.quorumOf(voters),
     database: engine.database(),
+    isServerUnconfirmed: engine.isServerUnconfirmed(),
+    keyStoreProblem: needs.erasure.problem(),
     stalledMoves: needs.reconciler.stalled(),
     contacts: needs.contacts,
     shutdownReasonOf: peerId => needs.membership.shutdownReasonOf(peerId),

@@ -56,6 +56,10 @@ export interface StatusSources
   readonly quorumOf: (voters: number) => number
   /** The database that commits the log, or null if the nodes commit it. */
   readonly database: DatabaseHealth | null
+  /** True if the database's server has changed, and no cache has confirmed its log. */
+  readonly isServerUnconfirmed: boolean
+  /** Why the key database cannot be read, or null. */
+  readonly keyStoreProblem: string | null
   /** Stalled replica moves in the partitions that this node leads. */
   readonly stalledMoves: readonly StalledMove[]
   readonly disk: NodeStatus['disk']

@@ -304,7 +304,8 @@ async function runRestored(
       standstill: false,
       restores: false,
       recovers: false,
-      database: null,
+      // A restore is also how a cluster moves out of its database.
+      database: createDice(plan.seed).apart('moves out').chance(0.3) ? null : plan.database,
       archive: plan.archive && { ...plan.archive, keyHang: 'none', ending: 'none' },
       faultsMs: restoredSeconds * 1000,
     },

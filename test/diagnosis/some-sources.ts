@@ -101,6 +101,8 @@ export function sources(
     disk: { path: '/data', freeBytes: 1024 ** 4, totalBytes: 2 * 1024 ** 4, daysLeft: 400 },
     quorumOf: majorityOf,
     database: null,
+    isServerUnconfirmed: false,
+    keyStoreProblem: null,
     diskProblems: [],
     truncations: [],
     slowDisk: null,

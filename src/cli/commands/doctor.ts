@@ -6,9 +6,8 @@ import { controlSocketName } from '../../api/control-socket.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import { createControlClient } from '../../client/control-client.ts'
 import { hasCode } from '../../core/errors.ts'
-import type { DoctorCheck, DoctorProgress } from '../../diagnosis/doctor/doctor.ts'
+import type { DoctorCheck, DoctorOptions, DoctorProgress } from '../../diagnosis/doctor/doctor.ts'
 import { notOk } from '../../diagnosis/doctor/doctor-check.ts'
-import type { LogStoreChoice } from '../../log-engine/log-choice.ts'
 import { asCalled } from '../as-called.ts'
 import { checkSettings, configuredDatabase } from '../check-settings.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
@@ -79,7 +78,7 @@ async function findDatabase(
   io: Io,
   flags: DoctorFlags,
   check: DoctorCheck,
-): Promise<{ readonly database?: LogStoreChoice | undefined; readonly check: DoctorCheck }> {
+): Promise<{ readonly database?: DoctorOptions['database']; readonly check: DoctorCheck }> {
   try {
     return { database: await configuredDatabase(io, flags), check }
   } catch (error) {

@@ -69,6 +69,29 @@ function checkDatabase({ self, database }: StatusSources): Finding[] {
   return [{ id, ...describeDatabaseProblem(location, problem), sinceMs: problem.sinceMs }]
 }
 
+function checkServer({ database, isServerUnconfirmed }: StatusSources): Finding[] {
+  if (database === null || !isServerUnconfirmed) return []
+  return [
+    {
+      id: 'server',
+      what: `handlers and activities wait, because the database ${database.location} has another server or timeline, and no cache shows whether it has lost entries`,
+      todo: 'if a synchronous standby was promoted, run glyn-node store confirm-failover. Otherwise stop all nodes, and run glyn-node store adopt. See docs/runbooks/database.md',
+    },
+  ]
+}
+
+function checkKeyStore({ self, keyStoreProblem }: StatusSources): Finding[] {
+  if (keyStoreProblem === null) return []
+  return [
+    {
+      id: `${self} keys`,
+      what: 'this node cannot read the key store, so commands that need a new key and erasures fail',
+      because: keyStoreProblem,
+      todo: `check the server that --keys-store names. The node resumes automatically. See ${runbook}#the-key-store-is-unreachable`,
+    },
+  ]
+}
+
 function checkSnapshots({ database }: StatusSources): Finding[] {
   const found = database && describeLongSnapshot(database)
   return found === null ? [] : [{ id: 'snapshot', ...found }]
@@ -81,7 +104,7 @@ export const databaseCheck: HealthCheck<StatusSources> = {
   kind: 'store',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
-  find: checkDatabase,
+  find: sources => [...checkDatabase(sources), ...checkServer(sources), ...checkKeyStore(sources)],
 }
 
 export const databaseSnapshotsCheck: HealthCheck<StatusSources> = {

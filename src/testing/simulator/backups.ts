@@ -5,7 +5,8 @@ import { isGlynError } from '../../core/errors.ts'
 import { parseToken } from '../../core/token.ts'
 import { fillStore, readToEnd, writeBackup } from '../../features/backup/index.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
-import type { KnownKeys } from '../../store/key-store.ts'
+import type { KeyStore, KnownKeys } from '../../store/key-store.ts'
+import type { LocalStore } from '../../store/store.ts'
 import { pause } from '../../time/waiting.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import type { EngineWatch } from './engine-watch.ts'
@@ -13,8 +14,6 @@ import type { Ledger } from './ledger.ts'
 import { clocksApartMs } from './phases.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
 import type { Dice } from './seeded-random.ts'
-import type { SimulatedDisk } from './simulated-disk.ts'
-import { exportKeys } from './simulated-keys.ts'
 import { firstWallTimeMs, type RunningNode, type SimulatedNode } from './simulated-node.ts'
 import type { TakenBackup } from './taken-backup.ts'
 import type { Trace } from './trace.ts'
@@ -40,7 +39,8 @@ export function startBackups(init: {
   readonly ledger: Ledger
   readonly reactions: ReactionWatch
   readonly nodes: () => readonly SimulatedNode[]
-  readonly disks: () => readonly SimulatedDisk[]
+  /** A backup contains no keys, so the operator copies them afterwards. */
+  readonly copyKeys: () => readonly KnownKeys[]
   readonly violated: (text: string) => void
   /** True if backups have no restore point, because nothing in the cluster needs one. */
   readonly isWithoutPoint: boolean
@@ -49,9 +49,6 @@ export function startBackups(init: {
 }): Backups {
   const { time, dice, trace, oracle, ledger, reactions } = init
   let last: TakenBackup | null = null
-
-  /** A backup contains no keys, so the operator copies them afterwards. */
-  const fleetKeys = (): readonly KnownKeys[] => init.disks().map(({ keys }) => exportKeys(keys))
 
   async function take(node: SimulatedNode): Promise<void> {
     const before = [...ledger.accepted()]
@@ -77,7 +74,7 @@ export function startBackups(init: {
     if (point?.isMade !== true && !init.isWithoutPoint) return
     last = {
       bytes,
-      keys: fleetKeys(),
+      keys: init.copyKeys(),
       positions,
       entries: oracle.committedThrough(positions),
       released: new Map(oracle.released),
@@ -130,7 +127,7 @@ function backupWithoutPoint({ parts, clock }: RunningNode, dice: Dice): AsyncIte
 /** Restores the backup onto the empty disk of this node, which becomes the only member of a new cluster. */
 export async function restoreTo(
   { peerId, disk }: SimulatedNode,
-  { bytes, keys = [], timeMs }: Pick<TakenBackup, 'bytes' | 'keys' | 'timeMs'>,
+  backup: Pick<TakenBackup, 'bytes' | 'keys' | 'timeMs'>,
   watch: Pick<EngineWatch, 'hardening' | 'durable'>,
 ): Promise<void> {
   const { storageId, durable } = disk
@@ -143,10 +140,25 @@ export async function restoreTo(
       watch.durable(replica, batch)
     },
   }
+  await fillDirectory({ store, keys: disk.keys }, backup, { peerId })
+}
+
+/** Writes the backup and its keys into empty stores, as `restore` does. */
+export async function fillDirectory(
+  { store, keys }: { readonly store: LocalStore; readonly keys: KeyStore },
+  backup: Pick<TakenBackup, 'bytes' | 'keys' | 'timeMs'>,
+  options: { readonly peerId: string; readonly engine?: 'database' },
+): Promise<void> {
   async function* source(): AsyncGenerator<Uint8Array> {
-    yield* bytes
+    yield* backup.bytes
   }
   const { signal } = new AbortController()
-  await fillStore(source(), 'the backup', { store, peerId, clusterId: restoredClusterId, timeMs, signal })
-  for (const known of keys) await disk.keys.join(known)
+  await fillStore(source(), 'the backup', {
+    ...options,
+    store,
+    clusterId: restoredClusterId,
+    timeMs: backup.timeMs,
+    signal,
+  })
+  for (const known of backup.keys ?? []) await keys.join(known)
 }

@@ -1,5 +1,6 @@
 // Forgets subjects during faults, and checks encryption:
-// - Data of a subject is never stored in plain text, and its key is durable on a majority before the event is committed.
+// - Data of a subject is never stored in plain text, and its key is durable before the event is committed: on a
+//   majority, or in the key database.
 // - After a confirmed `forget`, no member has a key of the subject, and no read returns its data.
 // - All other events stay readable on every member.
 import { isDeepStrictEqual } from 'node:util'
@@ -52,6 +53,8 @@ export function createErasureWatch(
     readonly oracle: () => CommitOracle
     readonly fleet: () => Pick<Fleet, 'nodes' | 'present'>
     readonly trace: Trace
+    /** Null if the nodes keep the keys. */
+    readonly database: { knowsKey(id: string): boolean } | null
     readonly restoredKeys: readonly KnownKeys[]
     readonly isRestored: (row: StoredEvent) => boolean
     readonly violated: (text: string, about?: TraceSubject) => void
@@ -70,6 +73,11 @@ export function createErasureWatch(
     type === person.type && requested.has(subjectOfId(id))
 
   function checkKeyIsDurable(row: StoredEvent, key: string, subject: string): void {
+    if (init.database !== null) {
+      if (!init.database.knowsKey(key))
+        violated(`${eventIdOf(row)} is committed, but the key database lacks its key`, row)
+      return
+    }
     const reference = referenceOf(init.scope, subject)
     const voters = init.oracle().configurations(row.partition).at(-1)?.configuration.voters ?? []
     const holders = init

@@ -12,6 +12,7 @@ import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode, isGlynError, messageOf } from '../../core/errors.ts'
 import { type ReleaseLevels, thisRelease } from '../../core/level.ts'
 import type { ObjectStore } from '../../features/archive/index.ts'
+import type { KeyDatabase } from '../../features/erasure/index.ts'
 import type { LogStore } from '../../log-engine/log-store.ts'
 import type { LogTiming } from '../../log-engine/log-timing.ts'
 import type { MemoryNetwork } from '../../mesh/memory/memory-mesh.ts'
@@ -56,6 +57,8 @@ export interface DatabaseClient {
 export interface SimulatedDatabase {
   readonly timing: Partial<LogTiming>
   openLog(client: DatabaseClient): LogStore
+  /** Undefined if no aggregate has a subject. */
+  readonly openKeys: ((client: DatabaseClient) => KeyDatabase) | undefined
 }
 
 /** The environment that all nodes of a simulation share. */
@@ -268,14 +271,20 @@ export function createSimulatedNode(
     trace.record(`${formerPeerIds.at(-1)} was removed, and returns as ${peerId}`)
   }
 
+  const clientOf = (own: SimulatedProcess): DatabaseClient => ({
+    peerId: () => peerId,
+    storageId,
+    process: own,
+  })
+
   /** The options that depend on who commits the log. */
   function engineOptionsOf(own: SimulatedProcess, entry: Entry): Partial<NodeOptions> {
     const { database, settings } = world
     const { replicas, replaceAfterMs } = settings
     if (database === undefined)
       return { replicas, ...(replaceAfterMs === undefined ? {} : { replaceAfterMs }), ...entry }
-    const client = { peerId: () => peerId, storageId, process: own }
-    return { store: { kind: 'log', open: async () => database.openLog(client) } }
+    const store = { kind: 'log', open: async () => database.openLog(clientOf(own)) } as const
+    return { store, ...(database.openKeys && { keysStore: 'memory' }) }
   }
 
   function portsOf(own: SimulatedProcess): NodePorts {
@@ -286,8 +295,10 @@ export function createSimulatedNode(
       idRandom: dice.apart(`ids ${incarnation}`).random,
     })
     let assembled: NodeParts | undefined
+    const openKeys = world.database?.openKeys
     return {
       ...seeded,
+      ...(openKeys && { openKeyDatabase: async () => openKeys(clientOf(own)) }),
       clock,
       claimSecret: 'simulated',
       createClusterId: () => `cluster-of-${peerId}`,

@@ -184,6 +184,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     // The archive world checks the keys of its own customers.
     aggregates: new Map([...aggregates].filter(([type]) => type !== customer.type)),
     fleet,
+    database,
     restoredKeys: restored?.keys ?? [],
   })
   const ends = createRemovalWatch({

@@ -14,6 +14,7 @@ import { runRecovery } from './recovery.ts'
 import { runRemovalPhases } from './removal-phases.ts'
 import { startRoutingWatch } from './routing-watch.ts'
 import { assembleCluster, ownQueriesOf, type SimulatedCluster } from './simulated-cluster.ts'
+import { exportKeys } from './simulated-keys.ts'
 import { firstWallTimeMs } from './simulated-node.ts'
 import { startSimulatedWatches } from './simulated-watches.ts'
 import { type Checks, createChecks } from './simulation-checks.ts'
@@ -68,7 +69,7 @@ async function formCluster({ run, checks, cluster }: Simulation): Promise<void> 
     time.turnCalendar(restored.timeMs - firstWallTimeMs)
     for (const { partition, entry, term } of restored.entries)
       oracle.committed(partition, [entry], { term, by: 'the backup' })
-    await restoreTo(first, restored, watch)
+    await (checks.database?.restore(restored) ?? restoreTo(first, restored, watch))
   }
   cuts.begin()
   if (plan.expect === null) for (const node of fleet.nodes) start(node)
@@ -198,7 +199,7 @@ async function injectFaults(
         orderToken: () =>
           readers.map(({ checkpoint: token }) => token).find(token => orderOf(token ?? '') !== '') ?? null,
         nodes: ready,
-        disks: () => fleet.nodes.map(({ disk }) => disk),
+        copyKeys: () => checks.database?.copyKeys() ?? fleet.nodes.map(({ disk }) => exportKeys(disk.keys)),
         isOver: () => stage.isEnding,
       })
   nemesis.start()
@@ -257,7 +258,8 @@ async function checkHealedCluster(
       isViolated,
       client: workload.lateClient(0),
     })
-  await checks.database?.wipeAgain()
+  // Erasures and removals must also hold on nodes that have only the databases.
+  if ((await checks.database?.wipeAgain()) === true) await erasure.finish()
   await consumers.finish()
   await archive?.finish()
   if (!isViolated()) await orderPhases.rebuild()

@@ -1,11 +1,18 @@
 // Gives a simulated cluster a database that commits its log, together with its faults and invariants.
+import { createMemoryKeyDatabase, createMemoryKeyTables } from '../../../features/erasure/index.ts'
+import { createMemoryLogAdmin, uploadDirectory } from '../../../features/log-admin/index.ts'
 import { defaultLogTiming } from '../../../log-engine/log-timing.ts'
 import { createMemoryLogStore, createMemoryLogTables } from '../../../log-engine/memory/memory-log-store.ts'
+import type { KnownKeys } from '../../../store/key-store.ts'
+import { createMemoryKeyStore } from '../../../store/memory/memory-key-store.ts'
+import { createMemoryStore } from '../../../store/memory/memory-store.ts'
+import { fillDirectory } from '../backups.ts'
 import type { CommitOracle } from '../commit-oracle.ts'
 import type { Fleet } from '../fleet.ts'
 import { convergenceMsMax, type Phases } from '../phases.ts'
 import type { SimulatedDatabase } from '../simulated-node.ts'
 import type { SimulationRun } from '../simulation-run.ts'
+import type { TakenBackup } from '../taken-backup.ts'
 import { createDatabaseFaults, type DatabaseFaults } from './database-faults.ts'
 import type { DatabasePlan } from './database-plan.ts'
 import { createLogWatch, type LogWatch } from './log-watch.ts'
@@ -17,8 +24,13 @@ export interface DatabaseWorld extends DatabaseFaults {
   /** What the nodes need to use the database. */
   readonly forNodes: SimulatedDatabase
   readonly watch: LogWatch
-  /** If the plan has wipes, it wipes the healed cluster once more, and waits until the new nodes have converged. */
-  wipeAgain(): Promise<void>
+  /** Whether the key database has this key, or the erasure of its subject. */
+  knowsKey(id: string): boolean
+  copyKeys(): readonly KnownKeys[]
+  /** Uploads the backup into the empty databases, as `restore --store` does. */
+  restore(backup: TakenBackup): Promise<void>
+  /** Wipes the healed cluster, and waits until the new nodes have converged. Returns false if the plan has no wipes. */
+  wipeAgain(): Promise<boolean>
 }
 
 export function createDatabaseWorld(
@@ -35,6 +47,8 @@ export function createDatabaseWorld(
   const { oracle, fleet } = init
   const dice = run.init.dice.apart('database')
   const tables = createMemoryLogTables()
+  const keyTables = createMemoryKeyTables()
+  const hasSubjects = run.init.aggregates.some(({ subject }) => subject !== undefined)
   const watch = createLogWatch({ tables, oracle, trace, violated, elected: init.elected })
   const connections = createSimulatedConnections({
     time,
@@ -72,6 +86,9 @@ export function createDatabaseWorld(
         removedBeats,
         stoppedBeats: Math.min(removedBeats, defaultLogTiming.stoppedBeats),
       },
+      openKeys: hasSubjects
+        ? client => connections.connect(createMemoryKeyDatabase(keyTables), client)
+        : undefined,
       openLog: ({ peerId, storageId, process }) =>
         connections.connect(createMemoryLogStore(tables), {
           peerId,
@@ -79,10 +96,42 @@ export function createDatabaseWorld(
           observer: watch.observerOf(storageId),
         }),
     },
+    knowsKey(id) {
+      const known = keyTables.keys.get(id)?.key
+      return known !== undefined && (known.key !== null || keyTables.forgotten.has(known.subject))
+    },
+    copyKeys: () => [
+      structuredClone({
+        keys: [...keyTables.keys.values()].map(({ key }) => key),
+        forgotten: [...keyTables.forgotten.keys()],
+      }),
+    ],
+    async restore(backup) {
+      const directory = { store: createMemoryStore(), keys: createMemoryKeyStore() }
+      await fillDirectory(directory, backup, { peerId: 'operator', engine: 'database' })
+      const databases = {
+        admin: createMemoryLogAdmin(tables),
+        keys: hasSubjects ? createMemoryKeyDatabase(keyTables) : undefined,
+        clock: {
+          now: time.now,
+          wallTime: time.now,
+          after: time.after,
+          soon: (action: () => void) => time.after(0, action),
+        },
+        createId: () => 'restored keys',
+      }
+      await uploadDirectory(databases, directory, {
+        hasEncryptedEvents: hasSubjects,
+        signal: new AbortController().signal,
+      })
+      for (const [partition, { log, term }] of tables.partitions.entries())
+        oracle.committed(partition, log, { term, by: 'the upload' })
+    },
     async wipeAgain() {
-      if (!plan.faults.includes('wipe') || run.isViolated()) return
+      if (!plan.faults.includes('wipe') || run.isViolated()) return false
       wipe()
       await init.converge(convergenceMsMax, 'empty nodes take over', () => null)
+      return true
     },
   }
 }
