@@ -4,6 +4,7 @@ import type { SimulateOptions } from '../../src/testing/index.ts'
 import { activityBugs } from './planted-activity-bugs.ts'
 import { plantedArchiveBugs } from './planted-archive-bugs.ts'
 import { featureBugs } from './planted-bugs-of-features.ts'
+import { plantedDatabaseBugs } from './planted-database-bugs.ts'
 import { plantedForkBugs } from './planted-fork-bugs.ts'
 import { migrationBugs } from './planted-migration-bugs.ts'
 import { routedReactionBugs } from './planted-reaction-bugs.ts'
@@ -146,6 +147,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...plantedArchiveBugs,
   ...featureBugs,
   ...plantedForkBugs,
+  ...plantedDatabaseBugs,
   ...activityBugs,
   ...routedReactionBugs,
   ...migrationBugs,
