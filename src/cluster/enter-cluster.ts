@@ -145,7 +145,8 @@ export async function awaitClusterState(
     })
     if (isListed()) break
     try {
-      if (parts.state().nodes.size === 0)
+      // With Raft, a joining node may be listed before the founder gets here.
+      if (!parts.engine.managesMembers || parts.state().nodes.size === 0)
         await recordFormation(parts, settings, options.release ?? thisRelease)
       // The node is registered last, because formation is not resumed once a node is listed.
       await parts.membership.putSelf()
