@@ -95,10 +95,13 @@ for (const [kind, fault, reason, what] of [
       await world.advance(3000)
       t.strictSame(a.readiness(), { isReady: false, reason })
       const { database, problemDetails } = await a.status()
-      t.match(problemDetails, [
-        { promise: 'database', severity: 'critical', what, todo: /postgresql\.md#the-/ },
-        { promise: 'commands', todo: /^fix the problem of the database/ },
-      ])
+      t.match(
+        problemDetails.filter(({ what }) => !what.includes('key store')),
+        [
+          { promise: 'database', severity: 'critical', what, todo: /postgresql\.md#the-/ },
+          { promise: 'commands', todo: /^fix the problem of the database/ },
+        ],
+      )
       t.match(database && checkReportedDatabase(database), {
         state: 'failed',
         text: what,
@@ -112,6 +115,14 @@ for (const [kind, fault, reason, what] of [
       await untilHealthy(world, a)
     }),
   )
+
+t.test('a changed server and an unreadable key store are reported with advice', async t => {
+  const database = { location: 'db', problem: null, oldestSnapshotMs: null }
+  t.match(problemsOf(sources({ database, isServerUnconfirmed: true, keyStoreProblem: 'no route' })), [
+    { text: /handlers and activities wait.*store confirm-failover.*store adopt/ },
+    { text: /cannot read the key store.*no route.*--keys-store/ },
+  ])
+})
 
 t.test('a snapshot is reported after five minutes, with its age', async t => {
   const database = (oldestSnapshotMs: number) => ({ location: 'db', problem: null, oldestSnapshotMs })

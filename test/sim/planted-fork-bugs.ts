@@ -35,8 +35,8 @@ export const plantedForkBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/features/backup/restore-backup.ts',
-        find: 'parseToken(summary.token),',
-        replace: 'new Map(),',
+        find: 'forkPoint: parseToken(token)',
+        replace: 'forkPoint: new Map()',
       },
     ],
   },
