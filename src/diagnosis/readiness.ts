@@ -34,7 +34,7 @@ export interface ReadinessWatch {
 
 export interface ReadinessNeeds extends RolloutGateNeeds {
   readonly store: LocalStore
-  readonly engine: Pick<PartitionEngine, 'id' | 'status' | 'quorumOf' | 'database'>
+  readonly engine: Pick<PartitionEngine, 'id' | 'status' | 'quorumOf' | 'database' | 'isCurrent'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly missingOf: (partition: number) => MissingReplicas | null
   readonly dataPartitions: () => readonly number[]
@@ -83,6 +83,7 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
     if (needs.isStoreDown()) return 'it cannot write to the shared store'
     const database = needs.engine.database()
     if (database !== null && database.problem !== null) return databaseReasons[database.problem.kind]
+    if (!needs.engine.isCurrent()) return 'it is catching up with the database'
     if (clock.now() - lastServedAt >= leaderlessMsMax)
       return `it cannot reach ${database === null ? 'a quorum' : 'a leader'} for most partitions`
     return (wasReady ? null : (missingReplicasReason() ?? laggingQueriesReason())) ?? rollout.reason()

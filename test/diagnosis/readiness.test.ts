@@ -50,6 +50,7 @@ function watch(t: Test, store = createMemoryStore()) {
     connected: ['a', 'b', 'c', 'new'],
     unknownHeads: 0,
     isStoreAway: false,
+    isCurrent: true,
     /** How often somebody asked who leads a partition. */
     looks: 0,
   }
@@ -62,6 +63,7 @@ function watch(t: Test, store = createMemoryStore()) {
       status: (id: number) => ({ configuration: facts.seats.get(id) }) as never,
       quorumOf: majorityOf,
       database: () => null,
+      isCurrent: () => facts.isCurrent,
     },
     state: () => facts.state,
     table: {
