@@ -64,6 +64,8 @@ export interface LoadedSettings<Name extends SettingName> {
   readonly configDirectory: string | null
   /** The settings that were set explicitly. The others have their defaults. */
   readonly explicit: readonly Name[]
+  /** Those of them that come from glyn.yaml. */
+  readonly fromFile: readonly Name[]
   /** Warnings about values that may not mean what the user intended. */
   readonly notes: readonly string[]
   /** GLYN_* variables that are not settings. */
@@ -83,11 +85,13 @@ export function loadSettings<const Name extends SettingName>(
   const file = readGlynYaml(configDirectory, { fileSettings, complaints })
   const values: Record<string, unknown> = {}
   const explicit: Name[] = []
+  const fromFile: Name[] = []
   const notes: string[] = []
   for (const key of keys) {
     const setting: SettingValue = settings[key]
     const { value, source } = findValue(key, setting, { ...sources, file })
     if (value !== undefined) explicit.push(key)
+    if (source === 'glyn.yaml') fromFile.push(key)
     const doubt = typeof value === 'string' ? doubtOf(setting, value, sources) : undefined
     const result = setting.schema.safeParse(value)
     if (doubt?.isRefused === true) {
@@ -115,6 +119,7 @@ export function loadSettings<const Name extends SettingName>(
     settings: values as Settings<Name>,
     configDirectory,
     explicit,
+    fromFile,
     notes,
     unknownVariables: stray.unknown,
   }

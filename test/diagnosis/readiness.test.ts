@@ -163,6 +163,13 @@ t.test('while the shared store is away it is not ready, also if it was', async t
   t.ok(readiness().isReady)
 })
 
+t.test('a node that is catching up with the database is not ready', async t => {
+  const { clock, facts, readiness } = watch(t)
+  await clock.advance(1000)
+  facts.isCurrent = false
+  t.match(readiness(), { isReady: false, reason: 'it is catching up with the database' })
+})
+
 t.test('without a majority of most partitions it is not ready; an election does not matter', async t => {
   const { clock, facts, readiness } = watch(t)
   await clock.advance(1000)

@@ -8,6 +8,7 @@ import { controlSocketName } from '../../api/control-socket.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { nodeDefaults } from '../../options/node-defaults.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import {
   type NodeSettingName,
@@ -264,13 +265,16 @@ async function warnOfIgnoredSettings(
     )
 }
 
-async function optionsWithStore({ settings, explicit }: StartSettings): Promise<NodeOptions> {
+async function optionsWithStore({ settings, explicit, fromFile }: StartSettings): Promise<NodeOptions> {
   const options = optionsFromSettings(settings)
   if (!settings.store.includes('://')) return options
   const store = (await import('../../node/store-from-url.ts')).storeFromUrl(settings.store)
-  // A log refuses `replicas`, so the flag's default must not count as a choice.
+  // A log refuses `replicas`, so its default must not count as a choice. `init` writes that default into glyn.yaml.
+  const isChosen = fromFile.includes('replicas')
+    ? settings.replicas !== nodeDefaults.replicas
+    : explicit.includes('replicas')
   const { replicas: _, ...withoutReplicas } = options
-  return { ...(isLog(store) && !explicit.includes('replicas') ? withoutReplicas : options), store }
+  return { ...(isLog(store) && !isChosen ? withoutReplicas : options), store }
 }
 
 const isLog = (store: NodeOptions['store']): boolean =>
