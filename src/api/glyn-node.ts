@@ -77,7 +77,7 @@ type AnswerTo<Target, Question> = Target extends AnyQuery
   : unknown
 
 /** The calls that nodes and clients share, by definition or by name. */
-export interface TypedCalls {
+export interface TypedCalls<OptionsOfWatch extends WatchOptions = WatchOptions> {
   /**
    * Sends a command and waits until its outcome is durable. Throws GlynError, but a domain rejection is an outcome. The
    * definition provides the types of the command, events and rejection codes.
@@ -142,14 +142,14 @@ export interface TypedCalls {
     query: Definition,
     question: Question,
     parameters: ParametersOf<Definition, Question>,
-    options?: WatchOptions,
+    options?: OptionsOfWatch,
   ): AsyncIterable<WatchUpdate<AnswerOf<Definition, Question>>>
   /** The same, by the name of the query. */
   watch<Target extends AnyQuery | string, Question extends QuestionTo<Target>>(
     query: Target,
     question: Question,
     parameters: ParametersTo<Target, Question>,
-    options?: WatchOptions,
+    options?: OptionsOfWatch,
   ): AsyncIterable<WatchUpdate<AnswerTo<Target, Question>>>
 
   /**

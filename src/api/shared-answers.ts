@@ -1,10 +1,12 @@
 // Lets the connections that watch the same question share one object, and one encoding, for each answer.
+import { hash } from 'node:crypto'
 import { encodeWatchParameters } from './watch-api.ts'
 
 export class SharedAnswer {
   readonly json: string
   /** The reference is weak, because the bytes are needed only while a connection is sending them. */
   #bytes: WeakRef<Uint8Array> | undefined
+  #digest: string | undefined
 
   constructor(json: string) {
     this.json = json
@@ -15,6 +17,12 @@ export class SharedAnswer {
     const bytes = this.#bytes?.deref() ?? Buffer.from(this.json)
     this.#bytes = new WeakRef(bytes)
     return bytes
+  }
+
+  /** Identifies the answer on every node. */
+  digest(): string {
+    this.#digest ??= hash('sha256', this.json, 'base64url').slice(0, 22)
+    return this.#digest
   }
 }
 

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { failure } from './event-schemas.ts'
 import { failover, type Operation, timeoutMs } from './operation.ts'
-import { named } from './schema-of.ts'
+import { count, named } from './schema-of.ts'
 
 export const watchRoute = '/v1/watch/:name/:question'
 
@@ -20,11 +20,59 @@ const history = named(
   }),
 )
 
+const watchesMax = 1000
+
+export const watchList = named(
+  'WatchList',
+  z.strictObject({
+    watches: z
+      .array(
+        z.strictObject({
+          name: z.string().describe('The name of the query.'),
+          question: z.string(),
+          parameters: z
+            .string()
+            .optional()
+            .describe('The parameters of the question, as JSON text. The default is `{}`.'),
+          after: z
+            .string()
+            .optional()
+            .describe('A position token, or `now`. The first update includes the commands up to there.'),
+          history: z
+            .string()
+            .optional()
+            .describe('The `history` that was reported with the token in `after`.'),
+          digest: z.string().optional().describe('The digest of the answer that the client already has.'),
+          timeoutMs: z
+            .int()
+            .min(1)
+            .optional()
+            .describe('How many milliseconds to wait for the first update.'),
+        }),
+      )
+      .min(1)
+      .max(watchesMax),
+  }),
+)
+
+const sharedMessage = named(
+  'WatchListUpdate',
+  z.object({
+    watch: count().describe('The index of the watch in the request.'),
+    token: z.string().optional().describe('The position token of the answer.'),
+    answer: z.unknown().optional().describe('The whole answer. It is absent if the client already has it.'),
+    digest: z.string().optional().describe('Identifies `answer`.'),
+    ...history.shape,
+    error: failure.shape.error.optional().describe('The error that has ended this watch.'),
+  }),
+)
+
 export const watchOperations = {
   'GET /v1/watch/:name/:question': {
     id: 'watchQuery',
     group: 'queries',
     right: 'query',
+    isForUsers: true,
     summary: 'Watches the answer to a question, as server-sent events',
     description:
       'Each message is the whole answer, and its id is the position token of that answer. `event: token` has a newer id for an unchanged answer. `event: failure` carries the error that ends the stream. The response begins with the first answer, so earlier errors have their usual status.',
@@ -66,6 +114,19 @@ export const watchOperations = {
       },
       204: { isEmpty: true, description: 'An `EventSource` has reconnected after a permanent failure.' },
     },
+    errors: ['UNKNOWN_QUERY', 'UNKNOWN_QUESTION', 'QUERY_FAILED', 'QUERY_LAGGING', 'OVERLOADED', 'TIMEOUT'],
+  },
+  'POST /v1/watches': {
+    id: 'watchQueries',
+    group: 'queries',
+    right: 'query',
+    isCheckedByItem: true,
+    isForUsers: true,
+    summary: 'Watches the answers to several questions, in one stream of server-sent events',
+    description:
+      'Each watch is authorised and fails separately. `event: failure` ends all of them, for example when the JWT expires. To change the list, close the stream and send the new list to any node, with the last `token`, `history` and `digest` of each watch.',
+    body: { json: watchList },
+    answers: { 200: { messages: sharedMessage, named: { failure } } },
     errors: ['UNKNOWN_QUERY', 'UNKNOWN_QUESTION', 'QUERY_FAILED', 'QUERY_LAGGING', 'OVERLOADED', 'TIMEOUT'],
   },
 } satisfies Readonly<Record<string, Operation>>

@@ -1,11 +1,9 @@
 // A client that needs only `fetch`, for browsers and edge functions. The retry, resume and reconnect rules are those of the
 // Node.js client.
 import type { LoadEventsOptions, QueryOptions, TypedCalls } from '../../api/glyn-node.ts'
-import { streamHeartbeatMs } from '../../api/media-types.ts'
-import type { ExecuteOptions, LoadOptions, ReadOptions } from '../../api/node-api.ts'
+import type { ExecuteOptions, LoadOptions, NodeApi, ReadOptions } from '../../api/node-api.ts'
 import type { TicketScope } from '../../api/ticket-api.ts'
 import { callTimeoutMs, defaultEventsLimit, graceMs } from '../../api/timeouts.ts'
-import type { WatchOptions } from '../../api/watch-api.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Command } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -15,18 +13,14 @@ import { aggregatePath, requestEvents, sendCommand } from '../aggregate-calls.ts
 import { checkNames, nameOf, toPath, typeOf } from '../call-arguments.ts'
 import type { HttpCall, HttpTransport } from '../http-calls.ts'
 import { retryCommands, retryRead } from '../retry-policy.ts'
-import { createHttpSource, openStream, readServerSentEvents } from '../server-sent-events.ts'
+import { createHttpSource } from '../server-sent-events.ts'
 import { type SubscribeOptions, subscribeResuming } from '../subscribe-resuming.ts'
 import { createTicketCalls, type TicketCalls } from '../ticket-calls.ts'
-import {
-  explainUnsupported,
-  toWatchMessages,
-  watchHeaders,
-  watchPath,
-  watchResuming,
-} from '../watch-resuming.ts'
-import { createTicketCredentials, type GetTicket } from './credentials.ts'
+import { type Credential, createTicketCredentials, type GetTicket } from './credentials.ts'
 import { createFetchNodes, type Fetch } from './fetch-transport.ts'
+import { connectAlone, connectShared, createFetchWatch, type FetchWatchOptions } from './fetch-watch.ts'
+import { createSharedWatches } from './shared-watches.ts'
+import { createUserSession, type GetJwt } from './user-session.ts'
 import { clock, createCommandId } from './web-platform.ts'
 
 /** Options of {@link createClient}. */
@@ -37,6 +31,8 @@ export interface FetchClientOptions {
   readonly token?: string | undefined
   /** For pages, instead of `token`. The client calls it again when a ticket has expired. */
   readonly ticket?: GetTicket
+  /** For pages with signed-in users, instead of `token` or `ticket`. All watches of the client then share one request. */
+  readonly jwt?: GetJwt
   /** How long a watch or subscription tries to reconnect before it throws. Defaults to 60,000, and may be `Infinity`. */
   readonly reconnectMsMax?: number
   /** Defaults to the global `fetch`. */
@@ -44,7 +40,15 @@ export interface FetchClientOptions {
 }
 
 /** A client from {@link createClient}. Its calls work as those of a node, and throw GlynError with the same codes. */
-export interface FetchClient extends TypedCalls, TicketCalls {}
+export interface FetchClient extends TypedCalls<FetchWatchOptions>, TicketCalls {
+  /**
+   * Tells a client with `jwt` that a user has signed in or out. Its watches end with UNAUTHORIZED, and the React hooks discard
+   * their state. Without this call, the client notices the change only at its next request.
+   */
+  resetUser(): void
+  /** Calls the listener after each change of user. Returns a function that removes the listener. */
+  onUserChange(listener: () => void): () => void
+}
 
 type Parameters = Readonly<Record<string, unknown>>
 type Aggregate = AnyAggregate | string
@@ -54,25 +58,34 @@ const invalid = (message: string): GlynError => new GlynError('INVALID_ARGUMENT'
 
 /** Creates a client. It makes no request yet, and needs no closing: a watch or subscription ends with its loop or signal. */
 export function createClient(options: FetchClientOptions): FetchClient {
-  checkNames('createClient', options, 'url, token, ticket, reconnectMsMax, fetch')
-  const { url, token, ticket, reconnectMsMax = 60_000, fetch: send = fetch } = options
+  checkNames('createClient', options, 'url, token, ticket, jwt, reconnectMsMax, fetch')
+  const { url, token, ticket, jwt, reconnectMsMax = 60_000, fetch: send = fetch } = options
   if (ticket !== undefined && (token !== undefined || typeof ticket !== 'function'))
     throw invalid('ticket must be a function that gets a ticket, and cannot be combined with token')
+  if (jwt !== undefined && ((token ?? ticket) !== undefined || typeof jwt !== 'function'))
+    throw invalid('jwt must be a function that gets a JWT, and cannot be combined with token or ticket')
   if (!(reconnectMsMax >= 0)) throw invalid('reconnectMsMax must be a number of milliseconds, or Infinity')
   const urls = [url].flat()
   const nodes = createFetchNodes(urls.length === 0 ? [''] : urls, send)
   const hooks = { onSilence: nodes.failOver }
   const ticketFor = ticket && createTicketCredentials(ticket)
 
-  /** Calls without a scope are those that no ticket allows. */
-  function transport(scope?: TicketScope): HttpTransport {
-    if (ticketFor === undefined) return nodes.with({ get: () => token })
-    if (scope !== undefined) return nodes.with(ticketFor(scope))
+  const session = jwt && createUserSession(jwt)
+  const shared = session && createSharedWatches(nodes, session)
+  const watch = createFetchWatch(nodes, reconnectMsMax)
+
+  /** Returns the credential for one call. Calls without a scope are those that no ticket allows. */
+  function credentialFor(scope?: TicketScope): Credential {
+    if (session) return session.credential()
+    if (ticketFor === undefined) return { get: () => token }
+    if (scope !== undefined) return ticketFor(scope)
     throw new GlynError(
       'FORBIDDEN',
       'a ticket opens only one answer or the events of one aggregate. Make this call through your own server',
     )
   }
+
+  const transport = (scope?: TicketScope): HttpTransport => nodes.with(credentialFor(scope))
 
   /** Sends a read with retries. The options that are set become its query string. */
   const read = (
@@ -91,15 +104,32 @@ export function createClient(options: FetchClientOptions): FetchClient {
       hooks,
     )
 
-  const execute = retryCommands(
-    { clock, createCommandId },
-    (type, id, command, own = {}) => sendCommand(transport(), aggregatePath(type, id), command, own),
-    hooks,
-  )
+  async function execute(aggregate: Aggregate, id: string, command: Command, own: ExecuteOptions = {}) {
+    // All attempts have one credential, and therefore one user.
+    const calls = transport()
+    let last: ExecuteOptions = {}
+    const attempt: NodeApi['execute'] = (type, _id, _command, sent = {}) => {
+      last = sent
+      return sendCommand(calls, aggregatePath(type, id), command, sent)
+    }
+    try {
+      const outcome = await retryCommands({ clock, createCommandId }, attempt, hooks)(
+        typeOf(aggregate),
+        id,
+        command,
+        own,
+      )
+      if (outcome.type === 'accepted') shared?.include(outcome.token)
+      return outcome
+    } catch (cause) {
+      if (!session || last.retry !== true || !hasCode(cause, 'UNAUTHORIZED')) throw cause
+      const text = `the command may have taken effect, and cannot be retried as its sender: ${cause.message}`
+      throw new GlynError('OUTCOME_UNKNOWN', text, { cause, details: { commandId: last.commandId } })
+    }
+  }
 
   const client: Record<keyof FetchClient, unknown> = {
-    execute: async (aggregate: Aggregate, id: string, command: Command, own?: ExecuteOptions) =>
-      await execute(typeOf(aggregate), id, command, own),
+    execute,
 
     loadAggregate: async (aggregate: Aggregate, id: string, own: LoadOptions = {}) =>
       await read(transport(), { method: 'GET', path: aggregatePath(typeOf(aggregate), id) }, own),
@@ -122,46 +152,20 @@ export function createClient(options: FetchClientOptions): FetchClient {
       return await read(calls, { method: 'POST', path, headers, body: parameters }, others)
     },
 
-    watch(definition: Query, question: string, parameters: Parameters, own: WatchOptions = {}) {
-      checkNames('watch', own, 'after, history, timeoutMs, signal')
-      const query = nameOf(definition)
-      const scope = { type: 'answer', query, question, parameters } as const
-      const calls = transport(scope)
-      return watchResuming(
-        {
-          nodes: nodes.count,
-          reconnectMsMax,
-          async *open(connection) {
-            const beganMs = clock.now()
-            let isOpen = false
-            try {
-              const body = await openStream(calls, {
-                method: 'GET',
-                path: watchPath(query, question, parameters, connection),
-                headers: watchHeaders,
-                beginMsMax: connection.timeoutMs + graceMs,
-                silenceMsMax: 2 * streamHeartbeatMs,
-                signal: connection.signal,
-              })
-              isOpen = true
-              yield* toWatchMessages(readServerSentEvents(body))
-            } catch (error) {
-              // The ticket has expired. The watch reconnects with a new one, as after a lost connection.
-              if (isOpen && ticketFor !== undefined && hasCode(error, 'UNAUTHORIZED')) {
-                ticketFor(scope).discard?.()
-                return
-              }
-              const explained = explainUnsupported(error, calls.name)
-              // Another node may be more up to date, have room for the watch, or run a newer release.
-              if (explained !== error || hasCode(error, 'QUERY_LAGGING', 'OVERLOADED'))
-                nodes.failOver(beganMs)
-              throw explained
-            }
-          },
-        },
+    watch(definition: Query, question: string, parameters: Parameters, own: FetchWatchOptions = {}) {
+      const scope = { type: 'answer', query: nameOf(definition), question, parameters } as const
+      return watch(
+        shared ? connectShared(shared, session, scope) : connectAlone(nodes, credentialFor(scope), scope),
         own,
       )
     },
+
+    resetUser() {
+      if (!session) throw invalid('resetUser needs a client with the option jwt. Create a new client instead')
+      session.reset()
+    },
+
+    onUserChange: (listener: () => void) => session?.onChange(listener) ?? (() => {}),
 
     subscribe(
       supplied: SubscribeOptions & { readonly filter?: { readonly aggregates?: readonly Aggregate[] } },
@@ -176,7 +180,14 @@ export function createClient(options: FetchClientOptions): FetchClient {
       const { aggregateTypes: [aggregateType] = [], aggregateId } = filter
       const isOne = aggregateType !== undefined && aggregateId !== undefined
       const calls = transport(isOne ? { type: 'events', aggregateType, aggregateId } : undefined)
-      const source = { ...createHttpSource(calls, own), openMsMax: callTimeoutMs, reconnectMsMax }
+      // A stream whose JWT has expired continues as after a lost connection, and the next request renews the JWT.
+      const explain = (error: unknown): unknown =>
+        session && hasCode(error, 'UNAUTHORIZED') ? new GlynError('UNAVAILABLE', error.message) : error
+      const source = {
+        ...createHttpSource(Object.assign(calls, { explain }), own),
+        openMsMax: callTimeoutMs,
+        reconnectMsMax,
+      }
       return subscribeResuming(clock, source, own)
     },
 

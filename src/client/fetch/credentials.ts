@@ -14,8 +14,21 @@ export type GetTicket = (
 export interface Credential {
   /** Returns the bearer token for a request, if there is one. */
   get(signal: AbortSignal): Promise<string> | string | undefined
-  /** Discards the cached ticket, so that the next request gets a new one. An access token cannot be renewed. */
+  /** Makes the next request get a new ticket or JWT. An access token cannot be renewed. */
   discard?(): void
+}
+
+/** Calls the application's function `ticket` or `jwt`. Its failure becomes an error that is retried. */
+export async function askApplication(name: 'ticket' | 'jwt', ask: () => unknown): Promise<string | null> {
+  let result: unknown
+  try {
+    result = await ask()
+  } catch (cause) {
+    if (isGlynError(cause)) throw cause
+    throw new GlynError('UNAVAILABLE', `could not get a ${name}: ${messageOf(cause)}`, { cause })
+  }
+  if (typeof result === 'string' || result === null) return result
+  throw new GlynError('INVALID_ARGUMENT', `the function \`${name}\` must return a string or null`)
 }
 
 /** The maximum number of cached tickets. */
@@ -25,17 +38,9 @@ const ticketsMax = 100
 export function createTicketCredentials(getTicket: GetTicket): (scope: TicketScope) => Credential {
   const tickets = new Map<string, string>()
   async function fetchTicket(scope: TicketScope, signal: AbortSignal): Promise<string> {
-    let ticket: unknown
-    try {
-      ticket = await getTicket(scope, { signal })
-    } catch (cause) {
-      if (isGlynError(cause)) throw cause
-      throw new GlynError('UNAVAILABLE', `could not get a ticket: ${messageOf(cause)}`, { cause })
-    }
-    if (typeof ticket === 'string') return ticket
-    throw ticket === null
-      ? new GlynError('UNAUTHORIZED', `the application gave no ticket for ${JSON.stringify(scope)}`)
-      : new GlynError('INVALID_ARGUMENT', 'the function `ticket` must return a string or null')
+    const ticket = await askApplication('ticket', () => getTicket(scope, { signal }))
+    if (ticket !== null) return ticket
+    throw new GlynError('UNAUTHORIZED', `the application gave no ticket for ${JSON.stringify(scope)}`)
   }
   return scope => {
     const key = JSON.stringify(scope)

@@ -19,6 +19,8 @@ export type Fetch = (url: string, init: RequestInit) => Promise<Response>
 
 export interface FetchNodes {
   readonly count: number
+  /** Returns the address of the current node. */
+  name(): string
   /** Returns a transport that sends this credential. All transports use the same node, and fail over together. */
   with(credential: Credential): HttpTransport
   /** Moves on to the next node, unless another call has done so after `sinceMs`. */
@@ -31,7 +33,7 @@ type Request = Pick<HttpCall, 'method' | 'path' | 'headers' | 'body'>
 const unreachable = (name: string, cause: unknown): GlynError =>
   new GlynError(
     'UNAVAILABLE',
-    `the connection to ${name} failed (${messageOf(cause)}). Check that the node is running and, for a page of another origin, that --http-ticket-origin lists it`,
+    `the connection to ${name} failed (${messageOf(cause)}). Check that the node is running and, for a page of another origin, that --http-ticket-origin or config/users.ts lists it`,
     { cause },
   )
 
@@ -97,6 +99,7 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
 
   return {
     count: endpoints.length,
+    name: () => current().name,
     failOver,
     with: credential => ({
       get name() {

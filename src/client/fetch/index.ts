@@ -3,7 +3,7 @@
  *
  * @module client
  */
-// Everything that this file imports, except types, must run in a browser and fit into 11 KB gzipped.
+// Everything that this file imports, except types, must run in a browser and fit into 12 KB gzipped.
 export type { Ticket, TicketScope } from '../../api/ticket-api.ts'
 export type { WatchHistory, WatchOptions, WatchUpdate } from '../../api/watch-api.ts'
 export { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
@@ -19,3 +19,5 @@ export {
 } from './create-client.ts'
 export type { GetTicket } from './credentials.ts'
 export type { Fetch } from './fetch-transport.ts'
+export type { FetchWatchOptions } from './fetch-watch.ts'
+export type { GetJwt } from './user-session.ts'

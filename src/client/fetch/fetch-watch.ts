@@ -1,0 +1,107 @@
+// The live queries of `glyn-node/client`. With a JWT they share one request; otherwise each has its own.
+import { streamHeartbeatMs } from '../../api/media-types.ts'
+import type { TicketScope } from '../../api/ticket-api.ts'
+import { graceMs } from '../../api/timeouts.ts'
+import { encodeWatchParameters, type WatchOptions, type WatchUpdate } from '../../api/watch-api.ts'
+import { hasCode } from '../../core/errors.ts'
+import { checkNames } from '../call-arguments.ts'
+import { openStream, readServerSentEvents } from '../server-sent-events.ts'
+import {
+  explainUnsupported,
+  toWatchMessages,
+  type WatchConnection,
+  type WatchMessage,
+  watchHeaders,
+  watchPath,
+  watchResuming,
+} from '../watch-resuming.ts'
+import type { Credential } from './credentials.ts'
+import type { FetchNodes } from './fetch-transport.ts'
+import type { SharedWatches } from './shared-watches.ts'
+import { type UserSession, userChanged } from './user-session.ts'
+import { clock } from './web-platform.ts'
+
+/** Options of a live query of `glyn-node/client`. */
+export interface FetchWatchOptions extends WatchOptions {
+  /** Called with true when the watch loses its connection after an answer, and with false when it is current again. */
+  readonly onStale?: (isStale: boolean) => void
+}
+
+type AnswerScope = Extract<TicketScope, { readonly type: 'answer' }>
+
+/** Makes one connection of a watch. */
+export type Connect = (connection: WatchConnection) => AsyncGenerator<WatchMessage>
+
+export function connectAlone(nodes: FetchNodes, credential: Credential, scope: AnswerScope): Connect {
+  const calls = nodes.with(credential)
+  return async function* (connection) {
+    let isOpen = false
+    try {
+      const body = await openStream(calls, {
+        method: 'GET',
+        path: watchPath(scope.query, scope.question, scope.parameters, connection),
+        headers: watchHeaders,
+        beginMsMax: connection.timeoutMs + graceMs,
+        silenceMsMax: 2 * streamHeartbeatMs,
+        signal: connection.signal,
+      })
+      isOpen = true
+      yield* toWatchMessages(readServerSentEvents(body))
+    } catch (error) {
+      if (!isOpen || credential.discard === undefined || !hasCode(error, 'UNAUTHORIZED')) throw error
+      // The ticket has expired. The watch reconnects with a new one, as after a lost connection.
+      credential.discard()
+    }
+  }
+}
+
+/** A watch that has given an answer to one user fails rather than continue for another. */
+export function connectShared(shared: SharedWatches, session: UserSession, scope: AnswerScope): Connect {
+  let changesAtAnswer: number | undefined
+  const checkUser = (): void => {
+    if ((changesAtAnswer ?? session.changes) !== session.changes) throw userChanged()
+  }
+  return async function* (connection) {
+    checkUser()
+    const { query: name, question } = scope
+    const parameters = encodeWatchParameters(scope.parameters)
+    for await (const message of shared.open({ name, question, parameters }, connection)) {
+      changesAtAnswer ??= session.changes
+      yield message
+    }
+    checkUser()
+  }
+}
+
+export function createFetchWatch(
+  nodes: FetchNodes,
+  reconnectMsMax: number,
+): (connect: Connect, options: FetchWatchOptions) => AsyncIterable<WatchUpdate> {
+  // All watches of a client have the same jitter, so that those which fail together return in one request.
+  const jitter = Math.random()
+  return (connect, options) => {
+    checkNames('watch', options, 'after, history, timeoutMs, signal, onStale')
+    let state: 'new' | 'current' | 'stale' = 'new'
+    async function* open(connection: WatchConnection): AsyncGenerator<WatchMessage> {
+      const beganMs = clock.now()
+      try {
+        for await (const message of connect(connection)) {
+          yield message
+          if (state === 'stale') options.onStale?.(false)
+          state = 'current'
+        }
+      } catch (error) {
+        const explained = explainUnsupported(error, nodes.name())
+        // Another node may be more up to date, have room for the watch, or run a newer release.
+        if (explained !== error || hasCode(error, 'QUERY_LAGGING', 'OVERLOADED')) nodes.failOver(beganMs)
+        throw explained
+      } finally {
+        if (state === 'current' && !connection.signal.aborted) {
+          state = 'stale'
+          options.onStale?.(true)
+        }
+      }
+    }
+    return watchResuming({ nodes: nodes.count, reconnectMsMax, random: () => jitter, open }, options)
+  }
+}

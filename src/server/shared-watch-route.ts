@@ -1,0 +1,91 @@
+// Serves many live queries in one response, because a browser opens only six connections to a host. The node keeps nothing
+// between requests: a client whose watches change sends the whole list again, to any node.
+import { setMaxListeners } from 'node:events'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { parseJson } from '../api/command-request.ts'
+import { eventStream, streamHeaders } from '../api/media-types.ts'
+import type { AnswerSharing, JoinWatchers } from '../api/shared-answers.ts'
+import { type RequestedWatch, sharedWatchRoute } from '../api/shared-watch-protocol.ts'
+import { watchList } from '../api/watch-operations.ts'
+import { GlynError, hasCode } from '../core/errors.ts'
+import { beginStream } from './begin-stream.ts'
+import type { ClientStream } from './client-stream.ts'
+import { openWatch } from './open-watch.ts'
+import type { ServerContext } from './server-context.ts'
+import { describeFailure, keepAlive, type RunningWatches, writeAnswer } from './watch-stream.ts'
+
+interface SharedStream {
+  readonly request: FastifyRequest
+  readonly response: ClientStream
+  /** Ends all watches. The client gets the reason as the error of the stream. */
+  readonly stop: AbortController
+}
+
+export function addSharedWatchRoute(
+  app: FastifyInstance,
+  context: ServerContext,
+  { running, joinWatchers }: { readonly running: RunningWatches; readonly joinWatchers: JoinWatchers },
+): void {
+  /** Never throws, because a failure ends only its own watch. */
+  async function serve(wanted: RequestedWatch, watch: number, shared: SharedStream): Promise<void> {
+    const { request, response, stop } = shared
+    const { signal } = stop
+    const { name, question, after = '', history, timeoutMs } = wanted
+    let answers: AnswerSharing | undefined
+    try {
+      // The watch itself checks that the parameters are an object.
+      const parameters = parseJson(wanted.parameters ?? '{}', 'parameters') as Record<string, unknown>
+      answers = joinWatchers(name, question, parameters)
+      const options = { after, history, failover: true, signal, ...(timeoutMs && { timeoutMs }) }
+      let sentDigest = wanted.digest
+      for await (const update of openWatch(request, context, { name, question, parameters }, options)) {
+        const { json, isChanged: _, ...fields } = update
+        const digest = answers.share(json).digest()
+        if (digest === sentDigest) response.write(`data: ${JSON.stringify({ watch, ...fields })}\n\n`)
+        else {
+          const before = `data: ${JSON.stringify({ watch, ...fields, digest }).slice(0, -1)},"answer":`
+          writeAnswer(response, answers, { before, json, after: '}\n\n' })
+        }
+        sentDigest = digest
+        // Each watch queues at most one message. While the socket is full, newer answers replace each other in the watch.
+        await response.flushed(signal)
+      }
+    } catch (error) {
+      // Expired credentials concern the request, and the client renews them for all watches.
+      if (hasCode(error, 'UNAUTHORIZED')) stop.abort(error)
+      if (signal.aborted) return
+      response.write(
+        `data: ${JSON.stringify({ watch, error: describeFailure(request, context, error) })}\n\n`,
+      )
+    } finally {
+      answers?.leave()
+    }
+  }
+
+  app.post(sharedWatchRoute, async (request, reply) => {
+    const watches = readWatches(request.body)
+    await running.run(reply, async stop => {
+      const node = context.node()
+      // Every watch listens to this signal.
+      setMaxListeners(0, stop.signal)
+      const response = beginStream(reply, streamHeaders(eventStream), 'watch', node)
+      const stopHeartbeat = keepAlive(response, node, stop)
+      // The comment sends the headers, although the first answer may take long.
+      response.write(':\n\n')
+      await Promise.all(watches.map((watch, index) => serve(watch, index, { request, response, stop })))
+      stopHeartbeat()
+      if (stop.signal.aborted) {
+        const error = describeFailure(request, context, stop.signal.reason)
+        response.write(`event: failure\ndata: ${JSON.stringify({ error })}\n\n`)
+      }
+      response.end()
+    })
+  })
+}
+
+function readWatches(body: unknown): readonly RequestedWatch[] {
+  const { data, error } = watchList.safeParse(body)
+  if (data !== undefined) return data.watches
+  const [{ path = [], message = '' } = {}] = error.issues
+  throw new GlynError('INVALID_ARGUMENT', `${path.join('.') || 'the body'} is not valid: ${message}`)
+}
