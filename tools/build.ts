@@ -3,8 +3,8 @@
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { type BuildOptions, build } from 'esbuild'
-import { clientEntryPoint, entryPoints } from '../src/core/entry-points.ts'
-import { buildClient } from './build-client.ts'
+import { clientEntryPoint, entryPoints, reactEntryPoint } from '../src/core/entry-points.ts'
+import { buildClient, buildReact } from './build-client.ts'
 import { writeDocPointers } from './doc-pointers.ts'
 
 const root = join(import.meta.dirname, '..')
@@ -32,9 +32,12 @@ export async function buildDist(folder: string, changes: BuildOptions = {}): Pro
     logLevel: 'warning',
     ...changes,
   })
-  const clientPath = join(outdir, `${clientEntryPoint}.js`)
-  mkdirSync(dirname(clientPath), { recursive: true })
-  writeFileSync(clientPath, (await buildClient()).code)
+  const forPages = { [clientEntryPoint]: await buildClient(), [reactEntryPoint]: await buildReact() }
+  for (const [name, { code }] of Object.entries(forPages)) {
+    const path = join(outdir, `${name}.js`)
+    mkdirSync(dirname(path), { recursive: true })
+    writeFileSync(path, code)
+  }
   const dashboard = 'server/dashboard/dashboard.html'
   cpSync(join(root, 'src', dashboard), join(outdir, dashboard))
 }

@@ -25,6 +25,8 @@ export const entryPoints = [
 
 /** `glyn-node/client` has a build of its own, for browsers. */
 export const clientEntryPoint = 'client/fetch/index'
+/** So has `glyn-node/react`. */
+export const reactEntryPoint = 'client/react/index'
 
 /**
  * Resolves a path relative to `src` or `dist`. Other modules cannot use `import.meta.url` for this, because bundling

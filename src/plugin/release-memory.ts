@@ -1,5 +1,6 @@
 // Forces garbage collection. Without memory pressure, V8 keeps most of what a thread needed to load its code or read a
 // long history. That is a third of the memory of a small thread, and half of that of a node with a thousand partitions.
+import { performance } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { MessagePort } from 'node:worker_threads'

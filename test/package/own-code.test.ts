@@ -4,7 +4,7 @@ import { isBuiltin } from 'node:module'
 import { dirname, join, relative, resolve } from 'node:path'
 import t from 'tap'
 import { buildDist } from '../../tools/build.ts'
-import { buildClient } from '../../tools/build-client.ts'
+import { buildClient, buildReact } from '../../tools/build-client.ts'
 
 const checkout = join(import.meta.dirname, '../..')
 const folder = t.testdir()
@@ -12,17 +12,17 @@ await buildDist(folder)
 const dist = join(folder, 'dist')
 const files = readdirSync(dist, { recursive: true, encoding: 'utf8' }).map(name => join(dist, name))
 const scripts = files.filter(file => file.endsWith('.js'))
-const client = join(dist, 'client/fetch/index.js')
+const forPages = ['client/fetch/index.js', 'client/react/index.js'].map(name => join(dist, name))
 
 t.test('every script is built from src alone', async t => {
   const sources = scripts
-    .filter(file => file !== client)
+    .filter(file => !forPages.includes(file))
     .flatMap(file => {
       const { sources } = JSON.parse(readFileSync(`${file}.map`, 'utf8')) as { sources: string[] }
       return sources.map(source => relative(checkout, resolve(dirname(file), source)))
     })
   t.ok(sources.length > 300, `${sources.length} source files`)
-  const all = [...sources, ...(await buildClient()).inputs]
+  const all = [...sources, ...(await buildClient()).inputs, ...(await buildReact()).inputs]
   t.strictSame(all.filter(source => !/^src[/\\]/.test(source)).slice(0, 5), [])
 })
 
