@@ -95,6 +95,8 @@ export interface RealNode {
 export interface StartOptions {
   /** Of the code that it runs; this one when left out. */
   readonly checkout?: string
+  /** Defaults to `start`. */
+  readonly command?: 'start' | 'dev'
   /** A folder of its name in the workplace when left out. */
   readonly dataDir?: string
   /** The command that runs it, such as `ip netns exec host-1`. */
@@ -128,12 +130,17 @@ export function createWorkplace(): Workplace {
 async function startNode(
   name: string,
   args: readonly string[],
-  { dataDir, checkout = repository, through = [] }: StartOptions & { readonly dataDir: string },
+  {
+    dataDir,
+    checkout = repository,
+    through = [],
+    command = 'start',
+  }: StartOptions & { readonly dataDir: string },
 ): Promise<RealNode> {
   let log = ''
   let present = checkout
   const launch = async (): Promise<{ child: ChildProcess; closed: Promise<number | null>; ready: Ready }> => {
-    const all = ['start', '--topic', 'bank_events', '--json', '--data-dir', dataDir, '--name', name, ...args]
+    const all = [command, '--topic', 'bank_events', '--json', '--data-dir', dataDir, '--name', name, ...args]
     const [program = process.execPath, ...words] = [
       ...through,
       process.execPath,

@@ -22,6 +22,10 @@ t.test(
   },
 )
 
+t.test('the React hooks have the types of their definitions', { timeout: 120_000 }, async t => {
+  t.strictSame(compile(join(import.meta.dirname, 'react')), { status: 0, stdout: '', stderr: '' })
+})
+
 t.test('the error for a function above `handle` says what to move', { timeout: 120_000 }, async t => {
   const fields = {
     handle: "handle: (_state, { data }) => ({ type: 'Registered', data })",

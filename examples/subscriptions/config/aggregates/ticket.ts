@@ -1,0 +1,37 @@
+// A support ticket. Its id begins with its organisation, as in `acme/17`, so that one grant covers all tickets of a tenant.
+import { defineAggregate, reject } from 'glyn-node'
+import { z } from 'glyn-node/zod'
+
+export type TicketEvent =
+  | { type: 'Opened'; data: { org: string; title: string; author: string } }
+  | { type: 'Closed'; data: Record<string, never> }
+
+export interface Ticket {
+  readonly status: 'none' | 'open' | 'closed'
+  readonly org: string
+  readonly title: string
+  readonly author: string
+}
+
+export default defineAggregate({
+  type: 'ticket',
+  emptyState: { status: 'none', org: '', title: '', author: '' } as Ticket,
+  commands: { Open: z.strictObject({ title: z.string().trim().min(1).max(80) }), Close: z.strictObject({}) },
+  // `user` is undefined for a command of an operator or a server.
+  handle({ status, author }, command, { id, user }) {
+    if (command.type === 'Open') {
+      if (status !== 'none') return reject('already_opened', 'This ticket already exists.')
+      const [org = id] = id.split('/')
+      const data = { org, title: command.data.title, author: user?.subject ?? 'support' }
+      return { type: 'Opened', data } as TicketEvent
+    }
+    if (status !== 'open') return reject('not_open', 'This ticket is not open.')
+    if (user !== undefined && user.subject !== author && user.claims['role'] !== 'admin')
+      return reject('not_the_author', 'Only the author or an administrator can close this ticket.')
+    return { type: 'Closed', data: {} } as TicketEvent
+  },
+  apply: (state, event): Ticket =>
+    event.type === 'Opened' ? { ...event.data, status: 'open' } : { ...state, status: 'closed' },
+  // Open tickets have unique titles. Without the prefix, a rejection would reveal a title of another tenant.
+  claims: ({ status, org, title }) => (status === 'open' ? [`ticket:${org}/${title}`] : []),
+})

@@ -1,0 +1,14 @@
+// The client of the page. The definitions are imported only as types, so the bundle contains none of their code.
+import { aggregateNamed, createClient, queryNamed } from 'glyn-node/client'
+import type subscriptionAggregate from '../config/aggregates/subscription.ts'
+import type ticketAggregate from '../config/aggregates/ticket.ts'
+import type invoicesQuery from '../config/queries/invoices.ts'
+import type portalQuery from '../config/queries/portal.ts'
+import { getJwt, nodeUrl } from './sign-in.ts'
+
+export const glyn = createClient({ url: nodeUrl, jwt: getJwt })
+
+export const subscription = aggregateNamed<typeof subscriptionAggregate>('subscription')
+export const ticket = aggregateNamed<typeof ticketAggregate>('ticket')
+export const invoices = queryNamed<typeof invoicesQuery>('invoices')
+export const portal = queryNamed<typeof portalQuery>('portal')

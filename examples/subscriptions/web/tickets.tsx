@@ -1,0 +1,83 @@
+// The support tickets of an organisation. Each row has a live answer of its own, and all of them share one request.
+import { useAnswer, useCommand } from 'glyn-node/react'
+import { type SubmitEvent, useState } from 'react'
+import { Card, Problem } from './card.tsx'
+import { glyn, portal, ticket } from './glyn.ts'
+import { findUser, type User } from './sign-in.ts'
+
+export function Tickets({ user: { org } }: { user: User }) {
+  const overview = useAnswer(glyn, portal, 'overview', { org })
+  return (
+    <Card title="Support tickets" of={overview}>
+      <NewTicket org={org} />
+      {overview.answer?.tickets.length === 0 && <p className="note">There are no tickets yet.</p>}
+      <ul>
+        {overview.answer?.tickets.map(id => (
+          <Ticket key={id} org={org} id={id} />
+        ))}
+      </ul>
+    </Card>
+  )
+}
+
+function NewTicket({ org }: { org: string }) {
+  const [id, setId] = useState(() => crypto.randomUUID())
+  const [title, setTitle] = useState('')
+  const { send, isPending, rejection, error } = useCommand(glyn, ticket, `${org}/${id}`)
+
+  async function submit(event: SubmitEvent) {
+    event.preventDefault()
+    const outcome = await send({ type: 'Open', data: { title } })
+    // After an error the id stays the same, so that sending the form again cannot open a second ticket.
+    if (outcome === undefined) return
+    if (outcome.type === 'rejected' && outcome.code !== 'already_opened') return
+    setId(crypto.randomUUID())
+    setTitle('')
+  }
+
+  return (
+    <>
+      <form onSubmit={submit}>
+        <input
+          aria-label="Title"
+          placeholder="What do you need help with?"
+          required
+          maxLength={80}
+          readOnly={isPending}
+          value={title}
+          onChange={event => setTitle(event.target.value)}
+        />
+        <button type="submit" className="primary" disabled={isPending}>
+          Open ticket
+        </button>
+      </form>
+      <Problem
+        text={
+          rejection?.code === 'claimed'
+            ? 'An open ticket already has this title.'
+            : (rejection ?? error)?.message
+        }
+      />
+    </>
+  )
+}
+
+function Ticket({ org, id }: { org: string; id: string }) {
+  const { answer, error: answerError } = useAnswer(glyn, portal, 'ticket', { org, id })
+  const { send, isPending, rejection, error } = useCommand(glyn, ticket, id)
+  return (
+    <li className={answer?.status}>
+      <div>
+        <strong>{answer?.title ?? '…'}</strong>
+        <small>{answer && `Opened by ${findUser(answer.author)?.name ?? answer.author}`}</small>
+      </div>
+      {answer?.status === 'closed' && <span className="badge">Closed</span>}
+      {answer?.status === 'open' && (
+        <button type="button" disabled={isPending} onClick={() => send({ type: 'Close', data: {} })}>
+          Close
+        </button>
+      )}
+      <Problem text={(rejection ?? error ?? answerError)?.message} />
+    </li>
+  )
+}

@@ -1,0 +1,222 @@
+// The React page of examples/subscriptions in a real Chromium, against `glyn-node dev --users` on another origin.
+// `SCREENSHOTS=<folder>` saves pictures of the page.
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import type { Page } from 'playwright-core'
+import t, { type Test } from 'tap'
+import { servePage } from '../../examples/subscriptions/serve-page.ts'
+import { connect } from '../../src/client/connect.ts'
+import { createWorkplace, eventually, repository } from '../e2e/real-node.ts'
+import { freePort } from '../support/postgres-server.ts'
+import { startBrowser } from './start-browser.ts'
+
+t.setTimeout(600_000)
+const soonMs = 90_000
+const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
+
+const workplace = createWorkplace()
+t.teardown(() => workplace.close())
+const config = join(workplace.folder, 'config')
+cpSync(join(repository, 'examples/subscriptions/config'), config, { recursive: true })
+const address = `127.0.0.1:${await freePort()}`
+const flags = ['--users', '--config', config, '--partitions', '4', '--http', address]
+const [node, browser, site] = await Promise.all([
+  workplace.start('node', flags, { command: 'dev' }),
+  startBrowser(t),
+  servePage(`http://${address}`, await freePort()),
+])
+t.teardown(() => site.close())
+const operator = await connect(node.ready.control)
+t.teardown(() => operator.close())
+
+const pageErrors: string[] = []
+
+async function openPage(t: Test): Promise<Page> {
+  const context = await browser.newContext({ viewport: { width: 1280, height: 800 } })
+  t.teardown(() => context.close())
+  const page = await context.newPage()
+  page.setDefaultTimeout(soonMs)
+  page.on('pageerror', error => pageErrors.push(error.message))
+  // React reports misused hooks on the console. Chromium reports failed requests there too.
+  page.on('console', message => {
+    if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
+      pageErrors.push(message.text())
+  })
+  await page.goto(site.url)
+  return page
+}
+
+const button = (page: Page, name: string) => page.getByRole('button', { name })
+const card = (page: Page, name: string) => page.getByRole('region', { name })
+const row = (page: Page, title: string) =>
+  page.getByRole('listitem').filter({ has: page.getByText(title, { exact: true }) })
+const untilPlan = (page: Page, name: string) =>
+  page.getByRole('article', { name }).getByText('Current plan').waitFor()
+
+async function signIn(page: Page, name: string): Promise<Page> {
+  await button(page, name).click()
+  await page.getByLabel('Title').waitFor()
+  return page
+}
+
+async function submitTicket(page: Page, title: string): Promise<void> {
+  await page.getByLabel('Title').fill(title)
+  await button(page, 'Open ticket').click()
+}
+
+async function openTicket(page: Page, title: string): Promise<void> {
+  await submitTicket(page, title)
+  await row(page, title).waitFor()
+  await page.waitForFunction("document.querySelector('input').value === ''")
+}
+
+const openAsSupport = (id: string, title: string) =>
+  operator.execute('ticket', id, { type: 'Open', data: { title } }, { timeoutMs: soonMs })
+
+/** Checks the page with axe, on a desktop and on a phone. */
+async function inspect(t: Test, page: Page, name: string): Promise<void> {
+  await page.evaluate(axe)
+  for (const [device, viewport, colorScheme] of [
+    ['phone', { width: 390, height: 844 }, 'dark'],
+    ['desktop', { width: 1280, height: 800 }, 'light'],
+  ] as const) {
+    await page.setViewportSize(viewport)
+    await page.emulateMedia({ colorScheme })
+    const violations = await page.evaluate(
+      'axe.run().then(found => found.violations.map(({ id, nodes }) => [id, nodes[0].html]))',
+    )
+    t.same(violations, [], `${name} is accessible on a ${device}`)
+    t.ok(
+      await page.evaluate('document.documentElement.scrollWidth <= innerWidth'),
+      `${name} fits on a ${device}`,
+    )
+    const folder = process.env['SCREENSHOTS']
+    if (folder !== undefined)
+      await page.screenshot({ path: join(folder, `portal-${name}-${device}.png`), fullPage: true })
+  }
+}
+
+const [ann, bob, gina] = (await Promise.all([openPage(t), openPage(t), openPage(t)])) as [Page, Page, Page]
+
+t.test('users sign in, and a command of an administrator reaches the pages of one tenant', async t => {
+  await button(ann, 'Ann').waitFor()
+  await inspect(t, ann, 'sign-in')
+  await Promise.all([signIn(ann, 'Ann'), signIn(bob, 'Bob'), signIn(gina, 'Gina')])
+  // Record whether the button is ever enabled again before the page shows the new plan.
+  await ann.evaluate(`{
+    const plan = document.querySelector('[aria-label=Plan]')
+    states = []
+    new MutationObserver(() => states.push(plan.querySelector('.current') ? 'shown' : plan.querySelector(':disabled') ? 'pending' : 'idle'))
+      .observe(plan, { subtree: true, childList: true, attributes: true })
+  }`)
+  await button(ann, 'Choose Pro').click()
+  await Promise.all([
+    untilPlan(ann, 'Pro'),
+    untilPlan(bob, 'Pro'),
+    ann.getByRole('cell', { name: '€35.00' }).waitFor(),
+  ])
+  t.same(await ann.evaluate('[...new Set(states)]'), ['pending', 'shown'])
+  t.equal(await card(bob, 'Invoices').count(), 0)
+  t.equal(await gina.getByText('Current plan').count(), 0)
+  t.match(await operator.loadEvents('subscription', 'acme'), [{ metadata: { 'glyn.by': /ann/ } }])
+})
+
+t.test('the page shows rejections, and a title is unique only within its tenant', async t => {
+  await openTicket(ann, 'Add our VAT number to the invoices')
+  await openTicket(bob, 'The CSV export lacks a column')
+  await openTicket(bob, 'Sign-in with a hardware key')
+  await openTicket(gina, 'The CSV export lacks a column')
+  await row(ann, 'Sign-in with a hardware key').getByRole('button').click()
+  await row(bob, 'Sign-in with a hardware key').getByText('Closed').waitFor()
+  await inspect(t, ann, 'administrator')
+
+  await row(bob, 'Add our VAT number to the invoices').getByRole('button').click()
+  t.match(await bob.getByRole('alert').textContent(), 'Only the author or an administrator')
+  await submitTicket(bob, 'The CSV export lacks a column')
+  await bob.getByText('An open ticket already has this title.').waitFor()
+  await inspect(t, bob, 'member')
+})
+
+t.test('twenty live answers share one request, and leave connections for commands', async t => {
+  for (let number = 1; number <= 17; number += 1) await openAsSupport(`globex/${number}`, `Request ${number}`)
+  const shared = gina.waitForRequest(
+    request => request.url().endsWith('/v1/watches') && request.postDataJSON()?.watches.length === 20,
+  )
+  await gina.reload()
+  await shared
+  await row(gina, 'Request 1').getByRole('button').click()
+  for (let number = 2; number <= 17; number += 1)
+    await operator.execute('ticket', `globex/${number}`, { type: 'Close', data: {} }, { timeoutMs: soonMs })
+  await eventually(async () => (await gina.getByText('Closed').count()) === 17, 'every row has changed')
+  t.equal(await gina.getByRole('alert').count(), 0)
+})
+
+t.test('the page continues when its JWT expires', async t => {
+  const page = await openPage(t)
+  let issued = 0
+  await page.route('**/v1/dev/sign-in', route => {
+    issued += 1
+    // Only the first JWT is short-lived, so that a slow machine cannot make every JWT expire on its way.
+    const body = { ...route.request().postDataJSON(), ...(issued === 1 && { validForMs: 3000 }) }
+    return route.continue({ postData: JSON.stringify(body) })
+  })
+  await signIn(page, 'Bob')
+  await eventually(async () => issued > 1, 'the page gets a new JWT')
+  await openAsSupport('acme/renewed', 'After the renewal')
+  await row(page, 'After the renewal').waitFor()
+  await openTicket(page, 'A command with the new JWT')
+  t.equal(await page.getByRole('alert').count(), 0)
+})
+
+t.test("after a change of user, the page never shows the previous user's answers", async t => {
+  const page = await signIn(await openPage(t), 'Ann')
+  await row(page, 'After the renewal').waitFor()
+  // Bob asks the same questions as Ann. While his JWT is held back, an answer on the page can only be hers.
+  const { promise: released, resolve: release } = Promise.withResolvers<void>()
+  await page.route('**/v1/dev/sign-in', route => released.then(() => route.continue()))
+  await page.getByLabel('User').selectOption('bob')
+  await page.getByText('Signed in as Bob').waitFor()
+  t.notMatch(await page.getByRole('main').textContent(), /Current plan|After the renewal|€/)
+  release()
+  await row(page, 'After the renewal').waitFor()
+
+  await page.getByLabel('User').selectOption('hank')
+  await row(page, 'Request 1').waitFor()
+  t.notMatch(await page.getByRole('main').textContent(), /Current plan|After the renewal/)
+  await button(page, 'Sign out').click()
+  await page.getByRole('heading', { name: 'Sign in' }).waitFor()
+})
+
+t.test('while the node restarts, the page keeps its answers and marks them as out of date', async t => {
+  await node.kill('SIGKILL')
+  await card(ann, 'Plan').getByText('Out of date').waitFor()
+  await untilPlan(ann, 'Pro')
+  await node.restart()
+  await openAsSupport('acme/restarted', 'After the restart')
+  await row(ann, 'After the restart').waitFor()
+  await eventually(async () => (await ann.getByText('Out of date').count()) === 0, 'all answers are current')
+  await button(ann, 'Choose Basic').click()
+  await untilPlan(bob, 'Basic')
+  t.equal(await ann.getByRole('alert').count(), 0)
+})
+
+t.test(
+  'a broken answer affects only its own section, and a rollback repairs it without a reload',
+  async t => {
+    const file = join(config, 'queries/invoices.ts')
+    const working = readFileSync(file, 'utf8')
+    writeFileSync(file, working.replace('select period,', 'select secret_column,'))
+    const alert = card(ann, 'Invoices').getByRole('alert')
+    await alert.getByText('QUERY_FAILED').waitFor()
+    t.notMatch(await ann.content(), 'secret_column')
+    await openTicket(ann, 'The invoices do not load')
+    await inspect(t, ann, 'broken')
+
+    writeFileSync(file, working)
+    await alert.waitFor({ state: 'detached' })
+    t.match(await card(ann, 'Invoices').textContent(), /^InvoicesMonth from.*€35\.00$/)
+  },
+)
+
+t.test('the pages have reported no error', async t => t.same(pageErrors, []))
