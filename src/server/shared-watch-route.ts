@@ -6,13 +6,19 @@ import { parseJson } from '../api/command-request.ts'
 import { eventStream, streamHeaders } from '../api/media-types.ts'
 import type { AnswerSharing, JoinWatchers } from '../api/shared-answers.ts'
 import { type RequestedWatch, sharedWatchRoute } from '../api/shared-watch-protocol.ts'
+import type { JsonUpdate } from '../api/watch-api.ts'
 import { watchList } from '../api/watch-operations.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { pause, realTimers } from '../time/waiting.ts'
 import { beginStream } from './begin-stream.ts'
 import type { ClientStream } from './client-stream.ts'
 import { openWatch } from './open-watch.ts'
 import type { ServerContext } from './server-context.ts'
 import { describeFailure, keepAlive, type RunningWatches, writeAnswer } from './watch-stream.ts'
+
+/** A client's new request can overtake the end of its previous one, whose watches still count against the limits. */
+const roomRetries = 5
+const roomRetryMs = 200
 
 interface SharedStream {
   readonly request: FastifyRequest
@@ -38,7 +44,8 @@ export function addSharedWatchRoute(
       answers = joinWatchers(name, question, parameters)
       const options = { after, history, failover: true, signal, ...(timeoutMs && { timeoutMs }) }
       let sentDigest = wanted.digest
-      for await (const update of openWatch(request, context, { name, question, parameters }, options)) {
+      const open = () => openWatch(request, context, { name, question, parameters }, options)
+      for await (const update of waitingForRoom(open, signal)) {
         const { json, isChanged: _, ...fields } = update
         const digest = answers.share(json).digest()
         if (digest === sentDigest) response.write(`data: ${JSON.stringify({ watch, ...fields })}\n\n`)
@@ -54,6 +61,7 @@ export function addSharedWatchRoute(
       // Expired credentials concern the request, and the client renews them for all watches.
       if (hasCode(error, 'UNAUTHORIZED')) stop.abort(error)
       if (signal.aborted) return
+      context.audit.refused(request, error)
       response.write(
         `data: ${JSON.stringify({ watch, error: describeFailure(request, context, error) })}\n\n`,
       )
@@ -81,6 +89,25 @@ export function addSharedWatchRoute(
       response.end()
     })
   })
+}
+
+async function* waitingForRoom(
+  open: () => AsyncIterable<JsonUpdate>,
+  signal: AbortSignal,
+): AsyncGenerator<JsonUpdate> {
+  for (let retries = roomRetries; ; retries -= 1) {
+    try {
+      for await (const update of open()) {
+        // Opening it again with the same `after` could yield an older answer.
+        retries = 0
+        yield update
+      }
+      return
+    } catch (error) {
+      if (retries === 0 || !hasCode(error, 'OVERLOADED')) throw error
+      await pause(realTimers, roomRetryMs, signal)
+    }
+  }
 }
 
 function readWatches(body: unknown): readonly RequestedWatch[] {

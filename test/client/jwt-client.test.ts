@@ -9,7 +9,7 @@ import {
 } from '../../src/client/fetch/index.ts'
 import type { Accepted } from '../../src/core/outcome.ts'
 import { eventually } from '../support/eventually.ts'
-import { add, reading, startUsersNode, watchesMax } from './users-node.ts'
+import { add, reading, startUsersNode } from './users-node.ts'
 
 const { node, url, signIn, serve, clientOf } = await startUsersNode(t)
 
@@ -49,7 +49,7 @@ t.test('watches share one request, which any node may serve, and no answer is se
   t.equal(JSON.parse(String(requests[2]?.init.body)).watches.length, 20)
 })
 
-t.test('each watch is authorised, counted and fails separately', async t => {
+t.test('each watch is authorised and fails separately', async t => {
   const { client } = await clientOf('bob', 'mixed')
   await node.execute('counter', 'mixed/broken', add(13))
   const [good, foreign, broken] = [
@@ -65,19 +65,6 @@ t.test('each watch is authorised, counted and fails separately', async t => {
   )
   t.notMatch(String(broken.error), 'secret')
 
-  const others = Array.from({ length: watchesMax - 1 }, (_, index) =>
-    watching(t, client, 'mixed', String(index)),
-  )
-  for (const watch of others) await watch.untilAnswer(0)
-  const request = await fetch(`${url}/v1/watches`, {
-    method: 'POST',
-    headers: {
-      authorization: `Bearer ${await signIn({ sub: 'bob', org: 'mixed' })}`,
-      'content-type': 'application/json',
-    },
-    body: JSON.stringify({ watches: [{ name: 'totals', question: 'of', parameters: '{"org":"mixed"}' }] }),
-  })
-  t.match(await request.text(), /data: \{"watch":0,"error":\{"code":"OVERLOADED"/)
   await node.execute('counter', 'mixed/good', add())
   await good.untilAnswer(1)
   t.equal(good.error, undefined)

@@ -6,8 +6,9 @@ import { createClient, type FetchClient } from '../../src/client/fetch/index.ts'
 import { answerStoreOf, keyOf, loading } from '../../src/client/react/answer-store.ts'
 import { createCommandStore, idle } from '../../src/client/react/command-store.ts'
 import { useAnswer, useCommand } from '../../src/client/react/index.ts'
+import { readServerSentEvents } from '../../src/client/server-sent-events.ts'
 import { eventually } from '../support/eventually.ts'
-import { add, reading, startUsersNode } from './users-node.ts'
+import { add, reading, startUsersNode, watchesMax } from './users-node.ts'
 
 t.setTimeout(300_000)
 const { node, url, signIn, clientOf } = await startUsersNode(t)
@@ -66,6 +67,40 @@ t.test('watches and subscriptions continue with a new JWT when theirs expires', 
   })
 })
 
+t.test(
+  'the limit on watches fails only those beyond it, and lets a request replace its predecessor',
+  async t => {
+    const authorization = `Bearer ${await signIn({ sub: 'ida', org: 'limit' })}`
+    async function open(count: number) {
+      const watches = Array.from({ length: count }, (_, id) => ({
+        name: 'totals',
+        question: 'of',
+        parameters: JSON.stringify({ org: 'limit', id }),
+      }))
+      const stop = new AbortController()
+      t.teardown(() => stop.abort())
+      const headers = { authorization, 'content-type': 'application/json' }
+      const { body } = await fetch(`${url}/v1/watches`, {
+        method: 'POST',
+        headers,
+        body: JSON.stringify({ watches }),
+        signal: stop.signal,
+      })
+      const { items } = reading(t, () => readServerSentEvents(body as AsyncIterable<Uint8Array>))
+      async function errors(): Promise<string[]> {
+        await eventually(() => items.length === count, 'each watch has a message')
+        return items.flatMap(({ data }) => JSON.parse(data).error?.code ?? [])
+      }
+      return { errors, close: () => stop.abort() }
+    }
+    const first = await open(watchesMax + 1)
+    t.same(await first.errors(), ['OVERLOADED'])
+    const second = await open(watchesMax)
+    first.close()
+    t.same(await second.errors(), [])
+  },
+)
+
 t.test('identical questions share a watch, which survives the double mount of strict mode', async t => {
   const { client, requests } = await clientOf('bob', 'strict')
   mount(t, client, 'strict', 'a').unmount()
@@ -92,6 +127,10 @@ t.test('a failing answer stays as stale, and is retried until it works', async t
   await node.execute('counter', 'failing/a', add())
   await shown.until(({ answer }) => answer === 14)
   t.strictSame(shown.state(), { answer: 14, isStale: false, error: undefined })
+
+  const tooLong = mount(t, client, 'failing', 'x'.repeat(5000))
+  await tooLong.until(({ error }) => error !== undefined)
+  t.match(tooLong.state(), { error: { code: 'INVALID_ARGUMENT' } })
 })
 
 t.test('an answer disappears when its user loses the permission, or another user signs in', async t => {

@@ -1,5 +1,5 @@
 // The live answers that the hooks of one client show. Identical questions share one watch. This file does not know React.
-import { encodeWatchParameters, type WatchOptions } from '../../api/watch-api.ts'
+import type { WatchOptions } from '../../api/watch-api.ts'
 import { GlynError, hasCode, isGlynError, messageOf } from '../../core/errors.ts'
 import { coversToken } from '../../core/token.ts'
 import { backoffMs, pause, realTimers, within } from '../../time/waiting.ts'
@@ -36,9 +36,13 @@ export const loading: AnswerState<never> = { answer: undefined, error: undefined
 const backoff = { backoffMsMin: 500, backoffMsMax: 10_000 }
 const includeMsMax = 10_000
 
-/** Equal questions have equal keys. Throws INVALID_ARGUMENT for parameters that cannot be watched. */
-export const keyOf = (name: string, question: string, parameters: unknown): string =>
-  JSON.stringify([name, question, encodeWatchParameters(parameters)])
+/** Equal questions have equal keys. The watch validates the parameters, because an error while rendering would unmount the page. */
+export const keyOf = (name: string, question: string, parameters: object): string =>
+  JSON.stringify([
+    name,
+    question,
+    Object.fromEntries(Object.entries(parameters).sort(([a], [b]) => (a < b ? -1 : 1))),
+  ])
 
 export const toGlynError = (cause: unknown): GlynError =>
   isGlynError(cause) ? cause : new GlynError('INTERNAL', messageOf(cause), { cause })
@@ -66,7 +70,7 @@ function createAnswerStore(client: FetchClient): AnswerStore {
   }
 
   async function follow(key: string, entry: Entry): Promise<void> {
-    const [name, question, parameters] = JSON.parse(key) as [string, string, string]
+    const [name, question, parameters] = JSON.parse(key) as [string, string, Record<string, unknown>]
     const { signal } = entry.stop
     const onStale = (isStale: boolean): void => {
       if (!signal.aborted) update(entry, { ...entry.state, isStale })
@@ -74,12 +78,7 @@ function createAnswerStore(client: FetchClient): AnswerStore {
     for (let failures = 1; !signal.aborted; failures += 1) {
       try {
         const options = { ...entry.position, signal, onStale }
-        for await (const { answer, token, history } of client.watch(
-          name,
-          question,
-          JSON.parse(parameters),
-          options,
-        )) {
+        for await (const { answer, token, history } of client.watch(name, question, parameters, options)) {
           if (signal.aborted) return
           failures = 1
           entry.position = { after: token, history }

@@ -39,7 +39,7 @@ export function useAnswer(
   client: FetchClient,
   query: AnyQuery | string,
   question: string,
-  parameters: unknown,
+  parameters: object | null,
 ): AnswerState<unknown> {
   const store = answerStoreOf(client)
   const key = parameters === null ? null : keyOf(nameOf(query), question, parameters)
