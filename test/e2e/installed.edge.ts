@@ -83,6 +83,7 @@ t.test('the packed tarball works in an empty directory', async t => {
       t.ok(existsSync(file) && readFileSync(file, 'utf8').includes('## Returns'), name)
     }
     t.ok(existsSync(join(reference, 'testing', 'functions', 'given.md')))
+    t.ok(existsSync(join(reference, 'react', 'functions', 'useAnswer.md')))
     const execute = readFileSync(join(reference, 'index', 'interfaces', 'GlynNode.md'), 'utf8')
     t.match(execute, /Sends a command and waits until its outcome is durable/)
   })

@@ -1,7 +1,7 @@
 // Runs examples that are folders or files of the package, and follows the pages that use them.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { blockWith, stepsOf } from './support/page.ts'
+import { blockWith, stepsOf, stepsOutside } from './support/page.ts'
 import { createProject } from './support/project.ts'
 import { quotedIn } from './support/prose.ts'
 
@@ -56,7 +56,7 @@ t.test('docs/build/activities.md, on the shop', async t => {
 t.test('examples/subscriptions/README.md', async t => {
   const project = await createProject(t)
   project.copy('examples/subscriptions')
-  await follow(t, project, stepsOf('examples/subscriptions/README.md'), {
+  await follow(t, project, stepsOutside('examples/subscriptions/README.md', 'Run the page'), {
     'node --test': { output: /^ℹ pass 3$/m, timeoutMs: 300_000 },
   })
 })

@@ -48,7 +48,7 @@ t.test('the client of docs/connect/browsers.md asks a query that it knows only b
     `const url = 'http://127.0.0.1:8080'
      const ticket = async ({ query, question, parameters }) =>
        (await createClient({ url }).createAnswerTicket(query, question, parameters)).ticket
-     ${blockWith('docs/connect/browsers.md', 'queryNamed<typeof balanceQuery>').text}
+     ${blockWith('docs/connect/browsers.md', 'createClient({ url, ticket })').text}
      console.log(account)`,
   )
   await check(t, project, 'node ask.ts', { output: "{ id: 'acc-1', amount: 0, status: 'open' }", poll: true })

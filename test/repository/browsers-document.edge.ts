@@ -1,12 +1,12 @@
-// The example of docs/connect/browsers.md, run as printed with the built package and a real Chromium. Only the ports differ.
+// The example with tickets of docs/connect/browsers.md, run as printed with the built package and a real Chromium. Only the ports differ.
 import { spawn } from 'node:child_process'
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { startBrowser } from '../edge/start-browser.ts'
+import { blocksOf } from '../manual/support/page.ts'
 import { buildPackage } from '../support/build-package.ts'
 import { freePort } from '../support/postgres-server.ts'
-import { snippetsOf } from '../support/snippets.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 
 t.setTimeout(240_000)
@@ -23,7 +23,7 @@ t.test('the page shows a live balance, survives a restart, and cannot see anothe
   const [nodePort, pagePort] = [await freePort(), await freePort()]
   const withPorts = (text: string): string =>
     text.replace(/\b(8080|3000)\b/g, port => String(port === '8080' ? nodePort : pagePort))
-  const snippets = snippetsOf('docs/connect/browsers.md')
+  const snippets = blocksOf('docs/connect/browsers.md', 'Show a live balance in a page')
   const textOf = (name: string): string => withPorts(snippets.find(({ file }) => file === name)?.text ?? '')
   for (const name of ['server.mjs', 'page.html']) writeFileSync(join(cwd, name), textOf(name))
   mkdirSync(join(cwd, 'node_modules'))
