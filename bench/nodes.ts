@@ -45,7 +45,6 @@ export async function startLibraryNode(
     listen: ['/ip4/127.0.0.1/tcp/0'],
     bootstrap: [],
     partitions,
-    replicas: 3,
     role: 'full',
     mdns: false,
     log: silentLog,
@@ -63,6 +62,8 @@ export interface ChildNode {
   readonly control: string
   /** The URL of its HTTP API, if it was started with `--http`. */
   readonly http: string | null
+  /** The id of its OS process. */
+  pid(): number | undefined
   status(): Promise<NodeStatus>
   /** Resolves when the node has exited, or at once for SIGSTOP and SIGCONT. */
   signal(signal: 'SIGKILL' | 'SIGTERM' | 'SIGSTOP' | 'SIGCONT'): Promise<void>
@@ -88,7 +89,7 @@ export async function startChildNode(
   const launch = () =>
     launchNode(options.executable ?? executable, [
       ...['--topic', names.topic, '--scope', names.scope],
-      ...['--partitions', `${options.partitions ?? partitions}`, '--replicas', '3'],
+      ...['--partitions', `${options.partitions ?? partitions}`],
       ...['--config', config, '--data-dir', join(folder, name), '--name', name, '--log-level', 'error'],
       ...bootstrap.flatMap(address => ['--bootstrap', address]),
       ...flags,
@@ -100,6 +101,7 @@ export async function startChildNode(
     addresses: ready.addresses,
     control: ready.control,
     http: ready.http,
+    pid: () => child.pid,
     async status() {
       const client = createControlClient({ socketPath: ready.control })
       try {

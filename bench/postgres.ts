@@ -6,6 +6,15 @@ import { startPostgres as startServer } from '../test/support/postgres-server.ts
 import { noteSoftware } from './run-part.ts'
 import type { CleanUp } from './settings.ts'
 
+/** Creates a database on the server, and resolves with its connection string. */
+export async function createDatabase(connectionString: string, name: string): Promise<string> {
+  const client = new Client(connectionString)
+  await client.connect()
+  await client.query(`create database ${name}`)
+  await client.end()
+  return connectionString.replace(/\w+$/, name)
+}
+
 /** Resolves with a connection string. Throws if PostgreSQL is not installed. */
 export async function startPostgres(folder: string, cleanUp: CleanUp): Promise<string> {
   if (process.getuid?.() === 0) {

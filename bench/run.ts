@@ -15,7 +15,7 @@ import { type BenchSettings, fullSizes, quickSizes } from './settings.ts'
 
 const here = import.meta.dirname
 
-const usage = `  npm run bench                       runs all parts except the peers, paired and history
+const usage = `  npm run bench                       runs all parts except the peers and the longest ones
   npm run bench -- --readme           measures the README's table (about 7 minutes)
   npm run bench -- --manual           measures all of docs/operate/performance.md (about 25 minutes)
   npm run bench -- --only <part>      runs one part; can be repeated

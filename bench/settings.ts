@@ -19,6 +19,8 @@ export const fullSizes = {
   events: 500_000,
   /** The history for restores and joining nodes. */
   restoreEvents: 200_000,
+  /** How long a snapshot of PostgreSQL stays open, as during `pg_dump`. */
+  snapshotMs: 600_000,
   queries: [0, 10, 50],
   /** `pacedMs` spans one period of a node's periodic work, which a shorter measurement of CPU time could miss. */
   readers: {
@@ -54,6 +56,7 @@ export const quickSizes: Sizes = {
   failovers: 1,
   events: 10_000,
   restoreEvents: 2000,
+  snapshotMs: 5000,
   queries: [0, 3],
   readers: {
     counts: { queries: 2, handlers: 1, processes: 1 },

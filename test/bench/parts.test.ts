@@ -20,8 +20,16 @@ t.test('the flags select parts', async t => {
   t.same(selected({ only: ['history', 'nats'] }), ['nats', 'history'])
   const leftOut = (names: readonly string[]) =>
     parts.map(({ name }) => name).filter(name => !names.includes(name))
-  t.same(leftOut(selected({})), ['emmett', 'restate', 'nats', 'paired', 'history'])
-  t.same(leftOut(selected({ peers: true })), ['paired', 'history'])
+  t.same(leftOut(selected({})), [
+    'emmett',
+    'restate',
+    'nats',
+    'log-throughput',
+    'log-snapshot',
+    'paired',
+    'history',
+  ])
+  t.same(leftOut(selected({ peers: true })), ['log-snapshot', 'paired', 'history'])
 })
 
 t.test('a NATS server that cannot sync every write is refused', async t => {

@@ -1,0 +1,56 @@
+// Compares one node whose log is in PostgreSQL with Emmett and with the shared store. All three have one read model, get
+// their commands over HTTP, and use the same server. They take turns, so that a change in the machine's speed affects all.
+import { join } from 'node:path'
+import { type Bank, createDriver } from '../load/driver.ts'
+import { startHttpCluster } from '../load/glyn-bank.ts'
+import { createDatabase, startPostgres } from '../postgres.ts'
+import { atLeast, inFlightColumn, plain, type Row, row } from '../report/figures.ts'
+import { labels } from '../report/labels.ts'
+import { runPart } from '../run-part.ts'
+import { startEmmett } from './emmett-bank.ts'
+
+const log = 'glyn-node, log in PostgreSQL'
+const shared = 'glyn-node, shared store'
+
+/** The least ratio of the log to each other system, by the number of commands in flight. */
+const goals: Readonly<Record<string, Readonly<Record<number, number>>>> = {
+  [labels.emmett]: { 32: 2, 256: 4 },
+  [shared]: { 32: 0.7 },
+}
+
+await runPart(async (settings, cleanUp) => {
+  const server = await startPostgres(settings.folder, cleanUp)
+  async function startGlyn(name: string, query: string): Promise<Bank> {
+    const flags = ['--store', `${await createDatabase(server, name)}${query}`]
+    const options = { nodes: 1, queries: ['balance.ts'], flags }
+    return (await startHttpCluster(join(settings.folder, name), cleanUp, options)).bank
+  }
+  const drivers = new Map([
+    [log, createDriver(await startGlyn('log', '?mode=log'), settings)],
+    [shared, createDriver(await startGlyn('shared', ''), settings)],
+    [labels.emmett, createDriver(await startEmmett(await createDatabase(server, 'emmett'), cleanUp), settings)],
+  ])
+  for (const driver of drivers.values()) await driver.warmUp()
+
+  // The report takes the median of the rows that the turns repeat.
+  const rows: Row[] = []
+  for (let turn = 0; turn < settings.samples; turn += 1) {
+    // Emmett reads an account's whole history for each command, so each turn has new accounts.
+    const accounts = new Map<string, readonly string[]>()
+    for (const [label, driver] of drivers) accounts.set(label, await driver.openAccounts())
+    for (const inFlight of settings.inFlight) {
+      const column = inFlightColumn(inFlight)
+      let logRate = 0
+      for (const [label, driver] of drivers) {
+        const { perSecond } = await driver.sample(accounts.get(label) ?? [], inFlight)
+        rows.push(row('log', label, { [column]: plain(perSecond) }))
+        if (label === log) logRate = perSecond
+        const goal = goals[label]?.[inFlight]
+        if (goal !== undefined)
+          rows.push(row('ratios', `${log} ÷ ${label}, ${column}`, { value: atLeast(goal, plain(logRate / perSecond)) }))
+      }
+    }
+  }
+  for (const driver of drivers.values()) await driver.verify()
+  return rows
+})
