@@ -111,6 +111,12 @@ export const testedGuarantees: readonly TestedGuarantee[] = [
     tests: ['test/features/erasure/forget.test.ts', 'test/features/erasure/document.test.ts'],
   },
   {
+    name: 'lost-commits-halt',
+    holds: 'A cluster whose database has lost confirmed entries writes nothing until an operator decides',
+    promisedIn: ['database.md'],
+    tests: ['test/features/log-admin/lost-entries.long.ts', 'test/edge/postgres-log-admin.edge.ts'],
+  },
+  {
     name: 'backups-are-whole',
     holds: 'A backup or an export is restored exactly, or is refused',
     promisedIn: ['restore.md', 'backups.md', 'import-and-export.md'],

@@ -4,6 +4,7 @@ import t from 'tap'
 import { type KeyDatabase, openKeyDatabase } from '../../src/features/erasure/index.ts'
 import { keyOf, testKeyDatabase } from '../features/erasure/key-database-conformance.ts'
 import { eventually } from '../support/eventually.ts'
+import { startPgBouncer } from '../support/pgbouncer.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 
 const server = await startPostgres()
@@ -14,6 +15,12 @@ const owner = { id: 'store-1', clusterId: 'ours' }
 const everything = { after: 0, limit: 10 }
 
 await t.test('the PostgreSQL adapter conforms', t => testKeyDatabase(t, open))
+
+await t.test('it conforms behind PgBouncer', async t => {
+  const pooler = await startPgBouncer(server)
+  t.teardown(() => pooler.stop())
+  await testKeyDatabase(t, name => openKeyDatabase(`${pooler.connectionString}?schema=pooled_${name}`))
+})
 
 await t.test('foreign tables and a newer format are refused', async t => {
   server.sql('create schema taken; create table taken.subject_keys (id integer)')
@@ -41,6 +48,41 @@ await t.test('a writer that freezes before the end of its statement does not blo
   const forgotten = [keyOf('ann').subject]
   t.same(await database.join('ours', { keys: [], forgotten }), { forgotten, added: 1 })
   await ended
+})
+
+await t.test('a key that no synchronous standby has is neither acknowledged nor returned', async t => {
+  const database = await open('unconfirmed')
+  t.teardown(() => database.close())
+  await database.create(owner)
+  const setStandbys = async (names: string): Promise<void> => {
+    server.sql(`alter system set synchronous_standby_names = '${names}'`)
+    server.sql('select pg_reload_conf()')
+    await eventually(() => server.sql('show synchronous_standby_names') === names, 'the setting is reloaded')
+    server.sql('checkpoint')
+  }
+  await setStandbys('away')
+  // The first value after a checkpoint is written to the WAL, which would make the poll itself wait.
+  server.sql(`set synchronous_commit = local; select nextval('unconfirmed.key_polls')`)
+  const key = keyOf('ann')
+  let isAcknowledged = false
+  const known = { keys: [key], forgotten: [] }
+  const joining = database.join('ours', known).then(() => {
+    isAcknowledged = true
+  })
+  // On a slow machine the call may time out, which acknowledges nothing either.
+  const joined = Promise.allSettled([joining])
+  // The row becomes visible although only the primary has it.
+  const cancel = `select count(pg_cancel_backend(pid)) from pg_stat_activity where wait_event = 'SyncRep'`
+  await eventually(() => server.sql(cancel) !== '0', 'a commit has waited')
+  await eventually(
+    () => server.sql('select count(*) from unconfirmed.subject_keys') === '1',
+    'the row is visible',
+  )
+  await t.rejects(database.changes('ours', everything), { code: 'UNAVAILABLE' })
+  t.notOk(isAcknowledged)
+  await setStandbys('')
+  await joined
+  t.same((await database.changes('ours', everything)).keys, [key])
 })
 
 await t.test('the epoch changes when the server restarts', async t => {

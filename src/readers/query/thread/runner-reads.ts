@@ -1,6 +1,7 @@
 // Reads batches for a runner: from the routed events if they continue at its checkpoint, otherwise directly from the log
 // file if possible, and otherwise through the host.
 
+import { hasCode } from '../../../core/errors.ts'
 import { type EventFilter, type RenamedTypes, toStoredFilter } from '../../../core/event-filter.ts'
 import { HistoryOffloaded } from '../../../core/history-offloaded.ts'
 import type { EntryRef, StoredEvent } from '../../../core/record.ts'
@@ -107,8 +108,8 @@ export function createRunnerReads(init: {
         const page = reader.readPartition(partition, { afterIndex, throughIndex, limit, filter: stored })
         if (page.throughIndex > afterIndex) return page
       } catch (error) {
-        // The range is archived, so the host fetches it. Later entries are in the log file again.
-        if (!(error instanceof HistoryOffloaded)) throw error
+        // The host fetches an archived range, or a key that has not arrived yet. Later reads use the log file again.
+        if (!(error instanceof HistoryOffloaded) && !hasCode(error, 'KEY_UNAVAILABLE')) throw error
       }
     }
     const id = init.nextId()

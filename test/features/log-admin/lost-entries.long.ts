@@ -273,3 +273,21 @@ t.test('an adoption fails if a node has written since it was planned', t =>
     onDatabase,
   ),
 )
+
+t.test('a lost key store is replaced by an empty one, and filled from the key files of an old node', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      const app = createApplication(world)
+      await register(await app.start('a'), 'ann')
+      await world.stop('a')
+      const keysStore = 'postgres://new'
+      t.match(await adopt(world, { keys: keysStore }), { keyStore: { isEmpty: true } })
+      world.setDisk('b', { store: world.diskOf('b').store, keys: world.diskOf('a').keys })
+      await app.start('b', { keysStore })
+      await world.stop('b')
+      t.match(await customerOf(await app.start('c', { keysStore }), 'ann'), { name: 'Name of ann' })
+    },
+    onDatabase,
+  ),
+)
