@@ -1,0 +1,95 @@
+// A node with users has no anonymous access, and answers only the pages of the listed origins.
+import { request } from 'node:http'
+import { join } from 'node:path'
+import t from 'tap'
+import { createControlClient } from '../../../src/client/control-client.ts'
+import { silentLog } from '../../../src/core/log.ts'
+import { createRestrictedTickets } from '../../../src/server/browsers/restricted-tickets.ts'
+import { createCallers, unnamed } from '../../../src/server/callers.ts'
+import { createControlServer } from '../../../src/server/control-server.ts'
+import { createFolder } from '../../support/memory-io.ts'
+import { startMemoryNode } from '../../support/memory-node.ts'
+import { ann, application } from './help-desk.ts'
+import { httpAt, provider, serveUsers } from './served-users.ts'
+
+const node = await startMemoryNode(t, application)
+const question = 'GET /v1/queries/desk/list?org=acme'
+const tcp = { host: '127.0.0.1', port: 0 }
+const asAnn = await provider.sign(ann)
+
+t.test('a local caller needs credentials, even if the node has no token', async t => {
+  const socketPath = join(await createFolder(t), 'control.sock')
+  const { ask } = await serveUsers(t, node, { server: { tcp, socketPath } })
+  for (const sent of [{}, { as: 'anything' }, { as: 'e.' }]) t.equal((await ask(question, sent)).status, 401)
+  for (const route of ['GET /metrics', 'GET /v1/status', 'GET /v1/events?ticket=1.x'])
+    t.equal((await ask(route)).status, 401, route)
+  for (const route of ['GET /healthz', 'GET /readyz']) t.equal((await ask(route)).status, 200, route)
+  t.equal((await ask(question, { as: asAnn })).status, 200)
+
+  const control = createControlClient({ socketPath })
+  t.teardown(() => control.close())
+  const { token } = await control.tokens.create('billing', { may: ['query'] })
+  t.equal((await ask(question, { as: token })).status, 200, 'the control socket and access tokens work')
+
+  // A node without a token signs its tickets with the id of the cluster, which a user's watch reveals.
+  const tickets = createRestrictedTickets({
+    token: undefined,
+    callers: createCallers(() => node),
+    clusterId: () => node.clusterId,
+  })
+  const scope = { type: 'answer', query: 'desk', question: 'list', parameters: { org: 'acme' } } as const
+  t.equal(
+    (await ask(question, { as: (await tickets.create(unnamed(''), scope, 60_000)).ticket })).status,
+    401,
+  )
+})
+
+t.test('the same holds while the node is starting', async t => {
+  const server = await createControlServer({ tcp, users: 'production', log: silentLog })
+  t.teardown(() => server.close())
+  const { ask } = httpAt(server.url)
+  t.same([(await ask('GET /metrics')).status, (await ask(question, { as: asAnn })).status], [401, 503])
+})
+
+t.test('the token of the node may look like a JWT', async t => {
+  const { ask } = await serveUsers(t, node, { server: { tcp: { ...tcp, token: 'example.token' } } })
+  t.equal((await ask('GET /v1/access', { as: 'example.token' })).status, 200)
+})
+
+t.test('pages of the listed origins may send JWTs, and nothing else', async t => {
+  const { ask } = await serveUsers(t, node)
+  const corsOf = async (route: string, origin: string, sent: { as?: string; method?: string }) => {
+    const headers = { origin, ...(sent.method && { 'access-control-request-method': sent.method }) }
+    const response = await ask(route, { ...sent, headers })
+    return [response.status, response.headers.get('access-control-allow-origin')]
+  }
+  const [listed, other] = ['https://app.example.org', 'http://localhost:5173']
+  t.same(await corsOf('OPTIONS /v1/commands', listed, { method: 'POST' }), [204, listed])
+  t.same(await corsOf(question, listed, { as: asAnn }), [200, listed])
+  t.same(await corsOf(question, listed, { as: await provider.sign({ ...ann, exp: 1 }) }), [401, listed])
+  t.same(await corsOf('OPTIONS /v1/commands', other, { method: 'POST' }), [403, null])
+  t.same(await corsOf(question, other, { as: asAnn }), [403, null])
+  t.same(await corsOf('OPTIONS /v1/tokens', listed, { method: 'POST' }), [401, null])
+  t.same(await corsOf(question, listed, { as: 'master' }), [200, null])
+})
+
+t.test('only local pages can use the development sign-in', async t => {
+  const { ask, url } = await serveUsers(t, node, { server: { users: 'development' } })
+  const body = { subject: 'ann' }
+  const from = (origin: string) => ask('POST /v1/dev/sign-in', { body, headers: { origin } })
+  t.equal(
+    (await from('http://localhost:5173')).headers.get('access-control-allow-origin'),
+    'http://localhost:5173',
+  )
+  t.equal((await from('https://localhost.example.org')).status, 403)
+  t.equal((await ask('POST /v1/dev/sign-in', { body: { subject: 'ann', claim: {} } })).status, 400)
+  const status = await new Promise((resolve, reject) => {
+    const headers = { host: 'shop.example.org', 'content-type': 'application/json' }
+    request(`${url}/v1/dev/sign-in`, { method: 'POST', headers }, response =>
+      resolve(response.resume().statusCode),
+    )
+      .on('error', reject)
+      .end(JSON.stringify(body))
+  })
+  t.equal(status, 403, 'a request under another host name')
+})

@@ -1,0 +1,105 @@
+// One user cannot exhaust a node. The users' clock stands still, so no allowance is refilled unless a test moves it.
+import t from 'tap'
+import { eventually } from '../../support/eventually.ts'
+import { startMemoryNode } from '../../support/memory-node.ts'
+import { ann, application, bob } from './help-desk.ts'
+import { provider, serveUsers } from './served-users.ts'
+
+const node = await startMemoryNode(t, application)
+const [asAnn, asBob] = [await provider.sign(ann), await provider.sign(bob)]
+const question = 'GET /v1/queries/desk/list?org=acme'
+const command = { type: 'ticket', id: 'acme/1', command: 'Open' }
+
+t.test('all JWTs of a user share one rate, and other users have their own', async t => {
+  const { ask, advance } = await serveUsers(t, node, { limits: { requestsPerSecond: 2, burst: 3 } })
+  const statusOf = async (as: string, route = question): Promise<number> => (await ask(route, { as })).status
+  t.same(
+    [await statusOf(asAnn), await statusOf(asAnn, 'GET /v1/status'), await statusOf(asAnn)],
+    [200, 403, 200],
+  )
+  const refused = await ask(question, { as: await provider.sign({ ...ann, jti: 'renewed' }) })
+  t.match(refused, { status: 429, json: { error: { code: 'OVERLOADED', details: { retryAfterMs: 500 } } } })
+  t.equal(refused.headers.get('retry-after'), '1')
+  t.same([await statusOf(asBob), await statusOf('master')], [200, 200])
+  await advance(500)
+  t.same([await statusOf(asAnn), await statusOf(asAnn)], [200, 429])
+  await advance(3_600_000)
+  t.same((await Promise.all([1, 2, 3, 4].map(() => statusOf(asAnn)))).sort(), [200, 200, 200, 429])
+})
+
+t.test('each command of a list or a batch counts as a request', async t => {
+  const commands = Array.from({ length: 5 }, () => command)
+  for (const [route, sent] of [
+    ['POST /v1/commands', { body: { commands } }],
+    ['POST /v1/batch', { lines: commands }],
+  ] as const) {
+    const { ask } = await serveUsers(t, node, { limits: { burst: 3 } })
+    const { json } = await ask(route, { as: asAnn, ...sent })
+    t.same(
+      json.map(({ outcome, error }) => outcome?.type ?? error.details.limit).sort(),
+      ['accepted', 'accepted', 'accepted', 'requestsPerSecond', 'requestsPerSecond'],
+      route,
+    )
+  }
+})
+
+t.test('watches and streams are limited together, and free their places', async t => {
+  const { follow } = await serveUsers(t, node, { limits: { watches: 2, burst: 100_000 } })
+  const watch = 'GET /v1/watch/desk/list?parameters={"org":"acme"}'
+  const events = 'GET /v1/events?aggregateType=ticket&aggregateId=acme/1'
+  const held = [await follow(watch, { as: asAnn }), await follow(events, { as: asAnn })]
+  for (const route of [watch, events, 'GET /v1/aggregates/ticket/acme%2F1/events'])
+    t.equal((await follow(route, { as: asAnn })).status, 429, route)
+  t.equal((await follow('POST /v1/batch', { as: asAnn, lines: [command] })).status, 429)
+  t.equal((await follow(watch, { as: asBob })).status, 200)
+  for (const stream of held) stream.close()
+  for (const route of [watch, events])
+    await eventually(async () => (await follow(route, { as: asAnn })).status === 200, `${route} has a place`)
+})
+
+t.test('a user follows one aggregate, never the whole log', async t => {
+  const { follow } = await serveUsers(t, node, {
+    may: (_user, allow) => [allow.events('ticket', allow.anyId)],
+  })
+  for (const filter of ['', 'aggregateType=ticket', 'aggregateType=ticket&aggregateId=acme/1&order=cluster'])
+    t.equal((await follow(`GET /v1/events?${filter}`, { as: asAnn })).status, 403, filter)
+})
+
+t.test('the size of a body, also without a length, and of a line is limited', async t => {
+  const { ask, send, url } = await serveUsers(t, node, { limits: { bodyBytes: 1000 } })
+  const large = { data: { text: 'x'.repeat(1000) } }
+  t.equal((await send(asAnn, 'ticket/acme/1', 'Open', large)).status, 413)
+  t.equal((await send('master', 'ticket/acme/1', 'Open', large)).status, 200)
+  const chunked = await fetch(`${url}/v1/commands`, {
+    method: 'POST',
+    headers: { authorization: `Bearer ${asAnn}`, 'content-type': 'application/json' },
+    body: ReadableStream.from([Buffer.from(JSON.stringify({ commands: [{ ...command, ...large }] }))]),
+    duplex: 'half',
+  })
+  t.equal(chunked.status, 413)
+  const small = Array.from({ length: 30 }, () => command)
+  t.equal((await ask('POST /v1/batch', { as: asAnn, lines: small })).text.match(/accepted/g)?.length, 30)
+  t.match((await ask('POST /v1/batch', { as: asAnn, lines: [{ ...command, ...large }] })).json, [
+    { error: { code: 'MESSAGE_TOO_LARGE' } },
+  ])
+})
+
+t.test("a longer timeout is shortened to the user's limit", async t => {
+  const { ask, logged } = await serveUsers(t, node, { limits: { timeoutMs: 20 } })
+  const unreachable = 'after=1:999999&timeoutMs=50000'
+  for (const route of [`${question}&${unreachable}`, `${question}&after=1:999999`])
+    t.match((await ask(route, { as: asAnn })).json.error, { code: 'QUERY_LAGGING' })
+  t.equal(logged.filter(line => line.includes('within 20 ms')).length, 2)
+
+  const { send } = await serveUsers(t, node, { limits: { timeoutMs: 30_000 } })
+  await send(asAnn, 'ticket/acme/1', 'Open', { timeoutMs: 600_000 })
+  t.equal(node.executed.at(-1)?.options.timeoutMs, 30_000)
+})
+
+t.test('a refusal does not make the node ask the cluster for access tokens', async t => {
+  let asked = 0
+  const { ask, send } = await serveUsers(t, { ...node, learnAccessTokens: async () => void (asked += 1) })
+  t.equal((await send(asAnn, 'ticket/globex/1', 'Open')).status, 403)
+  await ask('POST /v1/commands', { as: asAnn, body: { commands: [command, { ...command, id: 'globex/1' }] } })
+  t.equal(asked, 0)
+})
