@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net'
 
 export interface HttpClient {
   /** Returns the bytes of a request, which can be sent many times. A request with a body is a POST. */
-  prepare(path: string, body?: unknown): Buffer
+  prepare(path: string, body?: unknown, moreHeaders?: readonly string[]): Buffer
   /** Resolves with the body of a 2xx response, and rejects otherwise. Each request in flight has its own connection. */
   send(request: Buffer): Promise<string>
   /** Prepares and sends a request, and parses the response as JSON. An empty response is null. */
@@ -73,7 +73,7 @@ export function createHttpClient(url: string, headers: Readonly<Record<string, s
     return connection
   }
 
-  function prepare(path: string, body?: unknown): Buffer {
+  function prepare(path: string, body?: unknown, moreHeaders: readonly string[] = []): Buffer {
     const text = body === undefined ? '' : JSON.stringify(body)
     const lines =
       body === undefined
@@ -83,7 +83,7 @@ export function createHttpClient(url: string, headers: Readonly<Record<string, s
             'content-type: application/json',
             `content-length: ${Buffer.byteLength(text)}`,
           ]
-    return Buffer.from([...lines, ...headerLines, '', text].join('\r\n'))
+    return Buffer.from([...lines, ...headerLines, ...moreHeaders, '', text].join('\r\n'))
   }
 
   function send(request: Buffer): Promise<string> {

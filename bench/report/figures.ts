@@ -30,6 +30,8 @@ export const tableHeadings = {
   activities: 'backlog',
   'rate-limit': 'rate limit',
   'fan-out': 'commands',
+  users: 'commands per second',
+  'users-cpu': 'CPU time of the server per command',
   isolation: 'isolation',
   streams: 'sequential commands',
   followers: 'followers of the event stream',

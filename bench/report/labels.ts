@@ -17,6 +17,8 @@ export const labels = {
   commandsOnly: 'commands, without queries',
   queryReads: 'reads of one balance from a query',
   bareHttp: 'a bare `node:http` server that stores nothing',
+  withToken: 'commands with an access token',
+  withJwts: 'commands of 1,000 users with JWTs',
   killed: 'is killed (SIGKILL)',
   frozen: 'freezes (SIGSTOP)',
 } as const

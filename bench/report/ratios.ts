@@ -63,6 +63,15 @@ const ratios: readonly Ratio[] = [
     divisor: ['throughput', labels.nats],
     goal: { min: 1 },
   },
+  ...[32, 256].map(
+    (inFlight): Ratio => ({
+      name: 'commands of 1,000 users with JWTs ÷ with an access token',
+      inFlight,
+      dividend: ['users', labels.withJwts],
+      divisor: ['users', labels.withToken],
+      goal: { min: 0.85 },
+    }),
+  ),
 ]
 
 /** Takes the rows of one round, and returns the ratios whose operands are both among them. */

@@ -8,6 +8,7 @@ import { checkProcess } from './check-processes.ts'
 import { checkQuery } from './check-queries.ts'
 import { checkResults } from './check-results.ts'
 import { checkNewEvents, commandRollback, namedNewCommands } from './check-rollback.ts'
+import { checkUserRules } from './check-users.ts'
 import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding, type Subject, wholeHistory } from './finding.ts'
 import { definitionsOf, loadRelease, type Release } from './release.ts'
@@ -43,7 +44,12 @@ export async function checkRelease(options: CheckOptions): Promise<CheckReport> 
     if (old !== null && isEmpty(old)) throw noDefinitions(options.against)
     return await withHistory({ ...options, next, old }, async (context, gaps) => {
       const events = context.history.kinds().reduce((sum, kind) => sum + kind.events, 0)
-      const findings = [...(await runChecks(context)), ...gaps, ...(events === 0 ? [noEvents] : [])]
+      const findings = [
+        ...(await runChecks(context)),
+        ...(await checkUserRules(context, options)),
+        ...gaps,
+        ...(events === 0 ? [noEvents] : []),
+      ]
       const judged = options.failsOnRisk === true ? findings.map(failIfRisk) : findings
       return { events, findings: withAccepted(judged, options.accept ?? []) }
     })

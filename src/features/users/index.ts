@@ -8,5 +8,5 @@ export {
   userRulesCheck,
 } from './health-checks.ts'
 export { createLocalIssuer } from './local-issuer.ts'
-export { startUsers } from './start-users.ts'
-export { type LoadedUsers, loadUsers, loadUsersFile } from './users-file.ts'
+export { levelForUsers, startUsers } from './start-users.ts'
+export { findUsersFiles, type LoadedUsers, loadUsers, loadUsersFile } from './users-file.ts'

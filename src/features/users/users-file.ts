@@ -16,6 +16,10 @@ export type LoadedUsers = { readonly parts: readonly CodePart[] } & (
 
 const isUsersFile = ({ file }: PluginFile): boolean => basename(file, extname(file)) === 'users'
 
+/** Returns `users.ts`, `users.js` and the like. */
+export const findUsersFiles = async (directory: string): Promise<readonly PluginFile[]> =>
+  (await listPluginFiles(directory)).files.filter(isUsersFile)
+
 /** Returns undefined if users are switched off. A released application may have its own `users.ts`, which is then not imported. */
 export async function loadUsers(options: {
   readonly users?: boolean | UsersDefinition
@@ -31,7 +35,7 @@ export async function loadUsers(options: {
 export async function loadUsersFile(directory: string | null, generation?: string): Promise<LoadedUsers> {
   if (directory === null)
     return { type: 'failed', problem: 'there is no config directory, and so no users.ts', parts: [] }
-  const [file, other] = (await listPluginFiles(directory)).files.filter(isUsersFile)
+  const [file, other] = await findUsersFiles(directory)
   if (file === undefined)
     return { type: 'failed', problem: `${join(directory, 'users.ts')} is missing or unreadable`, parts: [] }
   if (other !== undefined)

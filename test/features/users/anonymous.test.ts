@@ -21,7 +21,7 @@ t.test('a local caller needs credentials, even if the node has no token', async 
   const socketPath = join(await createFolder(t), 'control.sock')
   const { ask } = await serveUsers(t, node, { server: { tcp, socketPath } })
   for (const sent of [{}, { as: 'anything' }, { as: 'e.' }]) t.equal((await ask(question, sent)).status, 401)
-  for (const route of ['GET /metrics', 'GET /v1/status', 'GET /v1/events?ticket=1.x'])
+  for (const route of ['GET /metrics', 'GET /v1/access', 'GET /v1/events?ticket=1.x'])
     t.equal((await ask(route)).status, 401, route)
   for (const route of ['GET /healthz', 'GET /readyz']) t.equal((await ask(route)).status, 200, route)
   t.equal((await ask(question, { as: asAnn })).status, 200)

@@ -41,7 +41,9 @@ t.test('no route lets a user read or change anything of another tenant', async t
   const [owner, stranger] = [await provider.sign(ann), await provider.sign(eve)]
   await node.execute('ticket', id, { type: 'Open', data: { text: secret } })
   const { paths } = (await ask('GET /openapi.json', { as: 'master' })).json
-  const routes = Object.entries<object>(paths).flatMap(([path, methods]) =>
+  // The document repeats the routes of commands and questions for each loaded type and question.
+  const general = Object.entries<object>(paths).filter(([path]) => !/\/(ticket|handle|desk)\//.test(path))
+  const routes = general.flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { requestBody }]) => ({
       method: method.toUpperCase(),
       path,

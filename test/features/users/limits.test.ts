@@ -14,7 +14,7 @@ t.test('all JWTs of a user share one rate, and other users have their own', asyn
   const { ask, advance } = await serveUsers(t, node, { limits: { requestsPerSecond: 2, burst: 3 } })
   const statusOf = async (as: string, route = question): Promise<number> => (await ask(route, { as })).status
   t.same(
-    [await statusOf(asAnn), await statusOf(asAnn, 'GET /v1/status'), await statusOf(asAnn)],
+    [await statusOf(asAnn), await statusOf(asAnn, 'GET /v1/access'), await statusOf(asAnn)],
     [200, 403, 200],
   )
   const refused = await ask(question, { as: await provider.sign({ ...ann, jti: 'renewed' }) })
@@ -97,9 +97,12 @@ t.test("a longer timeout is shortened to the user's limit", async t => {
 })
 
 t.test('a refusal does not make the node ask the cluster for access tokens', async t => {
-  let asked = 0
-  const { ask, send } = await serveUsers(t, { ...node, learnAccessTokens: async () => void (asked += 1) })
+  const asked: unknown[] = []
+  const { ask, send } = await serveUsers(t, {
+    ...node,
+    learnAccessTokens: async options => void asked.push(options),
+  })
   t.equal((await send(asAnn, 'ticket/globex/1', 'Open')).status, 403)
   await ask('POST /v1/commands', { as: asAnn, body: { commands: [command, { ...command, id: 'globex/1' }] } })
-  t.equal(asked, 0)
+  t.same(asked, [])
 })
