@@ -150,7 +150,7 @@ t.test('dev signs users in and prints a token, and start accepts neither', { tim
   await running('dev --users', async ({ ask }) => {
     t.equal((await ask(question, { as: jwt })).status, 200, 'the JWT survives a restart')
   })
-  writeFileSync(join(folder, 'glyn.yaml'), 'users: true\n')
+  save('glyn.yaml', 'users: true\n')
   await running('start', async ({ ask }, token) => {
     t.same([token, (await ask('POST /v1/dev/sign-in', signIn)).status], [undefined, 403])
     t.same(
