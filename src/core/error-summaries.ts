@@ -63,7 +63,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     action: 'Treat it like `TIMEOUT`.',
   },
   OVERLOADED: {
-    meaning: 'A queue on the node is full.',
+    meaning: 'A queue on the node is full, or a signed-in user has reached a limit.',
     action: 'Retry with exponential backoff, and make fewer calls at once.',
   },
   NOT_LEADER: {
@@ -88,13 +88,14 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     action: 'Start the node, or correct `--data-dir` or `--url`.',
   },
   UNAUTHORIZED: {
-    meaning: 'The access token is missing, invalid or expired, or the socket belongs to another user.',
-    action: 'Send a valid access token. For the socket, run as the same user as the node.',
+    meaning: 'The access token or JWT is missing, invalid or expired, or the socket belongs to another user.',
+    action: 'Send a valid access token or JWT. For the socket, run as the same user as the node.',
     see: '[Authentication](../connect/http.md#authentication)',
   },
   FORBIDDEN: {
     meaning: 'The caller lacks a permission, or the request comes from a page of another origin.',
-    action: 'Add the permission to the access token, or allow the origin with `--http-origin`.',
+    action:
+      'Add the permission to the access token or to `config/users.ts`, or allow the origin with `--http-origin` or in that file.',
     see: '[Access control](../operate/security.md#access-control)',
   },
   CLUSTER_MISMATCH: {

@@ -29,7 +29,10 @@ const requests: Readonly<Record<string, Sent & { readonly path: string }>> = {
   'GET /v1/queries/{name}/{question}': { path: '/v1/queries/desk/list?org=acme&after=now' },
   'POST /v1/queries/{name}/{question}': { path: '/v1/queries/desk/list?after=now', body: asked.parameters },
   'GET /v1/watch/{name}/{question}': { path: `/v1/watch/desk/list?after=now&parameters=${parameters}` },
-  'POST /v1/watches': { path: '/v1/watches', body: { watches: [{ ...asked, after: 'now' }] } },
+  'POST /v1/watches': {
+    path: '/v1/watches',
+    body: { watches: [{ ...asked, parameters: JSON.stringify(asked.parameters), after: 'now' }] },
+  },
 }
 
 /** These routes ignore credentials, and have no data of the application. */
