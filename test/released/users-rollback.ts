@@ -19,5 +19,5 @@ t.test('0.5.0 refuses the flag and the key in glyn.yaml', { timeout: 900_000 }, 
   t.match(await run([...start, '--users'], options), { code: 2, stderr: /unknown option.*--users/ })
   mkdirSync(join(options.cwd, 'config'))
   writeFileSync(join(options.cwd, 'config/glyn.yaml'), 'users: true\n')
-  t.match(await run(start, options), { code: 2, stderr: /glyn\.yaml.*users/ })
+  t.match(await run(start, options), { code: 2, stderr: /users is .*glyn\.yaml/ })
 })
