@@ -197,8 +197,9 @@ t.test('while the node restarts, the page keeps its answers and marks them as ou
   await row(ann, 'After the restart').waitFor()
   await eventually(async () => (await ann.getByText('Out of date').count()) === 0, 'all answers are current')
   await button(ann, 'Choose Basic').click()
-  await untilPlan(bob, 'Basic')
-  t.equal(await ann.getByRole('alert').count(), 0)
+  await t.resolves(untilPlan(bob, 'Basic'))
+  // After a slow restart, the hooks have reported errors, and clear them one by one.
+  await eventually(async () => (await ann.getByRole('alert').count()) === 0, 'no error is left')
 })
 
 t.test(

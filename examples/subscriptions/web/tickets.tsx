@@ -40,7 +40,7 @@ function NewTicket({ org }: { org: string }) {
       <form onSubmit={submit}>
         <input
           aria-label="Title"
-          placeholder="What do you need help with?"
+          placeholder="Describe the issue"
           required
           maxLength={80}
           readOnly={isPending}
