@@ -356,9 +356,13 @@ async function enterCluster(
   if (parts.sharedFeed !== undefined) await sharing.awaitHeads(parts.sharedFeed)
   // Data that was forgotten while this node was down must not be served again.
   await parts.erasure.whenReady()
-  // Nor must removed events, which a returning cache still holds.
-  if (startedLog !== undefined)
-    await whenAvailable({ ...entry, onProgress: options.onProgress }, parts.removalMarks.scanAll)
+  if (startedLog !== undefined) {
+    const context = { ...entry, onProgress: options.onProgress }
+    // The keys were loaded before this node was a member, so `forget` may have passed it over since.
+    await whenAvailable(context, parts.erasure.loadAll)
+    // Nor must removed events be served, which a returning cache still holds.
+    await whenAvailable(context, parts.removalMarks.scanAll)
+  }
   return { settings, unknownHeads: () => heads?.unknown() ?? 0 }
 }
 

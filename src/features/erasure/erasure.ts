@@ -63,6 +63,8 @@ export interface Erasure extends Forgetting, Pick<KeyExchange, 'problem' | 'rema
   gatherKeys(signal: AbortSignal): Promise<void>
   /** Resolves once this node knows the erasures that it missed while it was down, or after a timeout. */
   whenReady(): Promise<void>
+  /** Loads the keys and erasures from the key database, if there is one. Throws if that cannot be read. */
+  loadAll(): Promise<unknown>
   roleChanged(partition: number, role: { readonly isLeader: boolean; readonly canServe: boolean }): void
   start(): void
   stop(): void
@@ -116,6 +118,7 @@ export function createErasure(init: ErasureInit): Erasure {
     gatherKeys: signal => gatherKeys({ ...init, exchange }, signal),
     lostKeys: createLostKeySearch({ ...init, exchange }),
     whenReady: () => exchange.whenReady(),
+    loadAll: exchange.loadAll,
     roleChanged(partition, { isLeader, canServe }) {
       gate.roleChanged(partition, isLeader)
       if (isLeader && canServe && !store.isEmpty()) tombstones.wake()

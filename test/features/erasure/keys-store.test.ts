@@ -59,6 +59,36 @@ t.test('after the loss of all disks, every event has its key or is forgotten', t
   ),
 )
 
+t.test('a node that joins while a subject is forgotten does not serve its data', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      const app = createApplication(world)
+      const a = await app.start('a')
+      await register(a, 'ann')
+      const forgotten = Promise.withResolvers<void>()
+      let [hasLoadedKeys, isJoining] = [false, false]
+      world.database.intercept(({ node, name }) => {
+        if (node !== 'b') return undefined
+        hasLoadedKeys ||= name === 'keys.changes'
+        if (!hasLoadedKeys || name.startsWith('keys.')) return undefined
+        isJoining = true
+        return forgotten.promise
+      })
+      const starting = app.start('b')
+      await world.until(() => isJoining, 'b has loaded the keys', { everyMs: 1 })
+      t.match(await a.forget('person-ann'), { complete: true, members: { length: 1 } })
+      forgotten.resolve()
+      const b = await starting
+      t.same(
+        (await b.forgetStatus('person-ann')).members.map(({ state }) => state),
+        ['forgotten', 'forgotten'],
+      )
+    },
+    onDatabase,
+  ),
+)
+
 t.test('no event is stored before its key is committed, and the node resumes with the key store', t =>
   onVirtualTime(
     t,
