@@ -101,6 +101,11 @@ export interface EntryRange {
   readonly partition: number
   readonly after: number
   readonly through: number
+  /**
+   * If set, the range is empty unless the server that answers has this entry. A replaced primary may still answer, with
+   * entries that continue the cache but were never confirmed.
+   */
+  readonly confirmed?: LogEnd
 }
 
 /**

@@ -34,6 +34,7 @@ export async function readPages(
     partition,
     after,
     through: Math.min(confirmed.index, after + rangeEntriesMax),
+    confirmed,
   })
 
   /** Cuts the page after the last entry with which a log may end, and reads on if there is none. */

@@ -207,6 +207,24 @@ export async function checkLogStore(t: Test, createDatabase: CreateDatabase): Pr
     t.same(await indexes(100 * size), [[2, 3, 4, 5, 6], [4, 5], []])
   })
 
+  await t.test('a range is empty unless the database has its confirmed entry', async t => {
+    const store = await formed(t)
+    const append = (await takeOver(store, 1)).next(chain => ['a', 'b'].map(id => chain.command(id)))
+    await store.commit('a', [append])
+    const { index, hash } = append.entries[1] as Entry
+    async function lengths(confirmed: { index: number; hash: Uint8Array }): Promise<number[]> {
+      const ranges = [
+        { partition: 2, after: 0, through: 1 },
+        { partition: 1, after: 1, through: 2, confirmed },
+      ]
+      const pages = await store.read(ranges, 1000)
+      return ranges.map(({ partition }) => pages.get(partition)?.length ?? 0)
+    }
+    t.same(await lengths({ index, hash }), [1, 1])
+    t.same(await lengths({ index, hash: first.hash }), [1, 0], 'another hash')
+    t.same(await lengths({ index: index + 1, hash }), [1, 0], 'a shorter log')
+  })
+
   await t.test('a removal replaces the commands whose hashes match', async t => {
     const store = await formed(t)
     const leader = await takeOver(store, 1)

@@ -74,8 +74,13 @@ export function createMemoryLogStore(tables: MemoryLogTables): LogStore {
     return cluster().halt === null && found?.term === term && found.leader === leader ? found : undefined
   }
 
-  function readRange({ partition, after, through }: EntryRange, bytesMax: number): readonly Entry[] {
+  function readRange(
+    { partition, after, through, confirmed }: EntryRange,
+    bytesMax: number,
+  ): readonly Entry[] {
     const log = tables.partitions[partition]?.log ?? []
+    const found = confirmed && log[confirmed.index - 1]
+    if (confirmed !== undefined && (found === undefined || !isSameEnd(found, confirmed))) return []
     let end = after
     for (let bytes = 0; end < through && bytes < bytesMax; end += 1) bytes += log[end]?.payload.length ?? 0
     return log.slice(after, end)

@@ -72,7 +72,8 @@ function readableCopy(partition: number, { kind, payload }: Entry): readonly [st
 
 /**
  * Selects a page for each range in $1 to $3. The inner query finds the entry with which the payloads reach $4 bytes,
- * and stops there, so a long range costs no more than a short one.
+ * and stops there, so a long range costs no more than a short one. $5 and $6 are the index and the hash of an entry
+ * that the server must have, or 0 and null.
  */
 export const readPagesSql = (schema: string): string => `
 select r.partition, pg_is_in_recovery() as "isStandby", (
@@ -88,7 +89,9 @@ select r.partition, pg_is_in_recovery() as "isStandby", (
     order by idx
   ) frames
 ) as page
-from unnest($1::integer[], $2::bigint[], $3::bigint[]) as r (partition, after, through)`
+from unnest($1::integer[], $2::bigint[], $3::bigint[], $5::bigint[], $6::bytea[])
+  as r (partition, after, through, confirmed, hash)
+where r.hash is null or r.hash = (select hash from ${schema}.log where partition = r.partition and idx = r.confirmed)`
 
 const headerBytes = 22
 

@@ -117,6 +117,8 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
         numberArray(ranges.map(({ after }) => after)),
         numberArray(ranges.map(({ through }) => through)),
         Math.min(Math.ceil(bytesMax), Number.MAX_SAFE_INTEGER),
+        numberArray(ranges.map(({ confirmed }) => confirmed?.index ?? 0)),
+        ranges.map(({ confirmed }) => (confirmed === undefined ? null : Buffer.from(confirmed.hash))),
       ])
       return new Map(pages.map(({ partition, page }) => [partition, decodePage(page)]))
     },
