@@ -37,12 +37,10 @@ export function createFollower(context: EngineContext, init: { readonly cache: C
       readPages(database, requests),
       pages => {
         for (const [position, request] of requests.entries()) {
-          const { group, after, confirmed } = request
+          const { group, after } = request
           const page = pages[position] ?? null
           if (page === null) health.failed(missingEntriesError(database.location, request))
-          // The confirmed end falls if the database has lost entries that this node has not read yet.
-          else if (group.accepted === after && group.confirmed.index >= confirmed.index)
-            init.cache.append(group, page)
+          else if (group.accepted === after) init.cache.append(group, page)
         }
         init.cache.flush()
         resume(groups, pages.includes(null) ? refusedRetryMs : 0)

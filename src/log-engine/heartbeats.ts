@@ -43,8 +43,8 @@ export function createHeartbeats(
     const report = init.report()
     // Only what was confirmed before the statement began must be in its view.
     const before = [...groups.values()].map(group => {
-      const { term, accepted, confirmed } = group
-      return { group, term, accepted, confirmed }
+      const { term, confirmed } = group
+      return { group, term, confirmed }
     })
     const next = (): void => {
       if (state === 'stopping') {
@@ -61,15 +61,14 @@ export function createHeartbeats(
       view => {
         if (view.clusterId !== clusterId)
           throw otherClusterError(database.location, clusterId, view.clusterId)
-        for (const { group, term, accepted, confirmed } of before) {
+        for (const { group, term, confirmed } of before) {
           const row = view.partitions[group.partition]
           if (row === undefined) throw missingRowError(database.location, group.partition)
-          checkRow(row, accepted)
-          // A failover may have lost a takeover, or entries that this node has not read.
-          if ((row.term < term || row.end.index < confirmed.index) && group.accepted === accepted) {
-            group.follow(row.term, null, 'the database has lost a change of this partition')
-            group.confirmed = row.end
-          }
+          // An entry counts as lost even if this node has only heard of it, because it may be the last witness.
+          checkRow(row, confirmed)
+          // A failover may have lost a takeover whose leader had committed nothing.
+          if (row.term < term && group.confirmed.index === confirmed.index)
+            group.follow(row.term, null, 'the database has lost a takeover')
         }
         checkOwnCounter(view.nodes.find(({ id }) => id === self))
         if (state === 'beating') {

@@ -101,7 +101,7 @@ export function createLeadership(
   }
 
   function assign(group: LogGroup, { term, leader }: Change): void {
-    const { partition, accepted, epoch } = group
+    const { partition, confirmed, epoch } = group
     const finish = (reason: string): void => {
       inFlight.delete(group)
       if (group.phase === 'transferring' && group.epoch === epoch) group.follow(group.term, null, reason)
@@ -113,7 +113,7 @@ export function createLeadership(
       row => {
         inFlight.delete(group)
         if (row !== undefined) {
-          checkRow(row, accepted)
+          checkRow(row, confirmed)
           assigned(group, row)
         }
         finish('the database refused the transfer')

@@ -17,6 +17,7 @@ import { CacheMismatch, otherClusterError, resolveMismatch } from './cache-misma
 import { cachedPartitions, fillCache, type StartingDatabase, verifyCache } from './fill-cache.ts'
 import type { LogStoreContext } from './log-choice.ts'
 import { type ClusterRow, type ConfirmedView, isTransient, type LogStore } from './log-store.ts'
+import { forgetFollowedServer } from './server-check.ts'
 
 /** How long one step of a start waits for the database, or a query node for the cluster. */
 const waitMsMax = 60_000
@@ -65,6 +66,8 @@ export async function openCache(init: OpenCacheInit): Promise<OpenedCache> {
   try {
     const { view, members } = await fill(init, settings)
     const listed = members.get(init.peerId)
+    // The controller keeps only the latest removed nodes, so an unlisted node may have been removed long ago.
+    if (known !== undefined && listed === undefined) await forgetFollowedServer(store)
     const isForeign = listed !== undefined && listed.storageId !== store.storageId
     const wasRemoved = listed?.state === 'removed' || isForeign || readRemoval(store) !== undefined
     return { cluster, view, wasRemoved, isNewMember: known === undefined && members.size > 0 }
