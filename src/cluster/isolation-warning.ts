@@ -3,6 +3,7 @@
 // peers.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { formatDuration } from '../core/format.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { repeat } from '../time/waiting.ts'
 
 const pollIntervalMs = 1000
@@ -22,6 +23,8 @@ export function createIsolationWarning(init: {
   /** Peer ids of the other members, as far as they are known. */
   readonly others: () => readonly string[]
   readonly isConnected: (peerId: string) => boolean
+  /** If the engine manages the members, a node learns their addresses from it. */
+  readonly engine: Pick<PartitionEngine, 'managesMembers'>
   readonly warn: (text: string) => void
   readonly warnAfterMs?: number
 }): IsolationWarning {
@@ -40,11 +43,10 @@ export function createIsolationWarning(init: {
     if (forMs < firstMs) return null
     const since = hadContact ? '' : ', since it was started'
     const whom = known.length === 1 ? 'the only other member' : `any of the ${known.length} other members`
-    return (
-      `this node has had no contact with ${whom} for ${formatDuration(forMs)}${since}. Start them, or ` +
-      'check the network. If they were replaced while this node was down, restart it with --bootstrap ' +
-      '<address of a member>'
-    )
+    const advice = init.engine.managesMembers
+      ? 'A member that is down is removed automatically. If they are running, check the network and their --listen addresses'
+      : 'Start them, or check the network. If they were replaced while this node was down, restart it with --bootstrap <address of a member>'
+    return `this node has had no contact with ${whom} for ${formatDuration(forMs)}${since}. ${advice}`
   }
 
   function poll(): void {

@@ -11,6 +11,7 @@ t.test('the warning comes after 30 s, and its interval doubles up to an hour', a
   let contacts: readonly string[] = []
   const noContact = createIsolationWarning({
     clock,
+    engine: { managesMembers: false },
     others: () => ['b', 'c'],
     isConnected: peerId => contacts.includes(peerId),
     warn: () => told.push(Math.round(clock.now() / 1000)),
@@ -48,6 +49,7 @@ t.test('a single node never warns', async t => {
   const clock = createManualClock()
   const noContact = createIsolationWarning({
     clock,
+    engine: { managesMembers: false },
     others: () => [],
     isConnected: () => false,
     warn: text => t.fail(text),

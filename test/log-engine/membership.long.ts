@@ -101,6 +101,10 @@ t.test(
     await world.advance(100)
     world.kill('node-2')
     const ms = await timeUntil(world, () => membersAt(world, 'node-1').length === 1, 'the removal')
+    t.match(
+      world.logs.join(),
+      /no contact with the only other member for 30 s\. A member that is down is removed/,
+    )
     t.ok(ms >= 59_500 && ms <= 61_000, `${ms} ms`)
     await world.advance(1000)
     t.equal(world.database.tables.nodes.size, 1, 'its row is deleted')

@@ -44,8 +44,8 @@ t.test('every node reads the data of a subject until it is forgotten', t =>
     await world.until(async () => (await allEvents(c)).length === 5, 'c has all events')
     t.ok(JSON.stringify(await allEvents(c)).includes('Secretcity'), 'a subscriber reads them')
     const { reference } = await a.forgetStatus('person-1', { timeoutMs: 60_000 })
+    await world.until(() => keysOf(world, a.peerId, reference).length > 0, 'a has the key')
     const keys = keysOf(world, a.peerId, reference)
-    t.not(keys.length, 0)
 
     await t.rejects(
       a.forget('person-l', { timeoutMs: 60_000 }),
