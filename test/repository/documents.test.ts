@@ -14,7 +14,8 @@ const read = (path: string): string => readFileSync(join(root, path), 'utf8')
 const documents = [
   ...readdirSync(root).filter(name => name.endsWith('.md')),
   ...readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
-    .filter(name => name.endsWith('.md'))
+    // test/edge/site.edge.ts checks the generated library reference.
+    .filter(name => name.endsWith('.md') && !name.startsWith('api/'))
     .map(name => join('docs', name)),
   join('bench', 'README.md'),
   join('examples', 'README.md'),
