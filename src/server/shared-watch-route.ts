@@ -11,6 +11,7 @@ import { watchList } from '../api/watch-operations.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { pause, realTimers } from '../time/waiting.ts'
 import { beginStream } from './begin-stream.ts'
+import { callerOf } from './callers.ts'
 import type { ClientStream } from './client-stream.ts'
 import { openWatch } from './open-watch.ts'
 import type { ServerContext } from './server-context.ts'
@@ -20,7 +21,12 @@ import { describeFailure, keepAlive, type RunningWatches, writeAnswer } from './
 const roomRetries = 5
 const roomRetryMs = 200
 
+/** Each watch runs its question at the start, so this many count as one request of a user. */
+const watchesPerRequest = 10
+
 interface SharedStream {
+  /** The watches from this index on are refused. */
+  readonly watchesMax: number
   readonly request: FastifyRequest
   readonly response: ClientStream
   /** Ends all watches. The client gets the reason as the error of the stream. */
@@ -39,6 +45,12 @@ export function addSharedWatchRoute(
     const { name, question, after = '', history, timeoutMs } = wanted
     let answers: AnswerSharing | undefined
     try {
+      if (watch >= shared.watchesMax)
+        throw new GlynError(
+          'OVERLOADED',
+          `a user may have ${shared.watchesMax} watches open on a node. End some of them`,
+          { details: { limit: 'watches' } },
+        )
       // The watch itself checks that the parameters are an object.
       const parameters = parseJson(wanted.parameters ?? '{}', 'parameters') as Record<string, unknown>
       answers = joinWatchers(name, question, parameters)
@@ -72,6 +84,7 @@ export function addSharedWatchRoute(
 
   app.post(sharedWatchRoute, async (request, reply) => {
     const watches = readWatches(request.body)
+    const watchesMax = chargeUser(request, watches.length)
     await running.run(reply, async stop => {
       const node = context.node()
       // Every watch listens to this signal.
@@ -80,7 +93,9 @@ export function addSharedWatchRoute(
       const stopHeartbeat = keepAlive(response, node, stop)
       // The comment sends the headers, although the first answer may take long.
       response.write(':\n\n')
-      await Promise.all(watches.map((watch, index) => serve(watch, index, { request, response, stop })))
+      await Promise.all(
+        watches.map((watch, index) => serve(watch, index, { request, response, stop, watchesMax })),
+      )
       stopHeartbeat()
       if (stop.signal.aborted) {
         const error = describeFailure(request, context, stop.signal.reason)
@@ -89,6 +104,17 @@ export function addSharedWatchRoute(
       response.end()
     })
   })
+}
+
+/** Counts the watches against a user's rate, and returns how many the caller may have. Throws OVERLOADED. */
+function chargeUser(request: FastifyRequest, count: number): number {
+  const { session } = callerOf(request)
+  if (session === undefined) return count
+  const { watches, burst } = session.current().limits
+  // A cost above the burst could never be paid. The request itself has already been counted.
+  const cost = Math.min(Math.ceil(Math.min(count, watches) / watchesPerRequest), burst)
+  for (let paid = 1; paid < cost; paid += 1) session.countRequest()
+  return watches
 }
 
 async function* waitingForRoom(

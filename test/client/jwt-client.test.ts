@@ -113,10 +113,28 @@ t.test('a command is retried with a renewed JWT of its user, and never as anothe
   for (const [id, next] of [
     ['retry/other', await signIn({ sub: 'fay', org: 'retry' })],
     ['retry/none', null],
+    ['retry/forbidden', await signIn({ sub: 'eve', org: 'other' })],
   ] as const) {
     await t.rejects(sendLosingResponse(id, next), { code: 'OUTCOME_UNKNOWN', details: { commandId: id } })
     t.match(await node.loadAggregate('counter', id), { sequence: 1 })
   }
+})
+
+t.test('a command that is waiting for its JWT is not sent as the next user', async t => {
+  const [first, next] = [await signIn({ sub: 'ian', org: 'wait' }), await signIn({ sub: 'joe', org: 'wait' })]
+  const renewal = Promise.withResolvers<string>()
+  const resetting = createClient({ url, jwt: () => renewal.promise })
+  const sending = resetting.execute('counter', 'wait/a', add())
+  resetting.resetUser()
+  renewal.resolve(next)
+  await t.rejects(sending, { message: /user has changed/ })
+
+  // Without `resetUser`, the second attempt notices the change.
+  const results = [() => first, () => Promise.reject(new Error('the provider is down'))]
+  const retrying = createClient({ url, jwt: () => results.shift()?.() ?? next })
+  await retrying.query('totals', 'of', { org: 'wait', id: 'a' })
+  await t.rejects(retrying.execute('counter', 'wait/a', add()), { message: /user has changed/ })
+  t.match(await node.loadAggregate('counter', 'wait/a'), { sequence: 0 })
 })
 
 t.test('a change of user ends the watches of the previous user', async t => {

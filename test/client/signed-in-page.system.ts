@@ -101,6 +101,28 @@ t.test(
   },
 )
 
+t.test("a long list of watches counts as several of the user's requests", async t => {
+  const limited = await startUsersNode(t, { requestsPerSecond: 1, burst: 40, watches: 400 })
+  const authorization = `Bearer ${await limited.signIn({ sub: 'jan', org: 'rate' })}`
+  const watches = Array.from({ length: 400 }, () => ({
+    name: 'totals',
+    question: 'of',
+    parameters: '{"org":"rate"}',
+  }))
+  const statuses: number[] = []
+  for (let count = 0; count < 2; count += 1) {
+    const headers = { authorization, 'content-type': 'application/json' }
+    const response = await fetch(`${limited.url}/v1/watches`, {
+      method: 'POST',
+      headers,
+      body: JSON.stringify({ watches }),
+    })
+    statuses.push(response.status)
+    await response.body?.cancel()
+  }
+  t.same(statuses, [200, 429])
+})
+
 t.test('identical questions share a watch, which survives the double mount of strict mode', async t => {
   const { client, requests } = await clientOf('bob', 'strict')
   mount(t, client, 'strict', 'a').unmount()

@@ -41,8 +41,8 @@ const rules = defineUsers({
   limits: { watches: watchesMax, requestsPerSecond: 1000 },
 })
 
-export async function startUsersNode(t: Test) {
-  const { users, signIn } = withTestProvider(rules)
+export async function startUsersNode(t: Test, limits = rules.limits) {
+  const { users, signIn } = withTestProvider({ ...rules, limits })
   const node = await startMemoryNode(t, { users, queries: [totals] })
 
   async function serve(t: Test, port = 0) {

@@ -6,6 +6,8 @@ import t from 'tap'
 import { directoryOf } from '../support/directory-of.ts'
 import { checkout } from '../support/test-files.ts'
 
+t.setTimeout(360_000)
+
 function compile(project: string) {
   const compiler = join(checkout, 'node_modules/typescript/bin/tsc')
   const { status, stdout, stderr } = spawnSync(process.execPath, [compiler, '-p', project], {

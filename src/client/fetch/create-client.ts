@@ -122,7 +122,9 @@ export function createClient(options: FetchClientOptions): FetchClient {
       if (outcome.type === 'accepted') shared?.include(outcome.token)
       return outcome
     } catch (cause) {
-      if (!session || last.retry !== true || !hasCode(cause, 'UNAUTHORIZED')) throw cause
+      // These errors refuse only the last attempt, and say nothing about an earlier one.
+      const isRefused = hasCode(cause, 'UNAUTHORIZED', 'FORBIDDEN', 'PLUGIN_FAILED')
+      if (!session || last.retry !== true || !isRefused) throw cause
       const text = `the command may have taken effect, and cannot be retried as its sender: ${cause.message}`
       throw new GlynError('OUTCOME_UNKNOWN', text, { cause, details: { commandId: last.commandId } })
     }

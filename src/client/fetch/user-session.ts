@@ -47,6 +47,7 @@ export function createUserSession(getJwt: GetJwt): UserSession {
   /** The calls of `getJwt` are numbered, so that a slow one cannot bring back the previous user. */
   let lastCall = 0
   let decidingCall = 0
+  let resets = 0
 
   function change(user: typeof current): void {
     current = user
@@ -59,15 +60,19 @@ export function createUserSession(getJwt: GetJwt): UserSession {
     credential(): Required<Credential> {
       let own: typeof current
       let renew = false
+      let hasAsked = false
+      const userAtStart = current
+      const resetsAtStart = resets
       return {
         async get(signal) {
           lastCall += 1
           const call = lastCall
-          const before = current
-          const jwt = await askApplication('jwt', () => getJwt({ renew, signal })).catch((error: unknown) => {
-            own ??= before
-            throw error
-          })
+          // If an earlier attempt got no JWT, the call belongs to the user who was known when it began.
+          if (hasAsked) own ??= userAtStart
+          hasAsked = true
+          const jwt = await askApplication('jwt', () => getJwt({ renew, signal }))
+          // The JWT may be that of the next user.
+          if (typeof own !== 'string' && resets !== resetsAtStart) throw userChanged()
           renew = false
           const user = jwt === null ? null : identify(jwt)
           if (call > decidingCall) {
@@ -86,6 +91,7 @@ export function createUserSession(getJwt: GetJwt): UserSession {
       }
     },
     reset(): void {
+      resets += 1
       decidingCall = lastCall
       change(undefined)
     },
