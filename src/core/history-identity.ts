@@ -42,6 +42,13 @@ export function forkHistory(parent: string, id: string, forkPoint: Positions): s
 export const clustersOf = (identity: string): readonly string[] =>
   parseIdentity(identity).ids.map(id => id.split('.')[0] ?? id)
 
+/**
+ * Returns the identity for pages, with only the time part of each cluster id. The random part is a secret, because a node
+ * without an access token signs tickets with the id. `findLoss` accepts this form too.
+ */
+export const concealIdentity = (identity: string): string =>
+  identity.replaceAll(/([\da-f]{8}-[\da-f]{4})-[\da-f]{4}-[\da-f]{4}-[\da-f]{12}/g, '$1')
+
 /** A position, and the history in which it was reached. */
 export interface ReaderPosition {
   /** Undefined or empty if the reader does not know its history. Its position is then trusted. */
@@ -97,7 +104,7 @@ interface Ancestry {
 /** Returns the fork points on both sides of the newest common ancestor, or null if there is no such ancestor. */
 function forkPointsBetween(one: Ancestry, other: Ancestry): readonly Positions[] | null {
   for (const [depth, id] of one.ids.entries()) {
-    const otherDepth = other.ids.indexOf(id)
+    const otherDepth = other.ids.findIndex(known => known === id || concealIdentity(known) === id)
     if (otherDepth !== -1)
       return [...one.forkPoints.slice(0, depth), ...other.forkPoints.slice(0, otherDepth)]
   }

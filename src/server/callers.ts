@@ -4,6 +4,7 @@ import type { NodeApi } from '../api/node-api.ts'
 import type { UserSession } from '../api/users-api.ts'
 import type { Metadata } from '../core/command.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
+import { concealIdentity } from '../core/history-identity.ts'
 import {
   type About,
   type AccessToken,
@@ -187,6 +188,12 @@ export function signed(metadata: Metadata = {}, { name }: Caller): Metadata {
   // An earlier release may have created a token whose name looks like that of a user.
   return { ...metadata, [callerName]: name.startsWith(userNamePrefix) ? `token:${name}` : name }
 }
+
+/** Returns the identity of a history as this caller may see it. */
+export const historyFor = (caller: Caller, history: string | undefined): string | undefined =>
+  history !== undefined && (caller.isRestricted === true || caller.session !== undefined)
+    ? concealIdentity(history)
+    : history
 
 /** Quotes a string for a shell. */
 const quote = (text: string): string =>

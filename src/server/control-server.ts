@@ -54,7 +54,7 @@ import { createTickets } from './tickets.ts'
 import { readTlsFiles, type TlsFiles, type TlsWatch, watchTlsFiles } from './tls-files.ts'
 import { createServerUsers, type UsersMode } from './users/server-users.ts'
 import { addSignInRoute } from './users/sign-in-route.ts'
-import { checkBodySize } from './users/user-requests.ts'
+import { limitBody } from './users/user-requests.ts'
 import { addWatchRoute } from './watch-route.ts'
 
 /** Leaves room for a command's names and metadata beside its data. */
@@ -321,6 +321,8 @@ function createApp(
     })
     endHook(check, done)
   })
+  if (access.users !== undefined)
+    app.addHook('preParsing', (request, _reply, payload, done) => done(null, limitBody(request, payload)))
   app.addHook('preHandler', (request, _reply, done) => {
     checkTicketScope(request)
     endHook(checkRight(request, access.callers), done)
@@ -328,7 +330,6 @@ function createApp(
   const parseBody = app.getDefaultJsonParser('error', 'error')
   app.addContentTypeParser('application/json', { parseAs: 'buffer' }, (request, body, done) => {
     try {
-      checkBodySize(request, body.length)
       const text = decodeText(body as Buffer, 'the body')
       if (mayBeRounded(text)) parseJson(text, 'the body')
       parseBody(request, text, (error, value) => {

@@ -11,7 +11,7 @@ import type { SubscriptionFilter } from '../core/event-filter.ts'
 import type { About } from '../core/rights.ts'
 import { parseToken } from '../core/token.ts'
 import { beginStream } from './begin-stream.ts'
-import { type Caller, callerOf } from './callers.ts'
+import { type Caller, callerOf, historyFor } from './callers.ts'
 import type { ClientStream } from './client-stream.ts'
 import { parseBoolean, parseParameter } from './parse-parameter.ts'
 import { type ReadAhead, readAhead } from './read-ahead.ts'
@@ -55,7 +55,10 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
       batches.return?.().catch(() => {})
       return reply.headers(streamHeaders(eventStream)).send()
     }
-    const ready = { ...confirm(options), history: options.history === undefined ? undefined : events.history }
+    const ready = {
+      ...confirm(options),
+      history: options.history === undefined ? undefined : historyFor(caller, events.history),
+    }
     const response = beginStream(reply, streamHeaders(eventStream), 'subscription', node)
     await stream(response, {
       batches,

@@ -3,7 +3,7 @@ import type { FastifyRequest } from 'fastify'
 import type { JsonUpdate, WatchOptions } from '../api/watch-api.ts'
 import { coversToken } from '../core/token.ts'
 import { interruptible } from '../time/interruptible.ts'
-import { callerOf } from './callers.ts'
+import { callerOf, historyFor } from './callers.ts'
 import type { ServerContext } from './server-context.ts'
 import { type AskedQuestion, grantQuestion } from './users/user-questions.ts'
 import { limitTimeout } from './users/user-requests.ts'
@@ -45,7 +45,10 @@ export function openWatch(
       check()
       const isAwaited = awaited !== undefined && coversToken(update.token, awaited)
       if (isAwaited) awaited = undefined
-      if (update.isChanged || isAwaited || session === undefined) yield update
+      if (update.isChanged || isAwaited || session === undefined)
+        yield update.history === undefined
+          ? update
+          : { ...update, history: historyFor(caller, update.history) }
     }
     lost.signal.throwIfAborted()
   }

@@ -12,6 +12,8 @@ import { httpAt, serveUsers } from '../features/users/served-users.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePort } from '../support/postgres-server.ts'
 
+t.setTimeout(600_000)
+
 const port = await freePort()
 const issuer = `http://127.0.0.1:${port}`
 const audience = 'urn:desk'

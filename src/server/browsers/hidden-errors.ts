@@ -4,6 +4,7 @@ import type { FastifyRequest } from 'fastify'
 import { statusOfError } from '../../api/status-of-error.ts'
 import type { Clock } from '../../core/clock.ts'
 import { type ErrorBody, type ErrorCode, isErrorCode, toErrorBody } from '../../core/errors.ts'
+import { concealIdentity } from '../../core/history-identity.ts'
 import type { Log } from '../../core/log.ts'
 import { fieldsOf } from '../call-log.ts'
 import { hasJwt } from '../users/user-requests.ts'
@@ -29,6 +30,8 @@ export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>): ErrorBo
 
   return (request, error) => {
     const body = toErrorBody(error)
+    if (body.code === 'HISTORY_TRUNCATED' && restrictedTicketOf(request) !== undefined)
+      return JSON.parse(concealIdentity(JSON.stringify(body))) as ErrorBody
     if (hasJwt(request) ? isShownToUsers(body) : !isHidden(body) || restrictedTicketOf(request) === undefined)
       return body
     logHidden(request, body)

@@ -11,7 +11,7 @@ const validForMsMax = 30 * 86_400_000
 
 /** `signIn` is undefined except under `dev`. */
 export function addSignInRoute(app: FastifyInstance, signIn: SignIn | undefined): void {
-  app.post(signInRoute, async (request, reply) => {
+  function admit(request: FastifyRequest): SignIn {
     if (signIn === undefined)
       throw new GlynError(
         'FORBIDDEN',
@@ -22,6 +22,11 @@ export function addSignInRoute(app: FastifyInstance, signIn: SignIn | undefined)
         'FORBIDDEN',
         'the development sign-in works only on the machine of the node, at localhost',
       )
+    return signIn
+  }
+  // The route needs no credentials, so it refuses a request before the body is read.
+  const onRequest = async (request: FastifyRequest): Promise<void> => void admit(request)
+  app.post(signInRoute, { onRequest }, async (request, reply) => {
     const body = checkBody(request.body, userOperations[`POST ${signInRoute}`].body.json)
     const { subject = '', claims = {}, validForMs = validForMsDefault } = body as Partial<DevelopmentSignIn>
     if (validForMs > validForMsMax)
@@ -30,7 +35,7 @@ export function addSignInRoute(app: FastifyInstance, signIn: SignIn | undefined)
         `validForMs is ${validForMs}; allowed: up to ${validForMsMax} (30 days)`,
       )
     reply.header('cache-control', 'no-store')
-    return await signIn({ subject, claims, validForMs })
+    return await admit(request)({ subject, claims, validForMs })
   })
 }
 

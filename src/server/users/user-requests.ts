@@ -1,4 +1,6 @@
 // Admits the requests that carry a JWT, and applies the user's limits to them.
+
+import { type Readable, Transform } from 'node:stream'
 import type { FastifyRequest } from 'fastify'
 import { callTimeoutMs } from '../../api/glyn-node.ts'
 import type { SignedInUsers, UserSession } from '../../api/users-api.ts'
@@ -29,9 +31,6 @@ export function admitUser(request: UserRequest, jwt: string, users: () => Signed
     if (url === undefined) return
     if (operation?.isForUsers !== true)
       throw new GlynError('FORBIDDEN', `${key} is not for signed-in users. It needs an access token`)
-    // A batch is limited line by line.
-    if (operation.body === undefined || !('lines' in operation.body))
-      checkBodySize(request, Number(request.headers['content-length'] ?? 0))
     const query = request.query as { timeoutMs?: unknown }
     const { timeoutMs } = query
     const limited = limitTimeout(session, timeoutMs === undefined ? undefined : Number(timeoutMs))
@@ -39,11 +38,32 @@ export function admitUser(request: UserRequest, jwt: string, users: () => Signed
   })
 }
 
-/** Throws MESSAGE_TOO_LARGE if the caller is a user. A chunked body has no length until it is read. */
-export function checkBodySize(request: FastifyRequest, bytes: number): void {
-  const allowed = findCaller(request)?.session?.current().limits.bodyBytes
-  if (allowed !== undefined && bytes > allowed)
-    throw new GlynError('MESSAGE_TOO_LARGE', `the body has ${bytes} bytes; allowed for a user: ${allowed}`)
+/**
+ * Returns the stream from which the body is parsed. A user's body fails as soon as it is too large, or if it does not
+ * arrive in time. A batch is limited line by line instead.
+ */
+export function limitBody(request: FastifyRequest, payload: Readable): Readable {
+  const limits = findCaller(request)?.session?.current().limits
+  const body = routeOf(request).operation?.body
+  if (limits === undefined || (body !== undefined && 'lines' in body)) return payload
+  const tooLarge = (): GlynError =>
+    new GlynError('MESSAGE_TOO_LARGE', `the body is too large; allowed for a user: ${limits.bodyBytes} bytes`)
+  const { 'content-length': length = 0, 'transfer-encoding': encoding } = request.headers
+  if (Number(length) > limits.bodyBytes) throw tooLarge()
+  if (encoding === undefined && (Number(length) === 0 || request.raw.complete)) return payload
+  let bytes = 0
+  const counted = new Transform({
+    transform(chunk: Buffer, _encoding, done) {
+      bytes += chunk.length
+      done(bytes > limits.bodyBytes ? tooLarge() : null, chunk)
+    },
+  })
+  const late = (): void =>
+    void counted.destroy(new GlynError('TIMEOUT', `the body did not arrive within ${limits.timeoutMs} ms`))
+  const timer = setTimeout(late, limits.timeoutMs).unref()
+  // The parser reports the error. A route without a parser has none to listen for it.
+  counted.on('error', () => {}).once('close', () => clearTimeout(timer))
+  return payload.pipe(counted)
 }
 
 /** Shortens a timeout, or the default one, to the user's limit. */

@@ -31,7 +31,7 @@ t.test('a local caller needs credentials, even if the node has no token', async 
   const { token } = await control.tokens.create('billing', { may: ['query'] })
   t.equal((await ask(question, { as: token })).status, 200, 'the control socket and access tokens work')
 
-  // A node without a token signs its tickets with the id of the cluster, which a user's watch reveals.
+  // A node without a token signs its tickets with the id of the cluster.
   const tickets = createRestrictedTickets({
     token: undefined,
     callers: createCallers(() => node),
@@ -44,7 +44,39 @@ t.test('a local caller needs credentials, even if the node has no token', async 
   )
 })
 
-t.test('the same holds while the node is starting', async t => {
+t.test('pages do not learn the id of the cluster, which signs tickets and development JWTs', async t => {
+  const { ask, follow } = await serveUsers(t, node)
+  const secret = node.clusterId.slice(14)
+  const ticketFor = async (path: string, body: object) =>
+    (await ask(`POST /v1/tickets/${path}`, { as: 'master', body })).json.ticket
+  const forEvents = await ticketFor('aggregates/ticket/acme%2F1', {})
+  const events = 'GET /v1/events?aggregateType=ticket&aggregateId=acme/1'
+  const { token } = await node.execute('ticket', 'acme/1', { type: 'Open', data: {} })
+  for (const [route, ticket] of [
+    [
+      `GET /v1/watch/desk/list?parameters={"org":"acme"}&after=${token}`,
+      await ticketFor('queries/desk/list', { parameters: { org: 'acme' } }),
+    ],
+    [`${events}&from=${token}`, forEvents],
+  ])
+    for (const as of [asAnn, ticket, 'master']) {
+      const stream = await follow(`${route}&history=${node.clusterId.slice(0, 13)}`, { as })
+      const text = await stream.until(/"history":.*\n/)
+      stream.close()
+      t.match(text, `"history":"${as === 'master' ? node.clusterId : node.clusterId.slice(0, 13)}"`)
+      t.notMatch(text, /"isReset":true|TRUNCATED/, 'the short form is accepted')
+    }
+  const lost = await ask(`${events}&from=${token}&history=other`, { as: forEvents })
+  t.same([lost.text.includes('HISTORY_TRUNCATED'), lost.text.includes(secret)], [true, false])
+})
+
+t.test('the development sign-in refuses before it reads the body', async t => {
+  const { url } = await serveUsers(t, node)
+  const sent = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{' }
+  t.equal((await fetch(`${url}/v1/dev/sign-in`, sent)).status, 403)
+})
+
+t.test('a starting node has no anonymous access either', async t => {
   const server = await createControlServer({ tcp, users: 'production', log: silentLog })
   t.teardown(() => server.close())
   const { ask } = httpAt(server.url)

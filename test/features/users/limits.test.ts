@@ -1,4 +1,6 @@
 // One user cannot exhaust a node. The users' clock stands still, so no allowance is refilled unless a test moves it.
+import { once } from 'node:events'
+import { request } from 'node:http'
 import t from 'tap'
 import { eventually } from '../../support/eventually.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
@@ -82,6 +84,25 @@ t.test('the size of a body, also without a length, and of a line is limited', as
   t.match((await ask('POST /v1/batch', { as: asAnn, lines: [{ ...command, ...large }] })).json, [
     { error: { code: 'MESSAGE_TOO_LARGE' } },
   ])
+})
+
+t.test('a body that never ends is refused for its size, or for its time', async t => {
+  for (const [limits, status] of [
+    [{ bodyBytes: 100, timeoutMs: 600_000 }, 413],
+    [{ timeoutMs: 20 }, 504],
+  ] as const) {
+    const { url } = await serveUsers(t, node, { limits })
+    const headers = { authorization: `Bearer ${asAnn}`, 'content-type': 'application/json' }
+    const sent = request(`${url}/v1/commands`, {
+      method: 'POST',
+      headers,
+      signal: AbortSignal.timeout(20_000),
+    })
+    sent.write(' '.repeat(200))
+    const [response] = await once(sent, 'response')
+    t.equal(response.statusCode, status)
+    sent.on('error', () => {}).destroy()
+  }
 })
 
 t.test("a longer timeout is shortened to the user's limit", async t => {

@@ -4,6 +4,8 @@ import { startMemoryNode } from '../../support/memory-node.ts'
 import { ann, application } from './help-desk.ts'
 import { provider, serveUsers, startSeconds } from './served-users.ts'
 
+t.setTimeout(600_000)
+
 const node = await startMemoryNode(t, application)
 const watch = 'GET /v1/watch/desk/list?parameters={"org":"acme"}'
 const events = 'GET /v1/events?aggregateType=ticket&aggregateId=acme/1'

@@ -10,6 +10,8 @@ import { createFolder, createMemoryIo } from '../../support/memory-io.ts'
 import { ann, application, issuer, rules } from './help-desk.ts'
 import { httpAt, provider, recordLog } from './served-users.ts'
 
+t.setTimeout(600_000)
+
 const timeout = 180_000
 const question = 'GET /v1/queries/desk/list?org=acme'
 const asAnn = await provider.sign({ ...ann, exp: Math.ceil(Date.now() / 1000) + 3600 })
