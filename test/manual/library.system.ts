@@ -1,16 +1,26 @@
 // The programs of docs/connect/library.md and examples/library.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { blocksOutside, blockWith, stepsIn } from './support/page.ts'
+import { blocksOutside, blockWith, stepsIn, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
+
+t.test('docs/connect/library.md#express-and-fastify', async t => {
+  const project = await createProject(t)
+  project.copy('config')
+  project.replace('?? 3000', `?? ${new URL(project.adapt('http://127.0.0.1:3000')).port}`)
+  await follow(t, project, stepsOf(t.name), {
+    curl: { before: () => project.background('exec node server.ts').waitFor('listening on') },
+  })
+  t.equal(await project.job('server.ts').stop('SIGTERM'), 0)
+})
 
 t.test('docs/connect/library.md', async t => {
   const project = await createProject(t)
   project.copy('config')
   project.copy('examples/library')
-  const blocks = blocksOutside(t.name, 'Next.js and NestJS')
+  const blocks = blocksOutside(t.name, 'Express and Fastify', 'Next.js and NestJS')
   await follow(t, project, stepsIn(blocks))
   const [embedded, client] = blocks.filter(({ language }) => language === 'text')
   if (embedded === undefined || client === undefined)
