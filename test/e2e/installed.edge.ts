@@ -69,7 +69,8 @@ t.test('the packed tarball works in an empty directory', async t => {
   await t.test('links of its pages lead to what is there', async t => {
     const pages = ['README.md', ...globSync('docs/**/*.md', { cwd: installed, exclude: ['docs/api'] })]
     for (const page of pages) {
-      const text = readFileSync(join(installed, page), 'utf8')
+      // The files that an example names belong to the reader's project.
+      const text = readFileSync(join(installed, page), 'utf8').replaceAll(/^```[\s\S]*?^```$/gm, '')
       for (const [, target = ''] of text.matchAll(/(?:\]\(|src=")([^)#\s"]+)/g))
         if (!/^[a-z]+:/.test(target))
           t.ok(existsSync(join(installed, dirname(page), target)), `${page}: ${target}`)
