@@ -70,7 +70,7 @@ t.test('the packed tarball works in an empty directory', async t => {
     const pages = ['README.md', ...globSync('docs/**/*.md', { cwd: installed, exclude: ['docs/api'] })]
     for (const page of pages) {
       // The files that an example names belong to the reader's project.
-      const text = readFileSync(join(installed, page), 'utf8').replaceAll(/^```[\s\S]*?^```$/gm, '')
+      const text = readFileSync(join(installed, page), 'utf8').replaceAll(/^ *```[\s\S]*?^ *```$/gm, '')
       for (const [, target = ''] of text.matchAll(/(?:\]\(|src=")([^)#\s"]+)/g))
         if (!/^[a-z]+:/.test(target))
           t.ok(existsSync(join(installed, dirname(page), target)), `${page}: ${target}`)
