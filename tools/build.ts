@@ -5,7 +5,6 @@ import { dirname, join, resolve } from 'node:path'
 import { type BuildOptions, build } from 'esbuild'
 import { clientEntryPoint, entryPoints, reactEntryPoint } from '../src/core/entry-points.ts'
 import { buildClient, buildReact } from './build-client.ts'
-import { writeDocPointers } from './doc-pointers.ts'
 
 const root = join(import.meta.dirname, '..')
 
@@ -46,5 +45,4 @@ export async function buildDist(folder: string, changes: BuildOptions = {}): Pro
 if (import.meta.main ?? process.argv[1] === import.meta.filename) {
   const [folder] = process.argv.slice(2)
   await buildDist(folder ?? root)
-  if (folder === undefined) writeDocPointers(join(root, 'docs'))
 }

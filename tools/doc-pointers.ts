@@ -1,6 +1,6 @@
-// Released alerts, messages and copies of AGENTS.md name pages of the manual that have moved. The build writes a short
-// page at each old path, so that those references still lead somewhere in the package. Git ignores these pages.
-import { writeFileSync } from 'node:fs'
+// Released alerts, messages and copies of AGENTS.md name pages of the manual that have moved. `prepack` writes a short
+// page at each old path, so that those references still lead somewhere in the package. `postpack` removes these pages.
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** The current location of each page and heading that a release has named. All paths are relative to `docs`. */
@@ -103,6 +103,11 @@ export function docPointers(): Map<string, string> {
   return pointers
 }
 
-export function writeDocPointers(docs: string): void {
-  for (const [name, text] of docPointers()) writeFileSync(join(docs, name), text)
+// Node.js 23 and 24.0 have no `import.meta.main`.
+if (import.meta.main ?? process.argv[1] === import.meta.filename) {
+  for (const [name, text] of docPointers()) {
+    const path = join(import.meta.dirname, '../docs', name)
+    if (process.argv[2] === 'write') writeFileSync(path, text)
+    else rmSync(path, { force: true })
+  }
 }
