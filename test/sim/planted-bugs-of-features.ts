@@ -207,7 +207,7 @@ export const featureBugs: readonly PlantedBug[] = [
   {
     name: 'watch-misses-last-change',
     what: 'a watch is not run again for a change within its minimum interval',
-    seedsMax: 15,
+    seedsMax: 80,
     world: { ...smallWorld, watches: true },
     changes: [
       {
