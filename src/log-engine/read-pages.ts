@@ -10,7 +10,8 @@ import type { EntryRange, LogEnd, LogStore } from './log-store.ts'
 /** The ranges of one statement share this size, but each gets at least the minimum. */
 const statementBytesMax = 2 * 1024 * 1024
 const rangeBytesMin = 32 * 1024
-const rangeEntriesMax = 4000
+/** A larger page survives more collections of the young generation, which costs memory and time while a cache fills. */
+const rangeEntriesMax = 500
 
 export interface PageRequest {
   readonly partition: number

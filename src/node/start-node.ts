@@ -120,6 +120,8 @@ async function attemptStart(
   const options = { ...chosen, bootstrap: chosen.bootstrap.map(ports.parseContactAddress) }
   const startedAt = ports.clock.now()
   const shutdown = createNodeShutdown(options)
+  // Filling a cache leaves as much garbage as a burst of commands does.
+  if (options.ownProcess === true) limitHeapGrowth()
   try {
     const code = await loadApplicationCode(options, shared)
     const unsent = startUnsentBytes(ports.clock, options.log, tuning.unsentLimits)
@@ -449,7 +451,6 @@ function serve(
   }
   shutdown.onClose(start.code.watch(context, retryProcess))
   if (options.ownProcess === true) {
-    limitHeapGrowth()
     const written = (): number => [...feed.heads().values()].reduce((sum, head) => sum + head, 0)
     shutdown.onClose(releaseMemoryWhenIdle({ log, written }))
   }

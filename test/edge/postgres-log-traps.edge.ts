@@ -5,6 +5,7 @@ import { Client } from 'pg'
 import t, { type Test } from 'tap'
 import { type Log, silentLog } from '../../src/core/log.ts'
 import type { LogStore } from '../../src/log-engine/log-store.ts'
+import { readPages } from '../../src/log-engine/read-pages.ts'
 import { clusterId, first, logOf, reportOf, settings, takeOver } from '../log-engine/log-store-conformance.ts'
 import { eventually } from '../support/eventually.ts'
 import { startPgBouncer } from '../support/pgbouncer.ts'
@@ -55,7 +56,7 @@ async function configure(name: string, value: string): Promise<void> {
  */
 async function startProxy(t: Test, target: string) {
   const url = new URL(target)
-  const port = Number(url.port)
+  let port = Number(url.port)
   let armed: { readonly fault: 'freeze' | 'loseReply'; readonly text: string } | undefined
   const sync = Buffer.from('S\0\0\0\x04', 'latin1')
   const proxy = createServer(near => {
@@ -79,6 +80,10 @@ async function startProxy(t: Test, target: string) {
     url: url.href,
     arm(fault: 'freeze' | 'loseReply', text: string): void {
       armed = { fault, text }
+    },
+    /** Only new connections reach the other server, as after a change of DNS. */
+    redirect(other: string): void {
+      port = Number(new URL(other).port)
     },
   }
 }
@@ -190,6 +195,22 @@ t.test('a write whose reply is lost is not resent', async t => {
   proxy.arm('loseReply', 'successor')
   await t.rejects(store.assign({ clusterId, partition: 1, term: 2, leader: 'successor' }), unavailable)
   t.match((await store.confirm()).partitions[1], { term: 3, leader: 'successor', end: { index: 2 } })
+})
+
+t.test('a follower leaves a replaced primary that still answers reads', async t => {
+  const promoted = await startPostgres()
+  const proxy = await startProxy(t, server.connectionString)
+  const { store: follower, schema } = await formed(t, proxy.url)
+  const leader = openLogStore(t, { connectionString: promoted.connectionString, schema })
+  t.teardown(() => promoted.stop())
+  await leader.form(settings, first)
+  const append = (await takeOver(leader, 1)).next()
+  await leader.commit('a', [append])
+  proxy.redirect(promoted.connectionString)
+
+  const request = { partition: 1, after: first, confirmed: append.entries.at(-1) }
+  t.same(await readPages(follower, [request]), [null], 'the old connection leads to the replaced primary')
+  t.match(await readPages(follower, [request]), [{ length: append.entries.length }])
 })
 
 t.test('closing rejects a call that hangs', async t => {

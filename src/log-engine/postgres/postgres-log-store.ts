@@ -120,6 +120,8 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
         numberArray(ranges.map(({ confirmed }) => confirmed?.index ?? 0)),
         ranges.map(({ confirmed }) => (confirmed === undefined ? null : Buffer.from(confirmed.hash))),
       ])
+      // The server lacks confirmed entries. If it is a replaced primary, it would keep answering on the old connections.
+      if (pages.length < ranges.length) connections.reconnect()
       return new Map(pages.map(({ partition, page }) => [partition, decodePage(page)]))
     },
     saveNote: async ({ partition, term, leader }, note) =>

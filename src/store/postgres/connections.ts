@@ -44,6 +44,8 @@ export interface Connections {
    * lost connection. Waits up to `connectTimeoutMs` for an outage to end. Throws GlynErrors.
    */
   run<T>(action: (session: Session) => Promise<T>, options?: { readonly isRepeatable?: boolean }): Promise<T>
+  /** Makes later actions use new connections, because the present ones may lead to a replaced primary. */
+  reconnect(): void
   /** Waits for running actions, then closes the pool. */
   close(): Promise<void>
   /** Rejects the running actions with UNAVAILABLE, and closes the pool without waiting for the server. */
@@ -260,6 +262,7 @@ export function createConnections(settings: PostgresSettings): Connections {
         running.delete(promise)
       }
     },
+    reconnect: () => retireGeneration(generation),
     async close() {
       closing ??= Promise.allSettled(running.keys()).then(endPool)
       await closing
