@@ -1,6 +1,7 @@
-// Finds the handlers and activities that are paused, wait for something, or retry their concurrent calls.
+// Finds the handlers and activities that are paused, wait for something, or retry their calls.
 
-import type { Finding } from '../../api/health-check.ts'
+import { isRoutineRetry } from '../../api/describe-calls.ts'
+import { type Finding, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { counted } from '../../core/counted.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
 import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'
@@ -42,6 +43,14 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
       because,
       todo: `fix what it calls, and it continues automatically; ${list} shows the events`,
     }
+  if (isBriefRetry(reaction))
+    return {
+      id,
+      what: `${reaction.kind === 'process' ? `process ${name}` : who} is retrying an event`,
+      because,
+      todo: 'this needs no action unless the failure lasts',
+      tone: 'note',
+    }
   if (calls === undefined || state !== 'retrying') return undefined
   return {
     id,
@@ -50,6 +59,12 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
     todo: `fix what it calls, and it continues automatically; ${list} shows the events that keep failing`,
   }
 }
+
+/** Few attempts are not enough, because a timeout or a `Retry-After` can spread them over hours. */
+const isBriefRetry = (reaction: ReactionStatus): boolean =>
+  isRoutineRetry(reaction) &&
+  (reaction.calls?.deferred ?? 0) === 0 &&
+  reaction.lagSeconds * 1000 < healthCheckIntervalMs
 
 export function findUnhandledRejections({
   name,

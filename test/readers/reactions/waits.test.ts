@@ -50,8 +50,21 @@ for (const [kind, define] of Object.entries(kinds)) {
       const early = await statusOf(node)
       t.hasStrict(early, { state: 'retrying', waits: { backoff: 1 }, failedAttempts: 3 })
       t.ok(isRoutineRetry(early))
+      t.equal(await problemsOf(node), '', 'the dashboard is not red')
+      t.match((await node.status()).notes.join(), /charge is retrying an event: down/)
       await world.advance(5000)
       t.notOk(isRoutineRetry(await statusOf(node)))
+      t.match(await problemsOf(node), /charge is .*down/)
+    }),
+  )
+
+  t.test(`an ${kind} whose first attempt times out late is a problem`, t =>
+    onVirtualTime(t, async world => {
+      const node = await startShop(world, define({ timeoutMs: 20_000, handle: hang }))
+      await pay(node, 'a')
+      await world.advance(21_000)
+      t.equal((await statusOf(node)).failedAttempts, 1)
+      t.match(await problemsOf(node), /did not finish within 20000 ms/)
     }),
   )
 
