@@ -44,7 +44,7 @@ export function createIsolationWarning(init: {
     const since = hadContact ? '' : ', since it was started'
     const whom = known.length === 1 ? 'the only other member' : `any of the ${known.length} other members`
     const advice = init.engine.managesMembers
-      ? 'A member that is down is removed automatically. If they are running, check the network and their --listen addresses'
+      ? 'A member that is down is removed automatically. If they are running, check that this node has their cluster secret, and check the network and their --listen addresses'
       : 'Start them, or check the network. If they were replaced while this node was down, restart it with --bootstrap <address of a member>'
     return `this node has had no contact with ${whom} for ${formatDuration(forMs)}${since}. ${advice}`
   }

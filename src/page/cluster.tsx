@@ -242,7 +242,8 @@ function Partitions({ status, members }: PartitionProps): JSX.Element {
   const { partitions } = status.cluster
   const parts = [
     ...(withoutLeader > 0 ? [<span class="bad">{formatNumber(withoutLeader)} without a leader</span>] : []),
-    ...(withoutReplica > 0
+    // A cache that is down leaves no partition with fewer copies in the database.
+    ...(withoutReplica > 0 && status.database === undefined
       ? [<span class="wait">{formatNumber(withoutReplica)} with a replica missing</span>]
       : []),
     ...(moving > 0 ? [<span class="wait">{formatNumber(moving)} moving</span>] : []),
@@ -251,7 +252,7 @@ function Partitions({ status, members }: PartitionProps): JSX.Element {
     <>
       <p>
         {parts.length === 0
-          ? `${partitions === 1 ? 'The partition and the controller have' : `All ${formatNumber(partitions)} partitions and the controller have`} a leader and their replicas.`
+          ? `${partitions === 1 ? 'The partition and the controller have' : `All ${formatNumber(partitions)} partitions and the controller have`} a leader${status.database === undefined ? ' and their replicas' : ''}.`
           : parts.flatMap((part, index) => [
               index === 0 ? `Of ${formatNumber(partitions)} and the controller: ` : ', ',
               part,

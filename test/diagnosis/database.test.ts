@@ -65,7 +65,7 @@ t.test(
       problemDetails.map(({ promise }) => promise),
       ['members', 'members'],
     )
-    t.match(problemDetails[0]?.todo, /^start a node in its place/)
+    t.match(problemDetails[0]?.todo, /^start a replacement.* the same cluster secret/)
     const b = await world.start('b', options)
     await world.until(() => b.readiness().isReady, 'the new b is ready', { withinMs: 5000 })
     await untilHealthy(world, a, 70_000)

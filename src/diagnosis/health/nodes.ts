@@ -50,7 +50,7 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
       const todo =
         sources.database === null
           ? `restart the node. If it is permanently lost, run glyn-node members remove ${peerId}${replicas}`
-          : 'start a node in its place. The database has all events, and the cluster removes a node a minute after its last heartbeat. If it is still running, check the network between the nodes'
+          : 'start a replacement. The database has all events, and the cluster removes a node a minute after its last heartbeat. If it is still running, check that it has the same cluster secret, and the network between the nodes'
       return [
         {
           id: peerId,
