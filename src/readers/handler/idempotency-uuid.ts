@@ -1,6 +1,6 @@
 // Derives idempotency keys in UUID form. Providers store these keys, so the namespaces and the encoding can never
 // change: another result for the same input would repeat a payment. Fixed test vectors pin both.
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { describeThrown, truncate } from '../../core/thrown-value.ts'
@@ -46,9 +46,7 @@ export function deriveUuid(...parts: readonly (string | number | bigint)[]): str
 
 /** Returns the name-based UUID of RFC 9562. The name is a JSON array, so that `ab, c` and `a, bc` differ. */
 function uuidV5(namespace: Buffer, parts: readonly string[]): string {
-  const hash = createHash('sha1').update(namespace).update(JSON.stringify(parts)).digest()
-  hash.writeUInt8((hash.readUInt8(6) & 0x0f) | 0x50, 6)
-  hash.writeUInt8((hash.readUInt8(8) & 0x3f) | 0x80, 8)
-  const hex = hash.toString('hex')
-  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-${hex.slice(12, 16)}-${hex.slice(16, 20)}-${hex.slice(20, 32)}`
+  const hex = hash('sha1', Buffer.concat([namespace, Buffer.from(JSON.stringify(parts))]))
+  const variant = ((Number.parseInt(hex.charAt(16), 16) & 0x3) | 0x8).toString(16)
+  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-5${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20, 32)}`
 }

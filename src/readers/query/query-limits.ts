@@ -23,7 +23,7 @@ export interface QueryLimits extends ThreadLimits {
   readonly paceMs: number
   /** The minimum interval between the batches of a query that was not asked in the last second. */
   readonly unreadPaceMs: number
-  /** That interval grows by `paceMs` for each query on the node, up to this limit. */
+  /** That interval grows by twice `paceMs` for each query on the node, up to this limit. */
   readonly unreadPaceMsMax: number
   /** The longest delay before entries that a query filters out are checkpointed. That costs as much as a small batch. */
   readonly checkpointMs: number
@@ -67,7 +67,7 @@ export const queryLimits: QueryLimits = {
   firstLookMs: 1000,
   paceMs: 10,
   unreadPaceMs: 100,
-  unreadPaceMsMax: 500,
+  unreadPaceMsMax: 1000,
   checkpointMs: 30_000,
   watchedCheckpointMs: 200,
   readMsMax: 30_000,

@@ -40,6 +40,8 @@ export function createCheckpointNotes(init: {
   if (engine.notes !== null) return storeInNotes(engine.notes)
   const { self } = members
   let number = 0
+  /** The newest note that was accepted for each partition. Asking the store instead would read all partitions' notes. */
+  const accepted = new Map<number, Pick<Note, 'term' | 'number'>>()
 
   const noteOf = (partition: number): Note | undefined => {
     const text = store.settings().get(settingOf(partition))
@@ -49,11 +51,12 @@ export function createCheckpointNotes(init: {
   async function saveLocally(partition: number, note: Note): Promise<boolean> {
     // Reject a deposed leader's note: its successor may have read the notes already, so this one would be lost.
     if ((engine.status(partition)?.term ?? 0) > note.term) return false
-    const known = noteOf(partition)
+    const known = accepted.get(partition) ?? noteOf(partition)
     const isLate =
       known !== undefined &&
       (known.term > note.term || (known.term === note.term && known.number > note.number))
     if (isLate) return false
+    accepted.set(partition, { term: note.term, number: note.number })
     const settings = { [settingOf(partition)]: JSON.stringify(note) }
     await store.write({ partitions: [], snapshots: [], settings })
     return true

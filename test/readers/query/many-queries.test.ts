@@ -123,31 +123,34 @@ t.test('one that ends or is closed gives its turn to the next', async t => {
   t.notOk(threads.has('q3'), 'one that was closed while it waited never starts')
 })
 
-for (const [count, kind, batches] of [
-  [2, 'recently asked', 50],
-  [2, 'unread', 6],
-  [60, 'unread', 2],
+for (const [count, kind, events, batches] of [
+  [2, 'recently asked', 50, 50],
+  [2, 'unread', 50, 6],
+  [60, 'unread', 100, 2],
 ] as const) {
-  t.test(`${count} ${kind} queries get 50 events in half a second in ${batches} batches each`, async t => {
-    const { clock, queries, threads, heard, open, commit } = createQueries(count)
-    for (let number = 1; number <= count; number += 1) open(`q${number}`)
-    await clock.advance(1000)
-    heard.length = 0
-    if (kind === 'recently asked') for (const query of queries.values()) await query.catchUp()
-    for (let number = 1; number <= 50; number += 1) {
-      await commit()
-      for (const thread of threads.values()) thread.onMessage({ type: 'idle' })
-    }
-    t.equal(heard.filter(({ type }) => type === 'heads').length, count * batches)
-    if (count === 2) return
+  t.test(
+    `${count} ${kind} queries get ${events} events, 10 ms apart, in ${batches} batches each`,
+    async t => {
+      const { clock, queries, threads, heard, open, commit } = createQueries(count)
+      for (let number = 1; number <= count; number += 1) open(`q${number}`)
+      await clock.advance(1000)
+      heard.length = 0
+      if (kind === 'recently asked') for (const query of queries.values()) await query.catchUp()
+      for (let number = 1; number <= events; number += 1) {
+        await commit()
+        for (const thread of threads.values()) thread.onMessage({ type: 'idle' })
+      }
+      t.equal(heard.filter(({ type }) => type === 'heads').length, count * batches)
+      if (count === 2) return
 
-    heard.length = 0
-    const after = new Map([[1, 51]])
-    const asked = queries.get('q1')?.ask('get', {}, { timeoutMs: 1000, after })
-    asked?.catch(() => {})
-    await commit()
-    t.match(heard, [{ type: 'heads', heads: [{ partition: 1, index: 51 }] }], 'who is asked for it, at once')
-  })
+      heard.length = 0
+      const after = new Map([[1, 101]])
+      const asked = queries.get('q1')?.ask('get', {}, { timeoutMs: 1000, after })
+      asked?.catch(() => {})
+      await commit()
+      t.match(heard, [{ type: 'heads', heads: [{ partition: 1, index: 101 }] }], 'only the asked query')
+    },
+  )
 }
 
 t.test('what comes within milliseconds is told together, after the first', async t => {

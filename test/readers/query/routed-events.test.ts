@@ -95,8 +95,8 @@ t.test('a match that waits for its batch is not done, but the entries before it 
 
 for (const [queries, paceMs] of [
   [1, 100],
-  [30, 300],
-  [60, 500],
+  [30, 600],
+  [60, 1000],
 ] as const)
   t.test(
     `an unread query among ${queries} gets a batch every ${paceMs} ms, and catches up for a question`,

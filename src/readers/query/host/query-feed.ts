@@ -238,8 +238,8 @@ export class QueryFeed {
   #paceMs(): number {
     const { limits } = this.#init
     if (!this.#isUnread() || this.#init.isBuilding()) return limits.paceMs
-    // All unread queries together then cost as many batches as one query that is being read.
-    const sharedMs = limits.paceMs * this.#init.count()
+    // All unread queries together then cost half as many batches as one query that is being read.
+    const sharedMs = 2 * limits.paceMs * this.#init.count()
     return Math.max(limits.unreadPaceMs, Math.min(sharedMs, limits.unreadPaceMsMax))
   }
 

@@ -243,7 +243,7 @@ class Lifecycle implements QueryLifecycle {
 
   codeHash(): string | null {
     const { supervisor } = this.#building ?? this.#serving
-    if (supervisor.status().state === 'loading') return null
+    if (!supervisor.isOpen() && supervisor.status().state === 'loading') return null
     // The content hash ignores a rename.
     return `${supervisor.name} ${supervisor.contentHash} ${supervisor.linkedHash}`
   }
