@@ -48,7 +48,7 @@ export const startingWith = (prefix: string): Pattern => [prefix, '']
 export interface Permission {
   readonly verb: Verb | typeof everything
   readonly patterns: readonly Pattern[]
-  /** Restricts a user's question. `covers` ignores it, so whoever answers must also call {@link choicesFor}. */
+  /** Restricts a user's question. `covers` ignores it, so the answering node must also call {@link choicesFor}. */
   readonly fixed?: FixedParameters
 }
 

@@ -88,7 +88,7 @@ export class LogGroup {
     this.proposed = init.cached
   }
 
-  /** Whether the listener was told that this node leads. */
+  /** Whether the listener was notified that this node leads. */
   get isLeading(): boolean {
     return this.phase === 'opening' || this.canServe
   }

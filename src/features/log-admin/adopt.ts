@@ -76,7 +76,7 @@ export async function adoptDatabase(
   const clusterId = createId()
   const timeMs = clock.wallTime()
   const takenAt = plan.newestAt ?? new Date(timeMs).toISOString()
-  // The controller starts anew, because its log describes the old cluster's nodes, and may revive a revoked access token.
+  // The controller gets a new log, because the old one describes the old cluster's nodes, and may revive a revoked access token.
   const pages: LogPage[] = [{ partition: controllerPartition, entries: [firstEntry()] }]
   for (const row of rows) pages.push(await markRestore(admin, row, timeMs))
   const owner = await keys?.create({ id: createId(), clusterId: old.clusterId })

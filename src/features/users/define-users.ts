@@ -80,7 +80,7 @@ export function limitsOf({ limits = {} }: UsersDefinition): UserLimits {
   }
 }
 
-/** Whoever can change the keys on their way can sign in as any user, so only loopback may use plain HTTP. */
+/** An attacker who can change the keys in transit can sign in as any user, so only loopback may use plain HTTP. */
 export function isSafeUrl(text: unknown): text is string {
   const url = typeof text === 'string' ? URL.parse(text) : null
   if (url === null || url.username !== '' || url.password !== '') return false

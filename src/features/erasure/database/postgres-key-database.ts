@@ -123,7 +123,7 @@ export function createPostgresKeyDatabase(options: PostgresOptions): KeyDatabase
     return { forgotten: [...forgotten], added: addedErasures + addedKeys }
   }
 
-  /** A restore from a dump creates the table anew, and every other restore starts a server. */
+  /** A restore from a dump recreates the table, and every other restore starts a server. */
   const changesText = `
     select cluster_id as "clusterId", extract(epoch from pg_postmaster_start_time()) || '/' || owner.tableoid as epoch,
       page.*, (select nextval('${schema}.key_polls')) as polls, pg_is_in_recovery() as "isStandby"
