@@ -246,6 +246,7 @@ export function assembleCluster(init: {
     self: mesh.peerId,
     clock,
     controller,
+    engine,
     survey,
     isReachable: isThere,
     isRemoved: () => isRemoved,

@@ -45,6 +45,19 @@ t.test(
 )
 
 t.test(
+  'a leaving node does not warn that fewer copies remain',
+  onDatabase(async (t, world) => {
+    await world.start('a', options)
+    const b = await world.start('b', options)
+    await untilHealthy(world, b)
+    const reports = []
+    await b.leave({ onProgress: progress => reports.push(progress) })
+    t.ok(reports.length > 0)
+    t.notOk(reports.some(report => 'copiesLeft' in report))
+  }),
+)
+
+t.test(
   'the last of three nodes stays ready, and a new node does not wait for its lost namesake',
   onDatabase(async (t, world) => {
     const zones = { a: 'x', b: 'y', c: 'y' }

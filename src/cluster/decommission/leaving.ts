@@ -5,6 +5,7 @@ import { GlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { oddAtMost } from '../../core/placement.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
+import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { pause } from '../../time/waiting.ts'
 import { type ClusterNode, type ClusterState, placeableNodes, queriesPlacedOn } from '../cluster-state.ts'
 import type { ControllerLog } from '../controller-log.ts'
@@ -58,6 +59,7 @@ export function createLeaving(init: {
   readonly self: string
   readonly clock: Clock
   readonly controller: ControllerLog
+  readonly engine: Pick<PartitionEngine, 'managesMembers'>
   readonly survey: ReplicaSurvey
   readonly isReachable: (peerId: string) => boolean
   readonly isRemoved: () => boolean
@@ -103,6 +105,7 @@ export function createLeaving(init: {
         answered,
         total,
         state: controller.state(),
+        countsCopies: !init.engine.managesMembers,
         isReachable: init.isReachable,
         hasLasted: conditions.hasLasted,
         controllerTrouble: controller.leader() === null ? controller.describeLeader() : null,
@@ -150,6 +153,8 @@ function progressOf(
     readonly answered: GroupConfigurations
     readonly total: number
     readonly state: ClusterState
+    /** False if the log is kept outside the nodes, however few of them remain. */
+    readonly countsCopies: boolean
     readonly isReachable: (peerId: string) => boolean
     readonly hasLasted: (what: string, isTrue: boolean) => boolean
     readonly controllerTrouble: string | null
@@ -190,11 +195,9 @@ function progressOf(
     waitsFor.push(controllerTrouble)
   const wanted = state.settings?.replicas ?? 0
   const others = placeableNodes(state).filter(({ peerId }) => peerId !== self).length
-  // A database keeps the log, however few nodes remain.
-  const copies =
-    state.settings?.engine === 'database'
-      ? {}
-      : { copiesLeft: oddAtMost(Math.min(wanted, others)), copiesWanted: wanted }
+  const copies = from.countsCopies
+    ? { copiesLeft: oddAtMost(Math.min(wanted, others)), copiesWanted: wanted }
+    : {}
   return { replicas, leads, total: Math.max(from.total, replicas), waitsFor, ...copies }
 }
 
