@@ -1,5 +1,6 @@
 // A node without a copy answers questions and watches through the nodes that have one.
 import t from 'tap'
+import { createCopyRevisions } from '../../../src/features/placed-queries/copy-revisions.ts'
 import { defineHandler } from '../../../src/index.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
@@ -141,6 +142,20 @@ t.test('a new watch is not older than an answer that its node has already given'
         break
       }
     }
+  }),
+)
+
+t.test('a forwarded answer outdates the watches even if the poll of the copy is late', t =>
+  onVirtualTime(t, async ({ clock }) => {
+    const members = { method: () => ({ on: () => new Promise(() => {}) }) }
+    const closed = new AbortController().signal
+    const revisions = createCopyRevisions({ clock, members }, { notify() {}, closed })
+    revisions.observe('totals', { peerId: 'b', revision: 'ready 1' })
+    const before = revisions.follow('totals')
+    revisions.observe('totals', { peerId: 'b', revision: 'ready 1' })
+    t.equal(revisions.follow('totals'), before)
+    revisions.observe('totals', { peerId: 'b', revision: 'ready 2' })
+    t.not(revisions.follow('totals'), before)
   }),
 )
 
