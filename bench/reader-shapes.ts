@@ -31,6 +31,7 @@ const inFlight = 32
 const perSecond = 200
 const startMsMax = 600_000
 const readPaceEndsMs = 1100
+const turns = 3
 
 const columns = {
   rate: `commands per second, ${inFlight} in flight`,
@@ -81,9 +82,12 @@ const ratios: readonly Ratio[] = [
   { of: ['tenfold', 'baseline'], column: 'rate', required: { min: 0.75 } },
 ]
 
-/** Measures these shapes of the application, and returns their figures and the ratios between them. */
+/**
+ * Measures shapes of the application, and returns their figures and the ratios between them. The nodes of a group run
+ * side by side, because a machine's speed can halve within a minute.
+ */
 export async function measureReaders(
-  names: readonly ShapeName[],
+  groups: readonly (readonly ShapeName[])[],
   settings: BenchSettings,
   cleanUp: CleanUp,
 ): Promise<Row[]> {
@@ -100,18 +104,20 @@ export async function measureReaders(
     tenfold: { readers, unmatched, isShared: true, steps: ['rate'] },
   }
   const results = new Map<string, Figures>()
-  for (const name of names) {
+  for (const group of groups) {
     const scope = createScope(cleanUp)
-    const figures = await measureShape(
-      shapes[name],
-      { ...settings, folder: join(settings.folder, name) },
-      scope.cleanUp,
-    )
-    results.set(name, figures)
+    const nodes: WarmNode[] = []
+    for (const name of group) {
+      const folder = join(settings.folder, name)
+      const node = await startShape(shapes[name], { ...settings, folder }, scope.cleanUp)
+      nodes.push(node)
+      results.set(name, node.figures)
+    }
+    await measureSideBySide(nodes, settings)
     await scope.end()
   }
   return [
-    ...names.map(name => toRow(shapeLabels[name], results.get(name) ?? {})),
+    ...groups.flat().map(name => toRow(shapeLabels[name], results.get(name) ?? {})),
     ...ratios
       .filter(({ of }) => of.every(name => results.has(name)))
       .map(({ of: [above, below], column, ...bounds }) => {
@@ -132,8 +138,15 @@ function toRow(label: string, figures: Figures): Row {
   return row('readers', label, Object.fromEntries(cells))
 }
 
-async function measureShape(shape: Shape, settings: BenchSettings, cleanUp: CleanUp): Promise<Figures> {
-  const { restMs, warmUpMs, loadMs, pacedMs } = settings.readers
+interface WarmNode extends Pick<Shape, 'steps'> {
+  readonly node: ChildNode
+  readonly load: ReaderLoad
+  readonly figures: Figures
+}
+
+/** Measures the start and the memory, and warms the node up. */
+async function startShape(shape: Shape, settings: BenchSettings, cleanUp: CleanUp): Promise<WarmNode> {
+  const { restMs, warmUpMs } = settings.readers
   const { readers, unmatched = noReaders, steps } = shape
   const app: ReaderApp = { folder: settings.folder, readers, unmatched }
   const config = writeReaderApp(app)
@@ -167,31 +180,52 @@ async function measureShape(shape: Shape, settings: BenchSettings, cleanUp: Clea
     figures.memory = await memoryAtRest(node)
   }
 
+  // Each thread compiles its own code, and only after it has run often.
+  await measure({ inFlight, warmUpMs, durationMs: 0, send: load.sendAny })
+  return { node, load, steps, figures }
+}
+
+/** The nodes take turns at the full load, and get the light loads at the same time. */
+async function measureSideBySide(nodes: readonly WarmNode[], settings: BenchSettings): Promise<void> {
+  const { loadMs, pacedMs } = settings.readers
+  const withStep = (step: Shape['steps'][number]): WarmNode[] =>
+    nodes.filter(({ steps }) => steps.includes(step))
+
   /** The drain asks every query, which then gets its events at the faster pace of a query that is being read. */
   async function settle(): Promise<void> {
-    await load.drain()
+    for (const { load } of nodes) await load.drain()
     await sleep(Math.min(loadMs, readPaceEndsMs))
   }
 
-  // Each thread compiles its own code, and only after it has run often.
-  await measure({ inFlight, warmUpMs, durationMs: 0, send: load.sendAny })
-  await settle()
-  if (steps.includes('rate')) {
-    const startedMs = performance.now()
-    const { count } = await measure({ inFlight, warmUpMs: 0, durationMs: loadMs, send: load.sendAny })
+  const totals = withStep('rate').map(one => ({ ...one, count: 0, ms: 0 }))
+  for (let turn = 0; turn < turns; turn += 1) {
+    await settle()
+    for (const total of totals) {
+      const { load, figures } = total
+      const startedMs = performance.now()
+      total.count += (await measure({ inFlight, warmUpMs: 0, durationMs: loadMs, send: load.sendAny })).count
+      await load.drain()
+      total.ms += performance.now() - startedMs
+      figures.rate = plain((total.count * 1000) / total.ms)
+    }
+    totals.reverse()
+  }
+  for (const [column, send] of [
+    ['matchingCpu', 'sendAny'],
+    ['unreadCpu', 'sendUnread'],
+  ] as const) {
+    await settle()
+    await Promise.all(
+      withStep('cpu').map(async ({ node, load, figures }) => {
+        figures[column] = await cpuPerCommand(node, 2 * pacedMs, load[send])
+      }),
+    )
+  }
+  for (const { load, figures } of withStep('read')) figures.read = await readAfterWrite(load, loadMs / 2)
+  for (const { load } of nodes) {
     await load.drain()
-    figures.rate = plain((count * 1000) / (performance.now() - startedMs))
+    await load.checkUnmatched()
   }
-  if (steps.includes('cpu')) {
-    await settle()
-    figures.matchingCpu = await cpuPerCommand(node, pacedMs, load.sendAny)
-    await settle()
-    figures.unreadCpu = await cpuPerCommand(node, pacedMs, load.sendUnread)
-  }
-  if (steps.includes('read')) figures.read = await readAfterWrite(load, loadMs / 2)
-  await load.drain()
-  await load.checkUnmatched()
-  return figures
 }
 
 /** Waits until every query has caught up, and every handler and process manager runs. */

@@ -4,5 +4,5 @@ import { runPart } from './run-part.ts'
 
 // The first shape also fills the compile cache.
 await runPart((settings, cleanUp) =>
-  measureReaders(['oneQuery', 'alone', 'none', 'shared'], settings, cleanUp),
+  measureReaders([['oneQuery', 'alone', 'none', 'shared']], settings, cleanUp),
 )

@@ -2,4 +2,5 @@
 import { measureReaders } from './reader-shapes.ts'
 import { runPart } from './run-part.ts'
 
-await runPart((settings, cleanUp) => measureReaders(['tenfold', 'baseline'], settings, cleanUp))
+// The two nodes run one after the other, because the periodic work of the larger one would slow the baseline.
+await runPart((settings, cleanUp) => measureReaders([['tenfold'], ['baseline']], settings, cleanUp))
