@@ -170,6 +170,8 @@ async function projected(name: string): Promise<number[]> {
 
 const first = await startNode('first-1', 0)
 let nodes = await grow(first, 'first')
+// The archive's writer changes with the controller's leader, and a new one does not know the last restore point at once.
+await eventually(async () => (await client.placement()).asWanted, 'the leaders have moved')
 await client.consumers.create('mailer', { from: 'start', filter })
 const consumer = inBackground({ amounts: new Set() }, ({ amounts }) =>
   client.consume('mailer', event => void amounts.add(event.data.amount), { signal }),
@@ -242,9 +244,8 @@ await t.test('all disks are lost, and the cluster is restored', async t => {
   const target = ['--data-dir', first.dataDir]
   const { lost, at } = await underLoad(async () => {
     await depositAndDeliver()
-    await askInWords(['archive', 'sync', ...target])
     // The archive may or may not receive what follows, so the drill restores this moment.
-    const at = (await ask(['status', ...target])).archive.restorePoint
+    const at = (await ask(['archive', 'sync', ...target])).restorePoint
     await askInWords(['forget', 'ann', '--yes', ...target])
     const lost = await depositAndDeliver()
     await lose(nodes)
