@@ -358,9 +358,14 @@ class Replica implements Raft {
     const state = this.#state
     const { id, log, membership, leadership } = state
     const followers = leadership === null ? [] : [...leadership.progress.values()]
+    // Periodic work calls this for every partition, and a spread would make the object several times as expensive.
+    const { role, term, leader, canServe } = this.#role()
     return {
       id,
-      ...this.#role(),
+      role,
+      term,
+      leader,
+      canServe,
       commitIndex: log.commitIndex,
       lastIndex: log.lastIndex,
       durableIndex: log.durableIndex,

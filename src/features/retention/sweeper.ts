@@ -63,7 +63,7 @@ class Sweeper {
   /** The partitions whose whole round fails, because their retention state cannot be read or written. */
   readonly #failing = new Map<number, { readonly text: string; readonly sinceMs: number }>()
   /** The current or last round. `beganMs` is a `runningTime`. */
-  #round = { isRunning: false, beganMs: 0 }
+  #round = { isRunning: false, beganMs: 0, rules: [] as readonly RetentionRule[] }
 
   constructor(needs: SweeperNeeds) {
     this.#needs = needs
@@ -78,8 +78,8 @@ class Sweeper {
       wake: waker.wake,
     })
     while (!closed.aborted) {
-      this.#round = { isRunning: true, beganMs: runningTime(clock) }
       const rules = state().level >= levelForRemovals ? this.#needs.rules() : []
+      this.#round = { isRunning: true, beganMs: runningTime(clock), rules }
       await this.#sweepAll(rules)
       const steps = rules.flatMap(rule => (rule.keepMs === null ? [] : stepMsOf(rule)))
       this.#round.isRunning = false
@@ -197,19 +197,21 @@ class Sweeper {
 
   /** Returns the time until an event expires, or until a rule may take its next sample. */
   #dueInMs(): number {
-    const { clock } = this.#needs
-    const rules = this.#needs.rules()
-    const delaysMs = [...this.#leaderships.values()].flatMap(led =>
-      rules.flatMap(rule => {
+    const { beganMs, rules } = this.#round
+    const sinceRoundMs = runningTime(this.#needs.clock) - beganMs
+    let dueInMs = Number.POSITIVE_INFINITY
+    for (const led of this.#leaderships.values())
+      for (const rule of rules) {
         const agesMs = led.state?.rules[rule.key]?.seen.map(([, atMs]) => atMs) ?? []
         const expiriesMs = agesMs.map(atMs => atMs + (rule.keepMs ?? 0))
         const nextSampleMs = agesMs.slice(-1).map(atMs => atMs + stepMsOf(rule))
-        return [...expiriesMs, ...nextSampleMs].map(atMs => atMs - this.#ageOf(led))
-      }),
-    )
-    // Anything that became due after the last round began is still unprocessed.
-    const sinceRoundMs = runningTime(clock) - this.#round.beganMs
-    return Math.max(1, Math.min(...delaysMs.filter(ms => ms > -sinceRoundMs)))
+        for (const atMs of [...expiriesMs, ...nextSampleMs]) {
+          const delayMs = atMs - this.#ageOf(led)
+          // Anything that became due after the last round began is still unprocessed.
+          if (delayMs > -sinceRoundMs) dueInMs = Math.min(dueInMs, delayMs)
+        }
+      }
+    return Math.max(1, dueInMs)
   }
 }
 

@@ -87,7 +87,7 @@ export async function runHandler(
           handler.handle(event, { ...context, signal: ending }),
         ),
       {
-        late: () => new GlynError('TIMEOUT', `${kind} ${name} did not finish within ${timeoutMs} ms`),
+        late: () => timeoutError(`${kind} ${name} did not finish within ${timeoutMs} ms`),
         outer: signal,
       },
     )
@@ -97,4 +97,14 @@ export async function runHandler(
     if (!isReadable(error)) throw new Error(fullMessage(error))
     throw resolveRetryAfter(error, clock.wallTime())
   }
+}
+
+/** A timer creates this error. Its stack frames would say nothing about the user's code, and cost much to collect. */
+function timeoutError(message: string): GlynError {
+  const { stackTraceLimit } = Error
+  // Unlike an assignment, this does not throw if the program has frozen `Error`.
+  Reflect.set(Error, 'stackTraceLimit', 0)
+  const error = new GlynError('TIMEOUT', message)
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+  return error
 }

@@ -30,7 +30,7 @@ import { versionOf } from '../process/define-migrations.ts'
 import { type AnyProcess, checkProcess } from '../process/define-process.ts'
 import { processAggregate } from '../process/process-aggregate.ts'
 import { instanceOf, processReactions } from '../process/process-reactions.ts'
-import { createTimerNotices, type TimerNotices, type TimerWarnings } from '../process/timer-notices.ts'
+import { createTimerNotices, type TimerNotices } from '../process/timer-notices.ts'
 import { checkpointAggregate, resumedAggregate } from '../reactions/checkpoint-aggregate.ts'
 import { processKeys } from '../reactions/names.ts'
 import type { Reaction, ReactionEnvironment } from '../reactions/reaction.ts'
@@ -41,7 +41,7 @@ import {
   type LoadedProcess,
   type ProcessHolds,
 } from './process-holds.ts'
-import type { OwnReactionStatus, ReactionStatus } from './reaction-status.ts'
+import type { DescribedReaction, ReactionStatus } from './reaction-status.ts'
 
 /** A handler file, which runs on its own thread, or a definition in code, which runs on the main thread. */
 export type HostedHandler = PluginFile | AnyHandler | AnyHandlerFunction | AnyActivity
@@ -87,16 +87,7 @@ export interface HostedReactions {
   /** Returns the handler files that have not loaded yet, or cannot load. */
   unloadedFiles(): readonly string[]
   /** Returns the identity, checkpoint keys and load state of each handler and process. */
-  describe(): readonly {
-    readonly facts: Pick<
-      OwnReactionStatus,
-      'name' | 'kind' | 'file' | 'isActivity' | 'version' | 'activeVersion'
-    > &
-      TimerWarnings & { readonly formerly: string }
-    readonly keys: readonly string[]
-    readonly meter: Pick<WorkMeter, 'read'>
-    readonly own: Pick<OwnReactionStatus, 'state' | 'lastError'>
-  }[]
+  describe(): readonly DescribedReaction[]
   /** Returns the hash of each handler's and process manager's code. */
   code(): readonly DefinitionCode[]
   /** Returns the filter of each loaded handler and process. */

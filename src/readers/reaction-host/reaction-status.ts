@@ -2,7 +2,7 @@
 import type { Clock } from '../../core/clock.ts'
 import { type LastError, newestError } from '../../plugin/error-text.ts'
 import type { HeadHistory } from '../../time/head-history.ts'
-import type { ReaderCost } from '../../time/work-meter.ts'
+import type { ReaderCost, WorkMeter } from '../../time/work-meter.ts'
 import type { TimerWarnings } from '../process/timer-notices.ts'
 import { type CallStatus, sumCallStatus, type UnhandledRejections } from '../reactions/call-status.ts'
 import type { CursorStatus } from '../reactions/cursor.ts'
@@ -64,7 +64,35 @@ export interface ReactionStatus extends TimerWarnings, CallStatus, Partial<Reade
 /** The part of the status that a node knows locally. */
 export type OwnReactionStatus = Omit<ReactionStatus, 'refused'>
 
-export function createStatusOf({
+/** A handler or process manager as this node has loaded it. */
+export interface DescribedReaction {
+  readonly facts: Pick<
+    OwnReactionStatus,
+    'name' | 'kind' | 'file' | 'isActivity' | 'version' | 'activeVersion'
+  > &
+    TimerWarnings & { readonly formerly: string }
+  /** The checkpoint keys of its cursors. */
+  readonly keys: readonly string[]
+  readonly meter: Pick<WorkMeter, 'read'>
+  /** The state of its file. */
+  readonly own: Pick<OwnReactionStatus, 'state' | 'lastError'> & {
+    readonly unhandledRejections?: UnhandledRejections | undefined
+  }
+}
+
+export interface StatusReader {
+  statusOf(reaction: DescribedReaction): OwnReactionStatus
+  /** The part of the status that says whether work is left. It costs much less than the whole. */
+  workOf(reaction: DescribedReaction): ReactionWork
+}
+
+export interface ReactionWork extends Pick<OwnReactionStatus, 'state' | 'lag' | 'lastError'> {
+  readonly facts: DescribedReaction['facts']
+  /** The status of each cursor that has started. */
+  readonly cursors: readonly CursorStatus[]
+}
+
+export function createStatusReader({
   clock,
   led,
   heads,
@@ -81,54 +109,57 @@ export function createStatusOf({
   readonly misnamed: ReadonlyMap<string, LastError>
   /** The number of events for ended instances, by process. */
   readonly passedOver: ReadonlyMap<string, number>
-}) {
-  return statusOf
+}): StatusReader {
+  return { statusOf, workOf }
 
-  function statusOf(
-    {
-      formerly,
-      ...info
-    }: Pick<OwnReactionStatus, 'name' | 'kind' | 'file' | 'isActivity' | 'version' | 'activeVersion'> &
-      TimerWarnings & { readonly formerly: string },
-    keys: readonly string[],
-    own: Pick<OwnReactionStatus, 'state' | 'lastError'> & {
-      readonly unhandledRejections?: UnhandledRejections | undefined
-    },
-  ): OwnReactionStatus {
-    const here = [...led.values()]
-    const statuses = here.flatMap(partition =>
-      keys.flatMap(key => {
-        const status = partition.cursor(key)?.status()
-        return status === undefined ? [] : [status]
-      }),
-    )
-    // Until all cursors have started, the position and the lag are unknown.
-    const hasBegun = statuses.length === here.length * keys.length
-    for (const partition of here)
-      for (const key of keys) statuses.push(...partition.standIns(key).map(cursor => cursor.status()))
-    const unnamed = keys.flatMap(key => misnamed.get(key) ?? [])
-    const lost = here.flatMap(one => (one.loss() === undefined ? [] : [one.partition]))
-    const worst = lost.length + unnamed.length > 0 ? 'stopped' : worstOf(statuses)
+  function workOf({ facts, keys, own }: DescribedReaction): ReactionWork {
+    const cursors: CursorStatus[] = []
+    let lag = 0
+    const unnamed = keys.map(key => misnamed.get(key) ?? null)
+    let isStopped = unnamed.some(error => error !== null)
     // A cursor starts once its checkpoint is read, and its first position is written.
-    const isOpening = own.state === 'running' && worst === 'running' && !hasBegun
-    const lagOf = (partition: PartitionReactions): number =>
-      Math.max(0, ...keys.map(key => partition.lag(key)))
-    const timersOf = (partition: PartitionReactions): number =>
-      info.kind === 'process' ? partition.timers(formerly) : 0
+    let isOpening = false
+    for (const partition of led.values()) {
+      let largestLag = 0
+      for (const key of keys) {
+        largestLag = Math.max(largestLag, partition.lag(key))
+        const cursor = partition.cursor(key)
+        if (cursor === undefined) isOpening = true
+        else cursors.push(cursor.status())
+        for (const standIn of partition.standIns(key)) cursors.push(standIn.status())
+      }
+      lag += largestLag
+      isStopped ||= partition.loss() !== undefined
+    }
+    const worst = isStopped ? 'stopped' : worstOf(cursors)
+    const ofCursors = worst === 'running' && isOpening ? 'loading' : worst
+    const state = own.state === 'running' ? ofCursors : own.state
+    const lastError = newestError([own.lastError, ...unnamed, ...cursors.map(one => one.lastError)])
+    return { facts, state, lag, lastError, cursors }
+  }
+
+  function statusOf(reaction: DescribedReaction): OwnReactionStatus {
+    const { facts, keys, meter, own } = reaction
+    const { formerly, ...info } = facts
+    const { state, lag, lastError, cursors } = workOf(reaction)
+    const here = [...led.values()]
+    const isProcess = info.kind === 'process'
+    const isOpening = state === 'loading' && own.state === 'running'
     return {
       ...info,
       ...(formerly === info.name ? {} : { formerly }),
-      state: own.state !== 'running' ? own.state : isOpening ? 'loading' : worst,
+      state,
       partitions: here.length,
-      lag: here.reduce((sum, partition) => sum + lagOf(partition), 0),
-      lagSeconds: Math.max(0, ...here.map(partition => lagSecondsOf(partition, keys))),
-      timers: here.reduce((sum, partition) => sum + timersOf(partition), 0),
-      parked: info.kind === 'handler' ? statuses.reduce((sum, { parked }) => sum + parked, 0) : 0,
-      passedOver: info.kind === 'process' ? (passedOver.get(info.name) ?? 0) : 0,
-      lost,
+      lag,
+      lagSeconds: lag === 0 ? 0 : Math.max(...here.map(partition => lagSecondsOf(partition, keys))),
+      timers: isProcess ? here.reduce((sum, partition) => sum + partition.timers(formerly), 0) : 0,
+      parked: isProcess ? 0 : cursors.reduce((sum, { parked }) => sum + parked, 0),
+      passedOver: isProcess ? (passedOver.get(info.name) ?? 0) : 0,
+      lost: here.filter(one => one.loss() !== undefined).map(one => one.partition),
       ...(own.unhandledRejections && { unhandledRejections: own.unhandledRejections }),
-      ...sumCallStatus(isOpening ? [...statuses, { waits: { checkpoint: 0 } }] : statuses),
-      lastError: newestError([own.lastError, ...unnamed, ...statuses.map(({ lastError }) => lastError)]),
+      ...sumCallStatus(isOpening ? [...cursors, { waits: { checkpoint: 0 } }] : cursors),
+      lastError,
+      ...meter.read(),
     }
   }
 

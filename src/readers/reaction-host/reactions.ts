@@ -35,7 +35,13 @@ import {
   type PendingWork,
 } from './pending-readers.ts'
 import type { ActiveVersions } from './process-holds.ts'
-import { byName, createStatusOf, type OwnReactionStatus, type ReactionStatus } from './reaction-status.ts'
+import {
+  byName,
+  createStatusReader,
+  type OwnReactionStatus,
+  type ReactionStatus,
+  type ReactionWork,
+} from './reaction-status.ts'
 
 export interface ReactionsInit {
   readonly environment: ReactionEnvironment
@@ -81,6 +87,8 @@ export interface Reactions
   lastReader(partition: number): LastReader | undefined
   /** Sorted by kind and name. */
   status(): readonly OwnReactionStatus[]
+  /** Returns only what decides whether work is left, for callers that ask often. */
+  work(): readonly ReactionWork[]
   /** Returns the current and original names, sorted by name. Unlike `status`, it inspects no partition. */
   processNames(): readonly { readonly name: string; readonly formerly: string }[]
   /** Returns the timers that cannot fire in the partitions that this node leads. */
@@ -169,7 +177,14 @@ export function createReactions(init: ReactionsInit): Reactions {
     onCommitted: () => consumers.committed(),
   })
   const { led, need, heads, headHistory } = leaderships
-  const statusOf = createStatusOf({ clock, led, heads, headHistory, misnamed, passedOver: hosted.passedOver })
+  const { statusOf, workOf } = createStatusReader({
+    clock,
+    led,
+    heads,
+    headHistory,
+    misnamed,
+    passedOver: hosted.passedOver,
+  })
   const consumers = createConsumerHost({
     clock,
     led() {
@@ -294,7 +309,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     status() {
       const all = hosted
         .describe()
-        .map(({ facts: info, keys, own, meter }) => ({ ...statusOf(info, keys, own), ...meter.read() }))
+        .map(statusOf)
         .sort((a, b) => a.kind.localeCompare(b.kind) || byName(a, b))
       // A file that has not loaded may own any of the orphaned state.
       if (all.some(({ state }) => state === 'loading' || state === 'failed')) return all
@@ -302,6 +317,7 @@ export function createReactions(init: ReactionsInit): Reactions {
         [...led.values()].flatMap(one => one.formerOwners(isWanted) ?? []),
       )
     },
+    work: () => hosted.describe().map(workOf),
     processNames: () =>
       hosted
         .describe()

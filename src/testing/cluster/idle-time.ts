@@ -1,8 +1,8 @@
 // Detects when a cluster is idle, and skips the time until it has work again.
 import type { Sleeper } from '../../core/clock.ts'
 import type { NodeInternals } from '../../node/node-ports.ts'
-import type { OwnReactionStatus } from '../../readers/reaction-host/reaction-status.ts'
-import type { WaitReason } from '../../readers/reactions/waits.ts'
+import type { ReactionWork } from '../../readers/reaction-host/reaction-status.ts'
+import { sumWaits, type WaitReason } from '../../readers/reactions/waits.ts'
 import { pause } from '../../time/waiting.ts'
 import { dueActivation } from './activation.ts'
 import type { VirtualWorld } from './virtual-world.ts'
@@ -45,11 +45,19 @@ type Goal = 'settled' | 'skippable'
 export function createIdleTime(init: IdleTimeInit): IdleTime {
   const { world, hasExactRetries, hasPendingCalls, forbidsSkips } = init
   const { clock } = world
-  const sleepers = (): readonly Sleeper[] =>
-    [world, ...world.machines.values()].flatMap(({ sleepers }) => [...sleepers])
 
-  /** Why the cluster is not idle. The first reason is cheap to find. */
-  function* reasons(goal: Goal): Generator<string> {
+  function sleepers(): readonly Sleeper[] {
+    const all = [...world.sleepers]
+    for (const machine of world.machines.values()) all.push(...machine.sleepers)
+    return all
+  }
+
+  function wakeSleepers(): void {
+    for (const sleeper of sleepers()) sleeper.wake()
+  }
+
+  /** Why the cluster is not idle. It does not look beyond the reason that the caller asks for. */
+  function* reasons(goal: Goal, known: ReadonlySet<string> = positions()): Generator<string> {
     for (const [name, { internals, sleepers }] of world.machines) {
       if (internals === undefined) yield `node ${name} is starting`
       else {
@@ -61,22 +69,24 @@ export function createIdleTime(init: IdleTimeInit): IdleTime {
         yield `on node ${name}, a timer, a removal or a consumer has work`
     }
     if ([...world.sleepers].some(sleeper => sleeper.isBusy())) yield 'a sleep is ending'
-    if (positions().size > 1) yield 'some nodes have not received all events'
+    if (known.size > 1) yield 'some nodes have not received all events'
     const activation = goal === 'settled' ? dueActivation(world) : null
     if (activation !== null) yield activation
   }
 
   /** The log positions of the nodes. Nodes that agree share one entry. */
-  const positions = (): ReadonlySet<string> =>
-    new Set(
-      [...world.machines.values()].flatMap(({ internals }) =>
-        internals === undefined ? [] : positionOf(internals),
-      ),
-    )
+  function positions(): ReadonlySet<string> {
+    const all = new Set<string>()
+    for (const { internals } of world.machines.values())
+      if (internals !== undefined) all.add(positionOf(internals))
+    return all
+  }
 
   /** Null while the cluster is busy. */
-  const idlePosition = (goal: Goal): string | null =>
-    reasons(goal).next().done === true ? [...positions()].join() : null
+  function idlePosition(goal: Goal): string | null {
+    const known = positions()
+    return reasons(goal, known).next().done === true ? [...known].join() : null
+  }
 
   async function settle(
     limitMs: number,
@@ -87,7 +97,7 @@ export function createIdleTime(init: IdleTimeInit): IdleTime {
     // After a skip, a timer is always due. If it stores nothing, one check is enough.
     let before = goal === 'skippable' ? [...positions()].join() : idlePosition(goal)
     for (let spentMs = 0; spentMs < limitMs && !isOver(); spentMs = clock.now() - startMs) {
-      for (const sleeper of sleepers()) sleeper.wake()
+      wakeSleepers()
       const intervalMs = Math.min(pollIntervalMsMax, Math.max(pollIntervalMs, spentMs / 10))
       await pause(clock, Math.min(intervalMs, limitMs - spentMs))
       const position = goal === 'skippable' && hasPendingCalls() ? null : idlePosition(goal)
@@ -116,8 +126,9 @@ export function createIdleTime(init: IdleTimeInit): IdleTime {
       const hasNewWork = isIdle && clock.now() > settledAtMs && idlePosition('skippable') === null
       if (leftMs() <= 0 || forbidsSkips() || hasNewWork) continue
       world.skip(Math.ceil(Math.min(leftMs(), ...sleepers().map(sleeper => sleeper.dueInMs()))))
-      for (const sleeper of sleepers()) sleeper.wake()
     }
+    // Each `settle` in the loop wakes the sleepers. This one checks for work first, so they must know of the last skip.
+    wakeSleepers()
     await settle(finishMsMax)
   }
 
@@ -148,45 +159,56 @@ function* workOf({ parts, queries }: NodeInternals, timed: TimedWaits | undefine
     return leader !== null && parts.memberContacts.isThere(leader)
   }
   if (!parts.dataPartitions().every(hasLeader)) yield 'a partition has no leader'
-  const reactions = parts.reactions.status()
-  const calls = reactions.reduce((sum, { waits }) => sum + (waits?.call ?? 0), 0)
-  const mayWait = timed !== undefined && calls <= timed.blockedCalls
-  for (const reaction of reactions) {
-    const isWorking = (hasWork(reaction) && reaction.pausedBy === undefined) || isCalling(reaction)
-    if (isWorking && !(mayWait && waitsOnlyForTime(reaction, timed))) yield describe(reaction.kind, reaction)
+  const reactions = parts.reactions.work()
+  const mayWait = timed !== undefined && countCalls(reactions) <= timed.blockedCalls
+  for (const work of reactions) {
+    if (isWorking(work) && !(mayWait && waitsOnlyForTime(work, timed)))
+      yield describe(work.facts.kind, { ...work.facts, lastError: work.lastError })
   }
   for (const query of queries.status())
     if (hasWork(query) || query.building !== null) yield describe('query', query)
 }
 
+/** The number of calls in progress. */
+function countCalls(reactions: readonly ReactionWork[]): number {
+  let calls = 0
+  for (const { cursors } of reactions) for (const { waits } of cursors) calls += waits?.call ?? 0
+  return calls
+}
+
 /** A deferred event adds no lag, but its call still counts as work. */
-const isCalling = ({ calls }: OwnReactionStatus): boolean => (calls?.running ?? 0) + (calls?.waiting ?? 0) > 0
+const isWorking = (work: ReactionWork): boolean =>
+  (hasWork(work) && work.cursors.every(({ pausedBy }) => pausedBy === undefined)) ||
+  work.cursors.some(({ calls }) => calls !== undefined && calls.running + calls.waiting > 0)
+
+const timedReasons: readonly string[] = [
+  'call',
+  'rate-limit',
+  'concurrency',
+  'paused',
+  'retry-list',
+] satisfies WaitReason[]
 
 /** The caller has checked that all calls in progress are blocked. */
-function waitsOnlyForTime(
-  { waits = {}, calls }: OwnReactionStatus,
-  { hasExactRetries }: TimedWaits,
-): boolean {
-  const timed: readonly WaitReason[] = ['call', 'rate-limit', 'concurrency', 'paused', 'retry-list']
+function waitsOnlyForTime({ state, cursors }: ReactionWork, { hasExactRetries }: TimedWaits): boolean {
   // The concurrent cursor, which reports `calls`, always counts skipped time for its backoffs.
-  const isBackoffTimed = hasExactRetries || calls !== undefined
-  const reasons = Object.keys(waits) as WaitReason[]
+  const isBackoffTimed = hasExactRetries || cursors.some(({ calls }) => calls !== undefined)
+  const reasons = Object.keys(sumWaits(cursors.map(({ waits }) => waits)))
   return (
+    state !== 'loading' &&
     reasons.length > 0 &&
-    reasons.every(reason => timed.includes(reason) || (reason === 'backoff' && isBackoffTimed))
+    reasons.every(reason => timedReasons.includes(reason) || (reason === 'backoff' && isBackoffTimed))
   )
 }
 
 interface ReaderStatus {
   readonly name: string
-  readonly state: string
-  readonly lag: number
   readonly lastError: { readonly message: string } | null
   readonly version?: number
   readonly activeVersion?: number
 }
 
-const hasWork = ({ state, lag }: ReaderStatus): boolean =>
+const hasWork = ({ state, lag }: { readonly state: string; readonly lag: number }): boolean =>
   state === 'loading' || (lag > 0 && !['paused', 'stopped', 'failed'].includes(state))
 
 function describe(kind: string, { name, lastError, version, activeVersion }: ReaderStatus): string {

@@ -36,6 +36,21 @@ t.test('the signal is aborted when the time is up, and when the leadership is ov
   )
 })
 
+t.test('a timeout has no stack frames, and later errors keep theirs', async t => {
+  const clock = createManualClock()
+  const handler = normalizeHandler({
+    name: 'mail',
+    timeoutMs: 100,
+    handle: () => new Promise<void>(() => {}),
+  })
+  const late = runHandler(handler, call, { signal: new AbortController().signal, clock }).catch(
+    error => error,
+  )
+  await clock.advance(100)
+  t.equal((await late).stack, 'GlynError: handler mail did not finish within 100 ms')
+  t.match(new Error('later').stack, /\n +at /)
+})
+
 t.test(
   'a call leaves nothing behind while the leadership goes on, also when its handler listens',
   async t => {
