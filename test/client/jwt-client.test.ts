@@ -160,6 +160,36 @@ t.test('a change of user ends the watches of the previous user', async t => {
   await t.rejects(client.execute('counter', 'shared/a', add()), { code: 'UNAUTHORIZED', message: /no user/ })
 })
 
+t.test('a change of user ends the subscriptions of the previous user', async t => {
+  const { client, signedIn } = await clientOf('kim', 'follow')
+  const filter = { aggregateTypes: ['counter'], aggregateId: 'follow/a' }
+  const follow = () => reading(t, signal => client.subscribe({ from: 'start', filter, signal }))
+  const untilEvent = (reader, count: number) => reader.until(({ sequence }) => sequence === count)
+  const first = follow()
+  await node.execute('counter', 'follow/a', add())
+  await untilEvent(first, 1)
+  client.resetUser()
+  await node.execute('counter', 'follow/a', add())
+  await untilEvent(first, 2)
+
+  // The request of the second subscription reveals the change.
+  signedIn.jwt = await signIn({ sub: 'lee', org: 'follow' })
+  const second = follow()
+  await Promise.all([first.untilFailed(), untilEvent(second, 2)])
+  t.match(first.error, { code: 'UNAUTHORIZED', message: /user has changed/ })
+
+  signedIn.jwt = null
+  client.resetUser()
+  await node.execute('counter', 'follow/a', add())
+  await second.untilFailed()
+  t.match(second.error, { code: 'UNAUTHORIZED', message: /no user/ })
+  t.same(
+    [first.items.length, second.items.length],
+    [2, 2],
+    'no event is repeated, or arrives after the change',
+  )
+})
+
 t.test('mistakes are explained', async t => {
   t.throws(() => createClient({ url, jwt: 'a.b.c' as never }), { message: /jwt must be a function/ })
   t.throws(() => createClient({ url, token: 'master', jwt: () => null }), { message: /cannot be combined/ })

@@ -21,6 +21,7 @@ import { createFetchNodes, type Fetch } from './fetch-transport.ts'
 import { connectAlone, connectShared, createFetchWatch, type FetchWatchOptions } from './fetch-watch.ts'
 import { createSharedWatches } from './shared-watches.ts'
 import { createUserSession, type GetJwt } from './user-session.ts'
+import { reconnectOnUserChange } from './user-stream.ts'
 import { clock, createCommandId } from './web-platform.ts'
 
 /** Options of {@link createClient}. */
@@ -42,8 +43,8 @@ export interface FetchClientOptions {
 /** A client from {@link createClient}. Its calls work as those of a node, and throw GlynError with the same codes. */
 export interface FetchClient extends TypedCalls<FetchWatchOptions>, TicketCalls {
   /**
-   * Tells a client with `jwt` that a user has signed in or out. Its watches end with UNAUTHORIZED, and the React hooks discard
-   * their state. Without this call, the client notices the change only at its next request.
+   * Tells a client with `jwt` that a user has signed in or out. Its watches and subscriptions end with UNAUTHORIZED, and the React
+   * hooks discard their state. Without this call, the client notices the change only at its next request.
    */
   resetUser(): void
   /** Calls the listener after each change of user. Returns a function that removes the listener. */
@@ -185,8 +186,10 @@ export function createClient(options: FetchClientOptions): FetchClient {
       // A stream whose JWT has expired continues as after a lost connection, and the next request renews the JWT.
       const explain = (error: unknown): unknown =>
         session && hasCode(error, 'UNAUTHORIZED') ? new GlynError('UNAVAILABLE', error.message) : error
+      const http = createHttpSource(Object.assign(calls, { explain }), own)
       const source = {
-        ...createHttpSource(Object.assign(calls, { explain }), own),
+        ...http,
+        ...(session && { open: reconnectOnUserChange(http, session) }),
         openMsMax: callTimeoutMs,
         reconnectMsMax,
       }
