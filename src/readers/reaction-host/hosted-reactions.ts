@@ -65,6 +65,8 @@ export interface HostedReactions {
   close(): Promise<void>
   /** Returns the reactions for a partition that this node begins to lead. */
   reactionsOf(context: LeadershipContext): readonly Reaction[]
+  /** Returns the reactions of these handler files, as far as they have loaded. They serve any partition. */
+  reactionsOfFiles(files: ReadonlySet<string>): readonly Reaction[]
   /** Loads or reloads a handler file on its thread. */
   loadHandler(file: PluginFile): void
   /** Returns `known` if this replaces the code of an existing process. Throws INVALID_ARGUMENT if the name is taken. */
@@ -305,8 +307,12 @@ export function createHostedReactions(init: {
     }
   }
 
-  const threadReaction = (thread: HandlerThread, info: HandlerSettings): Reaction =>
-    handlerReaction(() => thread.settings() ?? info, timed(info, thread.call), environment, runtime)
+  /** A file that has not loaded has no reaction. */
+  function threadReaction(thread: HandlerThread): readonly Reaction[] {
+    const info = thread.settings()
+    if (info === undefined) return []
+    return [handlerReaction(() => thread.settings() ?? info, timed(info, thread.call), environment, runtime)]
+  }
 
   /** Counts an event for an ended instance. That is usually intended, so it is logged only once. */
   function countIgnored(process: string, instance: string, event: EventEnvelope): void {
@@ -340,10 +346,6 @@ export function createHostedReactions(init: {
       await Promise.all(threads.map(thread => thread.close()))
     },
     reactionsOf(context) {
-      const fromFiles = threads.flatMap(thread => {
-        const info = thread.settings()
-        return info === undefined ? [] : [threadReaction(thread, info)]
-      })
       const ofProcesses = [...processes.values()].flatMap(({ definition: process, name, notices }) => {
         const onPassedOver = (instance: string, event: EventEnvelope): void =>
           countIgnored(name, instance, event)
@@ -351,8 +353,9 @@ export function createHostedReactions(init: {
         const all = processReactions({ name, process, environment, onPassedOver, notices, meter }, context)
         return all.map(reaction => holds.applyTo(process.name, reaction))
       })
-      return [...inline.map(({ reaction }) => reaction), ...fromFiles, ...ofProcesses]
+      return [...inline.map(({ reaction }) => reaction), ...threads.flatMap(threadReaction), ...ofProcesses]
     },
+    reactionsOfFiles: files => threads.filter(({ file }) => files.has(file)).flatMap(threadReaction),
     loadHandler(plugin) {
       const known = threads.find(({ file }) => file === plugin.file)
       if (known === undefined) void addThread(plugin).start()

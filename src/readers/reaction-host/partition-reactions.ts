@@ -65,8 +65,11 @@ export interface PartitionReactions {
   readonly partition: number
   readonly term: number
   committed(index: number): void
-  /** Starts reactions that were added or changed since the leadership began, and those that are no longer held. */
-  refresh(): void
+  /**
+   * Starts reactions that were added or changed since the leadership began, and those that are no longer held. It checks
+   * all reactions, unless `only` lists some.
+   */
+  refresh(only?: readonly Reaction[]): void
   /** Called when the environment's `isServerUnconfirmed` has changed. */
   reviewPauses(): void
   /** Returns undefined until all positions are known. */
@@ -166,10 +169,12 @@ class LedPartition implements PartitionReactions {
     this.#running?.cursors.committed()
   }
 
-  refresh(): void {
+  refresh(only?: readonly Reaction[]): void {
     if (this.#active === undefined) return
     const { checkpointer, cursors } = this.#active
-    cursors.refresh(this.#init.reactionsOf({ partition: this.partition, timers: this.#timers, checkpointer }))
+    cursors.refresh(
+      only ?? this.#init.reactionsOf({ partition: this.partition, timers: this.#timers, checkpointer }),
+    )
   }
 
   reviewPauses(): void {

@@ -159,13 +159,16 @@ export function createReactions(init: ReactionsInit): Reactions {
   /** The errors by reaction key. See `onMisnamed`. */
   const misnamed = new Map<string, LastError>()
   let unloadedProcesses: readonly string[] = []
-  const refreshSoon = oncePerTurn(clock, refresh)
+  /** The handler files that have loaded in this turn. */
+  const loadedFiles = new Set<string>()
+  const startLoadedSoon = oncePerTurn(clock, startLoaded)
   const hosted = createHostedReactions({
     ...init,
     onHandlerLoaded(info, file) {
       const key = handlerKey(info)
       if (!headsOfKey.has(key)) headsOfKey.set(key, headsOfFile.get(file))
-      refreshSoon()
+      loadedFiles.add(file)
+      startLoadedSoon()
     },
   })
   const leaderships = createLeaderships({
@@ -222,6 +225,13 @@ export function createReactions(init: ReactionsInit): Reactions {
 
   function refresh(): void {
     for (const partition of led.values()) partition.refresh()
+  }
+
+  /** Files load one after the other, so a check of all reactions for each would take quadratic time. */
+  function startLoaded(): void {
+    const reactions = hosted.reactionsOfFiles(loadedFiles)
+    loadedFiles.clear()
+    for (const partition of led.values()) partition.refresh(reactions)
   }
 
   function reviewHolds(): void {

@@ -7,8 +7,9 @@ import { after, send } from '../../../src/readers/process/actions.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
 import { counter } from '../../support/counter.ts'
+import { eventually } from '../../support/eventually.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
-import { add } from './on-a-node.ts'
+import { add, createPlace, reactionOf } from './on-a-node.ts'
 
 const session = new Session()
 session.connect()
@@ -112,4 +113,33 @@ t.test('health checks, the status and what the dashboard polls grow linearly wit
     })
   for (const [name, [few = 0, more = 0, most = 0]] of Object.entries(calls))
     t.ok(more > few && most - more <= 1.01 * (more - few), `${name}: ${few}, ${more} and ${most} calls`)
+})
+
+t.test('a handler file that loads starts its own cursors, and checks no other reaction', async t => {
+  const place = createPlace(t)
+  const fileOf = (name: string): string => `export default { name: '${name}', handle() {} }`
+  place.write({ 'handlers/first.js': fileOf('first') })
+  const other = defineProcess({
+    name: 'other',
+    filter,
+    emptyState: {},
+    correlate: () => 'one',
+    react: () => [],
+  })
+  const node = await place.start({
+    reload: true,
+    processes: [other],
+    aggregates: [counter, { ...counter, type: 'other' }],
+  })
+  const untilRunning = (name: string) =>
+    eventually(async () => {
+      const status = await reactionOf(node, name)
+      return status?.state === 'running' && status.partitions === 2
+    }, `${name} runs`)
+  for (const name of ['first', 'other']) await untilRunning(name)
+  const calls = await countCalls(/\/process-reactions\.ts$/, async () => {
+    place.write({ 'handlers/second.js': fileOf('second') })
+    await untilRunning('second')
+  })
+  t.equal(calls, 0)
 })
