@@ -54,7 +54,7 @@ export async function loadApplicationCode(
   checkShareable(bindings, shared)
   const files =
     configDirectory === null
-      ? { handlers: [], processes: [], problems: [], unloaded: [], parts: [] }
+      ? { handlers: [], processes: [], problems: [], unloaded: [], parts: [], listed: [] }
       : await loadReactions({
           handlers: join(configDirectory, 'handlers'),
           processes: join(configDirectory, 'processes'),
@@ -94,7 +94,7 @@ export async function loadApplicationCode(
         log: options.log,
         configDirectory,
         bindings,
-        loaded: { aggregates: loaded.parts, processes: files.parts, handlers },
+        loaded: { aggregates: loaded, processes: files, handlers },
         check: reloaded => checkShareable(reloaded, shared),
         onProcess,
         onProblems(problems) {

@@ -30,9 +30,16 @@ interface CodeChange {
   readonly view: FolderView
 }
 
+/** A folder as the node found it at startup. */
+interface LoadedFolder {
+  readonly parts: Files
+  /** The paths of its plugins, including those that failed to load. */
+  readonly listed: readonly string[]
+}
+
 interface CodeFolder {
   readonly name: string
-  readonly running: Files
+  readonly loaded: LoadedFolder
   /** Returns the files that run now. */
   readonly reload: (change: CodeChange) => Promise<Files>
 }
@@ -49,8 +56,8 @@ export interface ReloadNeeds extends ReplayNeeds {
   readonly bindings: Map<string, AggregateBinding>
   /** The files as loaded at startup. */
   readonly loaded: {
-    readonly aggregates: Files
-    readonly processes: Files
+    readonly aggregates: LoadedFolder
+    readonly processes: LoadedFolder
     readonly handlers: readonly HostedHandler[]
   }
   /** Throws for aggregates that this node cannot run. */
@@ -71,13 +78,13 @@ export function watchCode(needs: ReloadNeeds): () => Promise<void> {
   const folders: readonly CodeFolder[] = [
     {
       name: 'aggregates',
-      running: loaded.aggregates,
+      loaded: loaded.aggregates,
       reload: ({ generation }) => reloadAggregates(needs, generation, stopped.signal),
     },
-    { name: 'processes', running: loaded.processes, reload: change => reloadProcesses(needs, change) },
+    { name: 'processes', loaded: loaded.processes, reload: change => reloadProcesses(needs, change) },
     {
       name: 'handlers',
-      running: filesOf(handlerFiles),
+      loaded: { parts: filesOf(handlerFiles), listed: handlerFiles.map(({ file }) => file) },
       reload: async change => reloadHandlers(needs, change),
     },
   ]
@@ -109,8 +116,9 @@ function watchFolder(
   warnOutdated: (files: readonly string[]) => void,
 ): { close(): Promise<void> } {
   const directory = resolve(configDirectory, folder.name)
-  let running = new Map(folder.running.map(({ file, hash }) => [file, hash]))
-  let seen: ReadonlySet<string> | undefined
+  let running = new Map(folder.loaded.parts.map(({ file, hash }) => [file, hash]))
+  // The first scan comes long after the load, so it may already find new files.
+  let seen = new Set(folder.loaded.listed)
   return watchPluginFolder({
     directory,
     clock,
@@ -119,7 +127,7 @@ function watchFolder(
       const modified = [...running]
         .filter(([file, hash]) => view.hashes.get(file) !== hash)
         .map(([file]) => file)
-      const added = view.files.map(({ file }) => file).filter(file => seen !== undefined && !seen.has(file))
+      const added = view.files.map(({ file }) => file).filter(file => !seen.has(file))
       seen = new Set(view.files.map(({ file }) => file))
       const changed = [...new Set([...modified, ...added])]
       if (changed.length === 0) return

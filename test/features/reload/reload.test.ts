@@ -155,3 +155,20 @@ t.test('without it, the node goes on with the code of its start, and says so onc
   await add(node, 'a', 1)
   t.equal(await totalOf(node, 'a'), 3)
 })
+
+for (const reload of [true, false])
+  t.test(`files that are added before the first scan are ${reload ? 'loaded' : 'reported'}`, async t => {
+    const { write, told, lines } = await startNode(t, reload)
+    write('aggregates/early.ts', sums.replace("'counter'", "'early'"))
+    write('handlers/early.ts', handler('early').replace('teller', 'early'))
+    write('processes/early.ts', process('early').replace('copier', 'early'))
+    const texts = reload
+      ? [
+          'early: the new code is live',
+          'handler early.ts: the new code is live',
+          'process early: the new code is live',
+        ]
+      : ['aggregates', 'handlers', 'processes'].map(folder => `${join(folder, 'early.ts')} has changed`)
+    for (const text of texts) await told(text)
+    t.notMatch(lines.join('\n'), /(counter|teller|copier)\.ts/, 'the files of the start do not count as new')
+  })

@@ -17,21 +17,22 @@ session.post('Profiler.enable')
 session.post('Profiler.startPreciseCoverage', { callCount: true })
 t.teardown(() => session.disconnect())
 
-/** Returns the calls of functions in the matching source files since the last count. */
-function takeCalls(files: RegExp): number {
+/** Returns the calls since the last count, of the functions whose `<file> <name>` matches. */
+function takeCalls(places: RegExp): number {
   let calls = 0
   session.post('Profiler.takePreciseCoverage', (error, taken) => {
     if (error !== null) throw error
-    for (const { functions } of taken.result.filter(({ url }) => files.test(url)))
-      for (const { ranges } of functions) calls += ranges[0]?.count ?? 0
+    for (const { url, functions } of taken.result)
+      for (const { functionName, ranges } of functions)
+        if (places.test(`${url} ${functionName}`)) calls += ranges[0]?.count ?? 0
   })
   return calls
 }
 
-async function countCalls(files: RegExp, work: () => Promise<unknown>): Promise<number> {
-  takeCalls(files)
+async function countCalls(places: RegExp, work: () => Promise<unknown>): Promise<number> {
+  takeCalls(places)
   await work()
-  return takeCalls(files)
+  return takeCalls(places)
 }
 
 const filter = { aggregateTypes: ['other'] }
@@ -137,7 +138,7 @@ t.test('a handler file that loads starts its own cursors, and checks no other re
       return status?.state === 'running' && status.partitions === 2
     }, `${name} runs`)
   for (const name of ['first', 'other']) await untilRunning(name)
-  const calls = await countCalls(/\/process-reactions\.ts$/, async () => {
+  const calls = await countCalls(/ processReactions$/, async () => {
     place.write({ 'handlers/second.js': fileOf('second') })
     await untilRunning('second')
   })
