@@ -1,6 +1,6 @@
 // Starts a private PostgreSQL server from the installed binaries. It has a temporary data folder, and listens on a free
 // loopback port and a Unix socket.
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import {
@@ -40,6 +40,13 @@ export interface PostgresServer {
   shutDown(): Promise<void>
   /** Configures a stopped server to start as a standby of `primary`. */
   follow(primary: PostgresServer): void
+  /** Takes the base backup for `restoreTo`. The server needs the option `archivesWal`. */
+  backUp(): void
+  /**
+   * Replaces the data of a stopped server with its base backup, and starts it. The server replays the archived WAL up to
+   * this restore point, and then stays read-only until `pg_promote()`.
+   */
+  restoreTo(restorePoint: string): Promise<void>
   /** Stops the server and removes its folder. It is idempotent. */
   stop(): Promise<void>
 }
@@ -67,9 +74,11 @@ export async function startPostgres(
     readonly under?: string
     /** Makes the server an asynchronous streaming standby of this primary. */
     readonly standbyOf?: PostgresServer
+    /** Archives the WAL in the server's folder. `shutDown` waits until the archive is complete. */
+    readonly archivesWal?: boolean
   } = {},
 ): Promise<PostgresServer> {
-  const { settings = [], under = tmpdir(), standbyOf } = options
+  const { settings = [], under = tmpdir(), standbyOf, archivesWal = false } = options
   const binaries = findBinaries()
   if (binaries === null) throw new Error(String(postgresIsMissing()))
   const isRoot = process.getuid?.() === 0
@@ -77,11 +86,11 @@ export async function startPostgres(
   if (isRoot && user === null) throw new Error(String(postgresIsMissing()))
   const folder = mkdtempSync(join(under, 'glyn-postgres-'))
   const data = join(folder, 'data')
-  mkdirSync(data, { mode: 0o700 })
-  if (user !== null) {
-    chownSync(folder, user.uid, user.gid)
-    chownSync(data, user.uid, user.gid)
-  }
+  const walArchive = join(folder, 'wal-archive')
+  const baseBackup = join(folder, 'base-backup')
+  for (const directory of [data, walArchive]) mkdirSync(directory, { mode: 0o700 })
+  if (user !== null)
+    for (const directory of [folder, data, walArchive]) chownSync(directory, user.uid, user.gid)
   const superuser = 'glyn'
   const run = (program: string, parameters: readonly string[], input?: string) =>
     spawnSync(join(binaries, program), parameters, {
@@ -109,6 +118,7 @@ export async function startPostgres(
       `unix_socket_directories = '${under === tmpdir() ? folder : ''}'`,
       'shared_buffers = 64MB',
       'max_wal_size = 256MB',
+      ...(archivesWal ? ['archive_mode = on', `archive_command = 'cp %p "${walArchive}/%f"'`] : []),
       ...settings,
       '',
     ].join('\n'),
@@ -202,6 +212,22 @@ export async function startPostgres(
       writeFileSync(join(data, 'standby.signal'), '')
       const address = `host=127.0.0.1 port=${other} user=${superuser}`
       appendFileSync(join(data, 'postgresql.conf'), `primary_conninfo = '${address}'\n`)
+    },
+    backUp() {
+      const parameters = ['-D', baseBackup, '-d', url({}), '-X', 'none', '-c', 'fast', '--no-sync']
+      const { status, stderr } = run('pg_basebackup', parameters)
+      if (status !== 0) throw new Error(`pg_basebackup ended with ${status}: ${stderr}`)
+    },
+    async restoreTo(restorePoint) {
+      rmSync(data, { recursive: true })
+      // Unlike `cpSync`, this keeps the owner.
+      execFileSync('cp', ['-a', baseBackup, data])
+      writeFileSync(join(data, 'recovery.signal'), '')
+      appendFileSync(
+        join(data, 'postgresql.conf'),
+        `restore_command = 'cp "${walArchive}/%f" %p'\nrecovery_target_name = '${restorePoint}'\n`,
+      )
+      await start()
     },
     async stop() {
       // Fast shutdown: open transactions are rolled back.
