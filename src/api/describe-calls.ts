@@ -53,6 +53,11 @@ export function describeWait(
         what: 'the next attempt',
         todo: 'fix the cause of the last error; it is retried automatically',
       }
+    case 'giving-up':
+      return {
+        what: 'onGiveUp, because giveUpAfter has passed',
+        todo: 'raise giveUpAfter, or remove what delays the calls',
+      }
     case 'checkpoint':
       return {
         what: 'its checkpoint',

@@ -44,7 +44,7 @@ export const activityBugs: readonly PlantedBug[] = [
     'call-after-deadline',
     'giveUpAfter is checked only before a call waits for its slot',
     20,
-    inPerform('turn.enter(gate, isExpired)', 'turn.enter(gate)'),
+    inPerform('turn.enter(gate, this.#deadlineMs)', 'turn.enter(gate)'),
     inPerform(', notAfterMs: this.#deadlineMs', ''),
   ),
   bug(

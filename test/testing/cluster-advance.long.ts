@@ -11,7 +11,7 @@ const totalMinutes = 120
 
 /** The durations are apart by more than the second that an `advance` may add, so no two of them race within an order. */
 const scenarios = fc.record({
-  rateLimit: fc.constantFrom(undefined, '10/m', '45/h'),
+  rateLimit: fc.constantFrom(undefined, '10/m', '45/h', '1/h'),
   orders: fc.array(
     fc.record({
       failures: fc.constantFrom(0, 3, 20, 1000),

@@ -1,8 +1,8 @@
 // The time that a test cluster skips passes for rate limits, timeouts, sleeps and, on request, all retries.
 import t, { type Test } from 'tap'
-import { defineHandler } from '../../src/index.ts'
+import { after, defineHandler, defineProcess } from '../../src/index.ts'
 import { createTestCluster } from '../../src/testing/index.ts'
-import { charge, ids, order, pay, payAll, recordUnknown, seenBy } from '../readers/activity/orders.ts'
+import { charge, ids, order, pay, payAll, record, recordUnknown, seenBy } from '../readers/activity/orders.ts'
 
 async function startWith(t: Test, handler, options = {}) {
   const cluster = await createTestCluster({
@@ -95,3 +95,23 @@ t.test(
     })
   },
 )
+
+t.test('a skip does not pass the deadline of an event that waits for the rate limit', async t => {
+  const activity = charge({ rateLimit: '1/h', giveUpAfter: '10m', onGiveUp: recordUnknown })
+  const reminder = defineProcess({
+    name: 'reminder',
+    emptyState: {},
+    filter: { eventTypes: ['Pay'] },
+    correlate: ({ aggregate }) => aggregate.id,
+    react: (_, { aggregate }) => [after('30m', record(aggregate.id, undefined, 'Remind'))],
+  })
+  await using cluster = await createTestCluster({
+    aggregates: [order],
+    handlers: [activity],
+    processes: [reminder],
+  })
+  const [node] = cluster.nodes
+  for (const id of ['o1', 'o2']) await pay(node, id)
+  await cluster.advance('2h')
+  t.same(await seenBy(node, 'o2'), ['Pay', 'Unknown expired', 'Remind'])
+})

@@ -4,8 +4,8 @@ import type { StreamSource } from '../subscribe-resuming.ts'
 import type { UserSession } from './user-session.ts'
 
 /**
- * Drops the connection at each change of user, with the events that it has buffered. The subscription then reconnects, and
- * its credential refuses that unless the user is still the same.
+ * Drops the connection at each change of user, with the events that it has buffered. The subscription then reconnects,
+ * which fails with UNAUTHORIZED unless the user is the same.
  */
 export function reconnectOnUserChange(source: StreamSource, session: UserSession): StreamSource['open'] {
   return async (from, signal, history) => {

@@ -6,6 +6,9 @@ import { GlynError } from '../../core/errors.ts'
 import type { ParkedAction } from '../../readers/dead-letters/parked-events.ts'
 import type { ParkedLeaders, ReaderName } from './parked-requests.ts'
 
+const unfailedHint =
+  'An activity can also drop the next event of an aggregate before it fails, if you pass the id of that event, such as order/o-2/1'
+
 /**
  * `kind` is omitted for consumers. `canPark` is false while older members support only consumers; no other reader has
  * parked events then.
@@ -27,9 +30,10 @@ export function createParkedEventsApi(
     const found = canPark() ? await leaders.askAll('handleParked', request, options) : []
     const handled = found.reduce((sum, one) => sum + one.handled, 0)
     if (handled > 0 || 'all' in chosen) return { handled }
+    const hint = kind === 'handler' && action === 'drop' ? `. ${unfailedHint}` : ''
     throw new GlynError(
       'ENTITY_NOT_FOUND',
-      `${kind ?? 'consumer'} ${name} has no parked event that matches ${JSON.stringify(chosen.of)}, or it is already being retried`,
+      `${kind ?? 'consumer'} ${name} has no parked event that matches ${JSON.stringify(chosen.of)}, or it is already being retried${hint}`,
     )
   }
 

@@ -58,7 +58,9 @@ export function createParkedRequests(
         'all' in selection || selection.of === event || selection.of === aggregate.id
       const owners = await ownersOf(reader)
       const counts = await Promise.all(
-        [...owners.values()].map(one => one.handleParked(action, isChosen, !('all' in selection))),
+        [...owners.values()].map(one =>
+          one.handleParked(action, isChosen, 'all' in selection ? undefined : selection.of),
+        ),
       )
       return { partitions: [...owners.keys()], handled: counts.reduce((sum, count) => sum + count, 0) }
     },

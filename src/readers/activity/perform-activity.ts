@@ -160,8 +160,8 @@ class ActivityRun {
     const running = runtime.calls.get(id)
     const earlier = running && (await running.catch(() => undefined))
     if (earlier !== undefined) return earlier
-    const isExpired = (): boolean => clock.wallTime() > this.#deadlineMs
-    const release = turn.isDropped() || isExpired() ? undefined : await turn.enter(gate, isExpired)
+    const isExpired = clock.wallTime() > this.#deadlineMs
+    const release = turn.isDropped() || isExpired ? undefined : await turn.enter(gate, this.#deadlineMs)
     if (release !== undefined) {
       const calling = this.#callAndRecord(release)
       runtime.calls.set(id, calling)
@@ -173,7 +173,11 @@ class ActivityRun {
     turn.throwIfHalted()
     const text = `giveUpAfter (${this.#settings.activity?.giveUpAfter}) has passed`
     const delayMs = this.#giveUpMs - clock.wallTime()
-    if (delayMs > 0) throw new Postponed(`${text}, and a call may still be running elsewhere`, { delayMs })
+    if (delayMs > 0)
+      throw new Postponed(`${text}, and a call may still be running elsewhere`, {
+        delayMs,
+        waitsFor: 'giving-up',
+      })
     return await this.#giveUp('expired', turn.lastMessage ?? text)
   }
 

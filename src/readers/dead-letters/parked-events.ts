@@ -160,12 +160,12 @@ export interface ParkedOwner {
   parked(): Promise<readonly ParkedEvent[]>
   /**
    * `retry` redelivers the event. `drop` skips it and delivers the held-back events. Returns the number of events
-   * affected. `isNamed` is true if the operator has named an event or an aggregate, and has not chosen all.
+   * affected. `named` is the id of the event or aggregate that the operator has chosen, and undefined for all.
    */
   handleParked(
     action: ParkedAction,
     isChosen: (parked: ParkedEvent) => boolean,
-    isNamed?: boolean,
+    named?: string,
   ): Promise<number>
   failing(): readonly FailingEvent[]
   /** Applies an operator's action without waiting for the backoff. Returns the number of events affected. */

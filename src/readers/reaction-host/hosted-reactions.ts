@@ -65,7 +65,7 @@ export interface HostedReactions {
   close(): Promise<void>
   /** Returns the reactions for a partition that this node begins to lead. */
   reactionsOf(context: LeadershipContext): readonly Reaction[]
-  /** Returns the reactions of these handler files, as far as they have loaded. They serve any partition. */
+  /** Returns the reactions of those files that have loaded. The reactions do not depend on a partition. */
   reactionsOfFiles(files: ReadonlySet<string>): readonly Reaction[]
   /** Loads or reloads a handler file on its thread. */
   loadHandler(file: PluginFile): void

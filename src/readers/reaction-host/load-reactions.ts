@@ -10,8 +10,8 @@ import type { HostedHandler, HostedProcess } from './hosted-reactions.ts'
  * Handler files are only listed here. Each is imported by its own thread, and its errors show in its status. Process
  * managers run on the main thread, like aggregates. A `generation` forces their files to reload; see `PluginFile`.
  *
- * `problems` has one line per unusable file. `listed` has the process files that were found, `parts` has them with their
- * imports, and `unloaded` has those that failed.
+ * `problems` has one line per unusable file. `listed` has the process files that were found, `parts` has the process
+ * files and their imports, and `unloaded` has the process files that failed.
  */
 export async function loadReactions(
   folders: { readonly handlers: string; readonly processes: string },

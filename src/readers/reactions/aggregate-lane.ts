@@ -37,6 +37,12 @@ export class AggregateLane extends Lane {
     return this.entry && nextOf(this.entry)
   }
 
+  /** The id of the first unfinished event, or undefined while the lane is looking for it. */
+  get firstEvent(): string | undefined {
+    const [row] = this.rows
+    return row === undefined ? this.attempts.event : eventIdOf(row)
+  }
+
   /** Returns the entry for this row as the first unfinished one. */
   entryAt(row: StoredEvent, reasons: Reasons, wallTimeMs: number): DeferredEvent {
     const { event, count, failure, progress } = this.attempts

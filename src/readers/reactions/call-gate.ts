@@ -9,17 +9,22 @@ export type Release = () => void
 
 export interface GateRequest {
   readonly isRetry: boolean
-  readonly isExpired?: (() => boolean) | undefined
+  /** The wall-clock time after which the call must not start. */
+  readonly deadlineMs?: number | undefined
+  /** Call `review` when its result has changed. */
+  readonly isDropped?: (() => boolean) | undefined
   /** True for a call that is repeated after a crash. It still has its slot, so it waits only for the rate limit. */
   readonly hasSlot?: boolean
 }
 
 export interface CallGate {
   /**
-   * Resolves when the call may start. Resolves with undefined, and uses up nothing, if the signal aborts first or the
-   * call has expired when its turn comes. The queue is bounded by the read windows of the callers.
+   * Resolves when the call may start. Resolves with undefined, and uses up nothing, if the signal aborts first, or the
+   * call expires or is dropped. The queue is bounded by the read windows of the callers.
    */
   enter(signal: AbortSignal, request: GateRequest): Promise<Release | undefined>
+  /** Dismisses the calls that were dropped, soon. */
+  review(): void
   /** Returns the limit for which the next call waits, if one waits. */
   limitReached(): 'rate-limit' | 'concurrency'
 }
@@ -33,6 +38,10 @@ interface Waiter extends GateRequest {
 const burstMs = 100
 /** The share may change while a call waits for it. */
 const recheckMs = 1000
+/** The shortest time between two searches for expired calls. Each search visits all waiters. */
+const searchMs = 100
+/** A later deadline is approached in steps, because the wall clock may be corrected meanwhile. */
+const searchMsMax = 3_600_000
 
 export function createCallGate(init: {
   readonly clock: Clock
@@ -50,6 +59,7 @@ export function createCallGate(init: {
   const watched = new WeakSet<AbortSignal>()
   const alarm = new Alarm(clock, admit)
   const recheck = new Alarm(init.clock, admit)
+  const search = new Alarm(clock, dismissUnwanted)
   const bucket = { tokens: 1, atMs: clock.now() }
   let running = 0
   let isRetryDue = true
@@ -79,11 +89,19 @@ export function createCallGate(init: {
     return isRetryDue ? (retry ?? first) : (first ?? retry)
   }
 
+  const isUnwanted = ({ signal, deadlineMs, isDropped }: Waiter): boolean =>
+    signal.aborted || isDropped?.() === true || (deadlineMs !== undefined && clock.wallTime() > deadlineMs)
+
+  function searchAfter(deadlineMs: number): void {
+    if (deadlineMs === Number.POSITIVE_INFINITY) return
+    search.within(Math.min(searchMsMax, Math.max(searchMs, deadlineMs + 1 - clock.wallTime())))
+  }
+
   function admit(): void {
     for (let waiter = nextWaiter(); waiter !== undefined; waiter = nextWaiter()) {
-      const isExpired = waiter.isExpired?.() === true
+      const isDismissed = isUnwanted(waiter)
       const needsSlot = waiter.hasSlot !== true
-      if (!isExpired) {
+      if (!isDismissed) {
         if (needsSlot && running >= init.concurrency()) return
         const waitMs = takeToken()
         if (waitMs > 0) {
@@ -95,31 +113,38 @@ export function createCallGate(init: {
         isRetryDue = !waiter.isRetry
       }
       queueOf(waiter).delete(waiter)
-      waiter.resolve(isExpired || !needsSlot ? undefined : release)
+      waiter.resolve(isDismissed || !needsSlot ? undefined : release)
     }
     alarm.cancel()
     recheck.cancel()
+    search.cancel()
   }
 
-  function dismissAborted(): void {
+  function dismissUnwanted(): void {
+    let nextDeadlineMs = Number.POSITIVE_INFINITY
     for (const waiter of [...repeats, ...retries, ...firstAttempts]) {
-      if (!waiter.signal.aborted) continue
-      queueOf(waiter).delete(waiter)
-      waiter.resolve(undefined)
+      if (isUnwanted(waiter)) {
+        queueOf(waiter).delete(waiter)
+        waiter.resolve(undefined)
+      } else nextDeadlineMs = Math.min(nextDeadlineMs, waiter.deadlineMs ?? nextDeadlineMs)
     }
+    searchAfter(nextDeadlineMs)
     admit()
   }
 
   return {
     enter(signal, request) {
       if (signal.aborted) return Promise.resolve(undefined)
-      if (!watched.has(signal)) signal.addEventListener('abort', dismissAborted, { once: true })
+      if (!watched.has(signal)) signal.addEventListener('abort', dismissUnwanted, { once: true })
       watched.add(signal)
       return new Promise(resolve => {
-        queueOf(request).add({ ...request, signal, resolve })
+        const waiter = { ...request, signal, resolve }
+        queueOf(waiter).add(waiter)
         admit()
+        if (waiter.deadlineMs !== undefined && queueOf(waiter).has(waiter)) searchAfter(waiter.deadlineMs)
       })
     },
+    review: () => search.within(0),
     limitReached: () => (running >= init.concurrency() ? 'concurrency' : 'rate-limit'),
   }
 }

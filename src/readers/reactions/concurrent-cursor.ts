@@ -181,16 +181,21 @@ class ConcurrentCursor implements Cursor {
   async handleParked(
     action: ParkedAction,
     isChosen: (parked: ParkedEvent) => boolean,
-    isNamed = false,
+    named?: string,
   ): Promise<number> {
     await this.#load()
     // An event that has not failed is listed only because it is slow. An operator must name it to stop its fan-out.
     const mayHandle = (lane: AggregateLane): boolean =>
       (lane.entry !== undefined && (lane.phase === 'parked' || lane.attempts.count > 0)) ||
-      (action === 'drop' && isNamed && this.#mayBeFanOut(lane))
-    const chosen = this.#lanes().filter(lane => mayHandle(lane) && this.#shown(lane).some(isChosen))
+      (action === 'drop' && named !== undefined && this.#mayBeFanOut(lane))
+    // Any other event needs its own id. With the aggregate's id, a repeated request would drop the next event too.
+    const mayDropAny = action === 'drop' && named !== undefined && this.#init.reaction.isActivity === true
+    const chosen = this.#lanes().filter(
+      lane =>
+        (mayDropAny && lane.firstEvent === named) || (mayHandle(lane) && this.#shown(lane).some(isChosen)),
+    )
     for (const lane of chosen) {
-      if (action === 'drop') lane.send({ type: 'request', action })
+      if (action === 'drop') lane.send({ type: 'request', action, event: lane.firstEvent })
       lane.wake()
       this.#persist(lane)
     }
@@ -544,8 +549,10 @@ class ConcurrentCursor implements Cursor {
     const limitMs = isBlocking ? slowMs.blocking : slowMs.any
     this.#isListFull = false
     for (const lane of lanes) {
-      const { startedMs } = lane.attempts
-      const isSlow = startedMs !== undefined && nowMs - startedMs >= limitMs
+      const { startedMs, progress } = lane.attempts
+      // The next leader would not notice a paused fan-out that is not on the list.
+      const isPausedFanOut = progress !== undefined && this.#isPaused
+      const isSlow = isPausedFanOut || (startedMs !== undefined && nowMs - startedMs >= limitMs)
       const hasBacklog = lane.rows.length >= backlogRows && lane.phase === 'running' && isBlocking
       if (lane.phase === 'parked' || isSlow || hasBacklog) this.#defer(lane)
     }

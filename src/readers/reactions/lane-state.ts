@@ -34,8 +34,8 @@ export interface PageProgress {
   readonly cursor?: string
 }
 
-/** A full list, the cluster's level or a process's version, which only another part of the system can clear. */
-export type Blocker = Extract<WaitReason, 'refused-list' | 'level' | 'version'>
+/** Why a lane backs off, if a further attempt is not what it waits for. */
+export type Blocker = Extract<WaitReason, 'refused-list' | 'level' | 'version' | 'giving-up'>
 
 /** The attempts at the lane's first event. */
 export interface Attempts {
@@ -90,8 +90,12 @@ export type LaneInput =
   | { readonly type: 'park' }
   /** The backoff is over, or an operator ends it or releases the parked lane. */
   | { readonly type: 'wake' }
-  /** `retry` withdraws a request to park. */
-  | { readonly type: 'request'; readonly action: 'park' | 'drop' | 'retry' }
+  /** `retry` withdraws a request to park. `event` is needed if the lane may not have begun its first event. */
+  | {
+      readonly type: 'request'
+      readonly action: 'park' | 'drop' | 'retry'
+      readonly event?: string | undefined
+    }
   | { readonly type: 'defer'; readonly event: string }
   | { readonly type: 'deferred' }
 
@@ -169,8 +173,10 @@ export function nextLaneState(state: LaneState, input: LaneInput): LaneState {
       return { ...state, phase: { type: 'backing-off', untilMs: input.untilMs } }
     case 'park':
       return { ...state, phase: { type: 'parked' }, attempts: { ...attempts, request: undefined } }
-    case 'request':
-      return { ...state, attempts: { ...attempts, request: requestAfter(attempts.request, input.action) } }
+    case 'request': {
+      const own = input.event === undefined ? attempts : attemptsAt(state, input.event)
+      return { ...state, attempts: { ...own, request: requestAfter(own.request, input.action) } }
+    }
     case 'defer':
       invariant(storage === 'window', 'a lane is deferred once')
       return { ...state, storage: 'deferring', attempts: attemptsAt(state, input.event) }

@@ -15,8 +15,11 @@ export interface LaneTurn {
   attempt(): number
   /** Whether an operator has dropped the event. */
   isDropped(): boolean
-  /** Waits until a call may start. Returns undefined if it has expired. Throws like `throwIfHalted`. */
-  enter(gate: CallGate, isExpired?: () => boolean): Promise<Release | undefined>
+  /**
+   * Waits until a call may start. Returns undefined if the event is dropped, or the wall-clock deadline passes first.
+   * Throws like `throwIfHalted`.
+   */
+  enter(gate: CallGate, deadlineMs?: number): Promise<Release | undefined>
   /** Throws {@link Halted} if no call may start, because of a pause or the end of the leadership. */
   throwIfHalted(): void
   report(progress: PageProgress): void
@@ -33,17 +36,22 @@ export function createLaneTurn(
   const throwIfHalted = (): void => {
     if (halt.aborted) throw new Halted()
   }
+  const isDropped = (): boolean => lane.attempts.request === 'drop'
   return {
     progress: lane.attempts.progress,
     lastMessage: lane.attempts.callMessage,
     lastRestore: init.lastRestore,
     attempt: () => lane.attempts.count + 1,
-    isDropped: () => lane.attempts.request === 'drop',
+    isDropped,
     retryBy: init.retryBy,
     throwIfHalted,
-    async enter(gate, isExpired) {
+    async enter(gate, deadlineMs) {
       const isRetry = lane.attempts.count > 0
-      const release = await lane.waitFor('limit', gate.enter(halt, { isExpired, isRetry }))
+      const release = await lane.waitFor(
+        'limit',
+        gate.enter(halt, { deadlineMs, isDropped, isRetry }),
+        gate.review,
+      )
       if (halt.aborted) release?.()
       throwIfHalted()
       lane.send({ type: 'admitted', nowMs: runningTime(clock) })
@@ -59,7 +67,7 @@ export async function readmit(
   halt: AbortSignal,
   turn: Pick<LaneTurn, 'isDropped'> | undefined,
 ): Promise<void> {
-  await gate.enter(halt, { isRetry: true, hasSlot: true })
+  await gate.enter(halt, { isRetry: true, hasSlot: true, isDropped: turn?.isDropped })
   if (halt.aborted || turn?.isDropped() === true) throw new Halted()
 }
 
@@ -70,7 +78,7 @@ export class Halted extends Error {}
 export class Postponed extends Error {
   /** Replaces the backoff. Such a wait is planned, so it is not reported as an error. */
   readonly delayMs: number | undefined
-  readonly waitsFor: 'refused-list' | undefined
+  readonly waitsFor: 'refused-list' | 'giving-up' | undefined
 
   constructor(message: string, { delayMs, waitsFor }: Partial<Pick<Postponed, 'delayMs' | 'waitsFor'>> = {}) {
     super(message)

@@ -10,6 +10,8 @@ export class Lane {
   rows: StoredEvent[] = []
   #state: LaneState
   #cancelBackoff: Cancel | undefined
+  /** Set during a wait that a drop should end. */
+  #onDrop: (() => void) | undefined
 
   constructor(name: string, state: LaneState = newLane) {
     this.name = name
@@ -31,6 +33,7 @@ export class Lane {
   send(input: LaneInput): void {
     this.#state = nextLaneState(this.#state, input)
     if (this.phase !== 'backing-off') this.cancelTimer()
+    if (input.type === 'request' && input.action === 'drop') this.#onDrop?.()
   }
 
   begin(row: StoredEvent): void {
@@ -64,11 +67,14 @@ export class Lane {
   async waitFor<Result>(
     step: 'limit' | 'global-order' | 'checkpoint',
     waiting: Promise<Result>,
+    onDrop?: () => void,
   ): Promise<Result> {
     this.send({ type: 'wait', step })
+    this.#onDrop = onDrop
     try {
       return await waiting
     } finally {
+      this.#onDrop = undefined
       this.send({ type: 'wait', step: 'call' })
     }
   }

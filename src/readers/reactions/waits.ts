@@ -3,6 +3,7 @@
 /**
  * - `call`: a call of the user's code is in progress, or its result is being stored or sent.
  * - `backoff`: an event has failed, and waits for its next attempt.
+ * - `giving-up`: an event's `giveUpAfter` has passed, and a last call may still be running on another node.
  * - `rate-limit`, `concurrency`: a call waits because of the option of that name.
  * - `paused`: an operator or a restore has paused the handler.
  * - `global-order`: an event waits for the next ordering barrier.
@@ -21,6 +22,7 @@ export const waitReasons = [
   'refused-list',
   'retry-list',
   'backoff',
+  'giving-up',
   'checkpoint',
   'global-order',
   'rate-limit',

@@ -56,7 +56,7 @@ export function createIdleTime(init: IdleTimeInit): IdleTime {
     for (const sleeper of sleepers()) sleeper.wake()
   }
 
-  /** Why the cluster is not idle. It does not look beyond the reason that the caller asks for. */
+  /** Why the cluster is not idle. It yields the reasons lazily, so a caller can stop at the first. */
   function* reasons(goal: Goal, known: ReadonlySet<string> = positions()): Generator<string> {
     for (const [name, { internals, sleepers }] of world.machines) {
       if (internals === undefined) yield `node ${name} is starting`
@@ -127,7 +127,7 @@ export function createIdleTime(init: IdleTimeInit): IdleTime {
       if (leftMs() <= 0 || forbidsSkips() || hasNewWork) continue
       world.skip(Math.ceil(Math.min(leftMs(), ...sleepers().map(sleeper => sleeper.dueInMs()))))
     }
-    // Each `settle` in the loop wakes the sleepers. This one checks for work first, so they must know of the last skip.
+    // The final `settle` checks for work before it wakes the sleepers, so wake them here.
     wakeSleepers()
     await settle(finishMsMax)
   }
@@ -186,6 +186,7 @@ const timedReasons: readonly string[] = [
   'rate-limit',
   'concurrency',
   'paused',
+  'giving-up',
   'retry-list',
 ] satisfies WaitReason[]
 

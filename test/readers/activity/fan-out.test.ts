@@ -10,6 +10,7 @@ import {
   payAll,
   problemsOf,
   record,
+  recordUnknown,
   seenBy,
   startShop,
   statusOf,
@@ -180,6 +181,7 @@ for (const [when, afterMs, isRestarted] of [
   ['in its first seconds', 2500, false],
   ['after it was deferred', 15_000, false],
   ['while it is paused on a new leader', 15_000, true],
+  ['that was paused in its first seconds, on a new leader', 2500, true],
 ])
   t.test(`an operator stops one fan-out ${when}`, t =>
     onVirtualTime(t, async world => {
@@ -210,3 +212,58 @@ for (const [when, afterMs, isRestarted] of [
       t.ok(pages.wanted >= before.wanted + 4, 'the other fan-out continues')
     }),
   )
+
+for (const isPaused of [false, true])
+  t.test(
+    `before its first page ${isPaused ? 'starts' : 'is done'}, a fan-out is stopped by its event id`,
+    t =>
+      onVirtualTime(t, async world => {
+        const { pages, start } = endless(world)
+        let node = await start()
+        if (isPaused) await node.handlers.pause('charge')
+        for (const id of Object.keys(pages)) await node.execute('order', id, { type: 'Cancel', data: {} })
+        await world.advance(500)
+        const drop = (of: string) => node.handlers.dropParked('charge', { of })
+        await t.rejects(drop('mistake'), { code: 'ENTITY_NOT_FOUND', message: /pass the id of that event/ })
+        t.same(await drop('order/mistake/1'), { handled: 1 })
+        const stopped = `Stopped dropped at ${isPaused ? undefined : 1}`
+        t.same(await untilSeen(world, node, 'mistake', 2), ['Cancel', stopped])
+
+        await node.execute('order', 'mistake', { type: 'Cancel', data: {} })
+        await world.advance(500)
+        await t.rejects(
+          drop('order/mistake/1'),
+          { code: 'ENTITY_NOT_FOUND' },
+          'a repeat spares the next event',
+        )
+        world.kill('a')
+        node = await start()
+        await node.handlers.resume('charge')
+        await world.advance(5000)
+        t.same(await seenBy(node, 'mistake'), ['Cancel', stopped, 'Cancel'])
+        t.ok(pages.wanted >= 4, 'the other fan-out continues')
+      }),
+  )
+
+t.test('a dropped fan-out neither waits for the rate limit nor uses it up', t =>
+  onVirtualTime(t, async world => {
+    const calls = []
+    const activity = refunds({
+      rateLimit: '1/m',
+      giveUpAfter: '20h',
+      handle({ aggregate: { id } }, { cursor = '' }) {
+        calls.push(id)
+        return id === 'show' ? { commands: [], cursor: `${cursor}x` } : []
+      },
+      onGiveUp: recordUnknown,
+    })
+    const node = await startShop(world, activity)
+    await cancel(node)
+    await node.execute('order', 'good', { type: 'Cancel', data: {} })
+    await world.advance(1000)
+    await node.handlers.dropParked('charge', { of: 'show' })
+    t.same(await untilSeen(world, node, 'show', 2, { withinMs: 500 }), ['Cancel', 'Unknown dropped'])
+    await world.advance(60_000)
+    t.same(calls, ['show', 'good'])
+  }),
+)

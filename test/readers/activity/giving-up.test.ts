@@ -1,5 +1,6 @@
 // Failed calls: retries, permanent errors, giving up, and what an operator can do.
 import t from 'tap'
+import { describeWork } from '../../../src/api/describe-calls.ts'
 import { defineActivity, defineHandler, PermanentError, RetryAfterError, send } from '../../../src/index.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import {
@@ -272,3 +273,28 @@ t.test('a definition that could lose an event is refused', async t => {
     message: /handler: rateLimit/,
   })
 })
+
+t.test(
+  'a retry that waits for the rate limit behind a new event gives up on time, and status says why it waits',
+  t =>
+    onVirtualTime(t, async world => {
+      const activity = charge({
+        rateLimit: '3/m',
+        timeoutMs: 4000,
+        giveUpAfter: '30s',
+        handle: () => Promise.reject(new Error('down')),
+        onGiveUp: recordUnknown,
+      })
+      const node = await startShop(world, activity)
+      await pay(node, 'old')
+      // Its retry has had the turn at 20 s, so the turn at 40 s belongs to the new event.
+      await world.advance(22_000)
+      await pay(node, 'new')
+      await world.advance(10_000)
+      const status = await statusOf(node)
+      t.strictSame(status.waits, { 'giving-up': 1, 'rate-limit': 1 })
+      t.match(describeWork(status, 0).join(), /1 event waiting for onGiveUp, because giveUpAfter has passed/)
+      await world.advance(3000)
+      t.same(await seenBy(node, 'old'), ['Pay', 'Unknown expired'])
+    }),
+)
