@@ -27,6 +27,13 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     const { kind, name, state, lag, lagSeconds, lastError, lost } = reaction
     const waiting = archiveWaitOf({ state, lag, lastError }, `${kind} ${name}`, sources)
     if (waiting !== null) return [{ id: `${kind} ${name}`, ...waiting }]
+    // The check of the database reports this pause, which `resume` cannot end.
+    if (
+      sources.isServerUnconfirmed &&
+      reaction.pausedBy === 'restore' &&
+      !['failed', 'stopped'].includes(state)
+    )
+      return []
     const ofCalls = findCallProblem(reaction)
     if (ofCalls !== undefined) return [ofCalls]
     if (state === 'running' && lost.length === 0 && lagSeconds > secondsBehindMax) {
