@@ -1,4 +1,4 @@
-// Measures one node over HTTP with one read model, and with its events in PostgreSQL.
+// Measures one node over HTTP with one read model, on a shared store in PostgreSQL.
 import { measureBank, rateRow } from './load/driver.ts'
 import { startHttpCluster } from './load/glyn-bank.ts'
 import { startPostgres } from './postgres.ts'

@@ -35,6 +35,7 @@ export const parts: readonly Part[] = [
   { name: 'queries', page: 'manual', summary: 'the cost of many queries' },
   {
     name: 'readers',
+    page: 'manual',
     summary: 'many queries, handlers and process managers, with and without shared threads',
   },
   { name: 'unmatched-readers', summary: 'ten times as many readers that match nothing (5 minutes)' },
@@ -47,11 +48,17 @@ export const parts: readonly Part[] = [
   { name: 'postgres-store', obstacle: postgresIsMissing, summary: 'appends of the PostgreSQL store alone' },
   {
     name: 'log-throughput',
+    page: 'manual',
     isPeer: true,
     obstacle: postgresIsMissing,
     summary: 'the log in PostgreSQL against Emmett and the shared store',
   },
-  { name: 'log-failover', obstacle: postgresIsMissing, summary: 'failover with the log in PostgreSQL' },
+  {
+    name: 'log-failover',
+    page: 'manual',
+    obstacle: postgresIsMissing,
+    summary: 'failover with the log in PostgreSQL',
+  },
   {
     name: 'log-cache',
     obstacle: postgresIsMissing,

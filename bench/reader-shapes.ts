@@ -117,7 +117,9 @@ export async function measureReaders(
     await scope.end()
   }
   return [
-    ...groups.flat().map(name => toRow(shapeLabels[name], results.get(name) ?? {})),
+    ...Object.entries(shapeLabels).flatMap(([name, label]) =>
+      results.has(name) ? toRow(label, results.get(name) ?? {}) : [],
+    ),
     ...ratios
       .filter(({ of }) => of.every(name => results.has(name)))
       .map(({ of: [above, below], column, ...bounds }) => {
