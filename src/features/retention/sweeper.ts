@@ -62,8 +62,8 @@ class Sweeper {
   readonly #leaderships = new Map<number, Leadership>()
   /** The partitions whose whole round fails, because their retention state cannot be read or written. */
   readonly #failing = new Map<number, { readonly text: string; readonly sinceMs: number }>()
-  /** The current or last round. `beganMs` is a `runningTime`. */
-  #round = { isRunning: false, beganMs: 0, rules: [] as readonly RetentionRule[] }
+  /** The current or last round. `beganMs` is a `runningTime`, and `progress` is the `#logProgress` of that moment. */
+  #round = { isRunning: false, beganMs: 0, rules: [] as readonly RetentionRule[], progress: '' }
 
   constructor(needs: SweeperNeeds) {
     this.#needs = needs
@@ -75,11 +75,13 @@ class Sweeper {
     const unregister = clock.skips?.register({
       isBusy: () => this.#isBusy(),
       dueInMs: () => this.#dueInMs(),
-      wake: waker.wake,
+      wake: () => {
+        if (!this.#isResting()) waker.wake()
+      },
     })
     while (!closed.aborted) {
       const rules = state().level >= levelForRemovals ? this.#needs.rules() : []
-      this.#round = { isRunning: true, beganMs: runningTime(clock), rules }
+      this.#round = { isRunning: true, beganMs: runningTime(clock), rules, progress: this.#logProgress() }
       await this.#sweepAll(rules)
       const steps = rules.flatMap(rule => (rule.keepMs === null ? [] : stepMsOf(rule)))
       this.#round.isRunning = false
@@ -180,6 +182,29 @@ class Sweeper {
   #ageOf({ began }: Leadership): number {
     const { clock } = this.#needs
     return Math.floor(began.ageMs + runningTime(clock) - began.atMs)
+  }
+
+  /** Changes with the cluster's level, and with the term or the end of a partition that this node leads. */
+  #logProgress(): string {
+    const { engine, state, dataPartitions } = this.#needs
+    let progress = `${state().level}`
+    for (const partition of dataPartitions()) {
+      const own = engine.status(partition)
+      if (own?.role === 'leader' && own.canServe)
+        progress += ` ${partition}:${own.term}:${own.commitIndex}:${own.durableIndex}`
+    }
+    return progress
+  }
+
+  /** Whether another round would find nothing, however much time a test clock has skipped. */
+  #isResting(): boolean {
+    if (this.#round.isRunning || this.#failing.size > 0) return false
+    for (const { state, scans } of this.#leaderships.values())
+      for (const [key, scan] of scans) {
+        const isWaiting = state === undefined || (state.rules[key]?.seen.length ?? 0) > 0
+        if (isWaiting || scan.blockedSinceMs() !== undefined) return false
+      }
+    return this.#round.progress === this.#logProgress()
   }
 
   /** Whether a test clock must wait before it skips ahead. */

@@ -375,6 +375,7 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
       const events = index === undefined || index > throughIndex ? [] : eventsAt(partition, index)
       const [first] = events
       if (first !== undefined && isLeft(first)) return events
+      if (first === undefined && removedCommands.size === 0) return []
       const memory = `${partition}/${shortDigestIn(shortDigestOf(aggregate, commandId))}`
       if (first === undefined && !removedCommands.has(memory)) return []
       const range = { partition, fromSequence: 1, throughIndex, limit: Number.MAX_SAFE_INTEGER }
