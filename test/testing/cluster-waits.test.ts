@@ -115,3 +115,20 @@ t.test('a skip does not pass the deadline of an event that waits for the rate li
   await cluster.advance('2h')
   t.same(await seenBy(node, 'o2'), ['Pay', 'Unknown expired', 'Remind'])
 })
+
+t.test('a killed node starts no further call when its running one ends', async t => {
+  const calls = []
+  async function handle({ aggregate }) {
+    calls.push(aggregate.id)
+    await cluster.sleep('300ms')
+  }
+  await using cluster = await createTestCluster({
+    aggregates: [order],
+    handlers: [charge({ concurrency: 1, handle })],
+  })
+  for (const id of ids(3)) await pay(cluster.nodes[0], id)
+  await cluster.sleep('50ms')
+  cluster.kill('a')
+  await cluster.advance('1m')
+  t.same(calls, ['o0'])
+})

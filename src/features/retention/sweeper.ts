@@ -76,7 +76,7 @@ class Sweeper {
       isBusy: () => this.#isBusy(),
       dueInMs: () => this.#dueInMs(),
       wake: () => {
-        if (!this.#isResting()) waker.wake()
+        if (!this.#isIdle()) waker.wake()
       },
     })
     while (!closed.aborted) {
@@ -197,7 +197,7 @@ class Sweeper {
   }
 
   /** Whether another round would find nothing, however much time a test clock has skipped. */
-  #isResting(): boolean {
+  #isIdle(): boolean {
     if (this.#round.isRunning || this.#failing.size > 0) return false
     for (const { state, scans } of this.#leaderships.values())
       for (const [key, scan] of scans) {

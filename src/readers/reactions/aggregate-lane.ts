@@ -17,6 +17,8 @@ export class AggregateLane extends Lane {
   readonly aggregate: AggregateKey
   /** True if the lane was loaded from the list, so the checkpoint may have passed any of its events. */
   readonly isResumed: boolean
+  /** The event that the entry named when it was loaded. */
+  readonly resumedEvent: string | undefined
   /** Set once the lane is deferred. It describes the first unfinished event. */
   entry: DeferredEvent | undefined
   /** Set while the lane is `deferring`, and resolves when that has ended. */
@@ -30,6 +32,7 @@ export class AggregateLane extends Lane {
     this.aggregate = aggregate
     this.entry = entry
     this.isResumed = entry !== undefined
+    this.resumedEvent = entry?.event
   }
 
   /** The first unfinished event of a deferred lane. */

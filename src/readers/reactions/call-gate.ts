@@ -11,7 +11,7 @@ export interface GateRequest {
   readonly isRetry: boolean
   /** The wall-clock time after which the call must not start. */
   readonly deadlineMs?: number | undefined
-  /** Call `review` when its result has changed. */
+  /** Call `review` after `isDropped` becomes true. */
   readonly isDropped?: (() => boolean) | undefined
   /** True for a call that is repeated after a crash. It still has its slot, so it waits only for the rate limit. */
   readonly hasSlot?: boolean
@@ -23,7 +23,7 @@ export interface CallGate {
    * call expires or is dropped. The queue is bounded by the read windows of the callers.
    */
   enter(signal: AbortSignal, request: GateRequest): Promise<Release | undefined>
-  /** Dismisses the calls that were dropped, soon. */
+  /** Schedules the removal of dropped calls from the queue. */
   review(): void
   /** Returns the limit for which the next call waits, if one waits. */
   limitReached(): 'rate-limit' | 'concurrency'

@@ -10,7 +10,7 @@ import { forgottenEventType } from '../../core/system-types.ts'
 import { requireProgress } from '../../store/event-page.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
-import { nextTurn } from '../../time/waiting.ts'
+import { nextTurn, pause } from '../../time/waiting.ts'
 import { parkedCommand } from '../dead-letters/parked-command.ts'
 import {
   type FailingAction,
@@ -43,6 +43,8 @@ const checkMs = 250
 const slowMs = { blocking: 1000, any: 10_000 } as const
 /** A lane with this many rows is deferred if it keeps free slots from being used. */
 const backlogRows = 16
+/** How long a request waits for a dropped event to finish, if the drop cannot be stored. */
+const unstoredDropMs = 2000
 /** The number of rows that a deferred lane reads at a time. */
 const refillRows = 32
 
@@ -200,11 +202,27 @@ class ConcurrentCursor implements Cursor {
       this.#persist(lane)
     }
     await this.#whenStored(chosen)
-    // The change may not be stored. With this code, the caller repeats the request on the next leader.
-    if (this.#init.signal.aborted)
-      throw new GlynError('NOT_LEADER', `this node no longer leads partition ${this.#init.partition}`)
     for (const lane of chosen) this.#start(lane)
+    await this.#requireDurable(chosen)
     return chosen.length
+  }
+
+  /** Throws unless the next leader will know of the operator's request, or has nothing left to do for it. */
+  async #requireDurable(lanes: readonly AggregateLane[]): Promise<void> {
+    const { partition, signal } = this.#init
+    // A lane that could not be deferred has its drop only in memory, until the event is finished.
+    const isUnstored = (lane: AggregateLane): boolean => lane.entry === undefined && isDropped(lane)
+    const untilMs = this.#clock.now() + unstoredDropMs
+    while (lanes.some(isUnstored) && !this.#isOver && this.#clock.now() < untilMs)
+      await pause(this.#clock, checkMs)
+    // With this code, the caller repeats the request on the next leader.
+    if (signal.aborted || (this.#isDraining && lanes.some(isUnstored)))
+      throw new GlynError('NOT_LEADER', `this node no longer leads partition ${partition}`)
+    if (lanes.some(isUnstored))
+      throw new GlynError(
+        'UNAVAILABLE',
+        `the drop could not be stored on the list of waiting retries of partition ${partition}, which may be full. It takes effect unless the leader changes first. Repeat the command to check`,
+      )
   }
 
   failing(): readonly FailingEvent[] {
@@ -344,15 +362,16 @@ class ConcurrentCursor implements Cursor {
     if (counts !== undefined) this.#init.onProgress(this.#window.position, counts)
   }
 
-  /** A pause does not hold back an event that an operator has dropped, because that makes no call. */
+  /** A pause holds back only calls. A lane may still give up a dropped event, and then look for its next one. */
   #mayRun(lane: AggregateLane): boolean {
-    return !this.#isOver && this.#isReady && (!this.#isPaused || lane.attempts.request === 'drop')
+    const makesNoCall = isDropped(lane) || (lane.entry !== undefined && lane.firstEvent === undefined)
+    return !this.#isOver && this.#isReady && (!this.#isPaused || makesNoCall)
   }
 
   /** A new leader learns of a fan-out only by running its lane, which a pause prevents. */
-  #mayBeFanOut({ attempts, entry, isResumed, phase }: AggregateLane): boolean {
+  #mayBeFanOut({ attempts, resumedEvent, phase }: AggregateLane): boolean {
     if (attempts.progress !== undefined) return true
-    const isUnexamined = isResumed && phase === 'ready' && attempts.event === entry?.event
+    const isUnexamined = resumedEvent !== undefined && phase === 'ready' && attempts.event === resumedEvent
     return isUnexamined && this.#init.reaction.isActivity === true
   }
 
@@ -376,7 +395,11 @@ class ConcurrentCursor implements Cursor {
         const [row] = lane.rows
         const isEmpty = row === undefined && lane.entry === undefined
         if (isEmpty) this.#open.delete(lane.name)
-        if (isEmpty || !this.#mayRun(lane)) return lane.send({ type: 'yield' })
+        if (isEmpty || !this.#mayRun(lane)) {
+          // A deferred lane reads its events again after the pause, so that an erasure in between applies to them.
+          if (lane.entry !== undefined) lane.rows = []
+          return lane.send({ type: 'yield' })
+        }
         if (!(await (row === undefined ? this.#refill(lane) : this.#perform(lane, row)))) return
       }
     } catch (error) {
@@ -389,11 +412,14 @@ class ConcurrentCursor implements Cursor {
 
   async #perform(lane: AggregateLane, row: StoredEvent): Promise<boolean> {
     lane.begin(row)
+    const wasDropped = isDropped(lane)
     const failed = await this.#attempt(lane, row)
     if (lane.whenDeferred !== undefined) await lane.whenDeferred
     if (failed?.error instanceof Halted || this.#init.signal.aborted) return true
     if (failed === undefined) return await this.#finish(lane, row)
     const { action, delayMs, isChosenDelay, report } = this.#policy.judge(lane, row, failed)
+    // If the drop arrived during this attempt, the next attempt gives up at once.
+    if (!wasDropped && isDropped(lane)) return true
     report(action)
     if (action === 'skip') return await this.#finish(lane, row)
     if (action === 'stop') {
@@ -512,7 +538,7 @@ class ConcurrentCursor implements Cursor {
     const isForgotten =
       row?.type === forgottenEventType && row.sequence === parseEventId(entry.event)?.sequence
     if (!isForgotten || reaction.isActivity !== true || reaction.laneOf(row) !== null) return false
-    if (lane.attempts.request === 'drop') return false
+    if (isDropped(lane)) return false
     const message =
       'its subject was forgotten, so it cannot be retried, and the outcome of its calls is unknown'
     const { sealed: _, ...rest } = entry
@@ -600,8 +626,8 @@ class ConcurrentCursor implements Cursor {
       lane.entry = entry
       lane.rows = lane.phase === 'running' ? [row] : []
       // An operator may have parked, released or dropped the event during the write.
-      const { state, isDropped } = lane.stored(entry, this.#clock)
-      if (state !== written.state || isDropped !== written.isDropped) void this.#save(lane)
+      const now = lane.stored(entry, this.#clock)
+      if (now.state !== written.state || now.isDropped !== written.isDropped) void this.#save(lane)
       this.#settle()
       this.advance()
     })
@@ -626,6 +652,8 @@ class ConcurrentCursor implements Cursor {
     return [{ aggregate, event, type, sequence, attempts, message, time, state }]
   }
 }
+
+const isDropped = ({ attempts }: AggregateLane): boolean => attempts.request === 'drop'
 
 const isAtLimit = ({ state: { phase } }: AggregateLane): boolean =>
   phase.type === 'running' && phase.step === 'limit'

@@ -102,7 +102,12 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     const onFinish = (): void => {
       run.handling -= 1
     }
-    return await userCalls.run(label, work, { signal, onFinish, onBlocked })
+    try {
+      return await userCalls.run(label, work, { signal, onFinish, onBlocked })
+    } finally {
+      // A killed node must not see the call end, or it would start the next one.
+      if (![...runs.values()].includes(run)) await new Promise<never>(() => {})
+    }
   }
 
   /** The consumer's function is treated like a handler, and the loop like a subscription. */
