@@ -62,8 +62,8 @@ class Sweeper {
   readonly #leaderships = new Map<number, Leadership>()
   /** The partitions whose whole round fails, because their retention state cannot be read or written. */
   readonly #failing = new Map<number, { readonly text: string; readonly sinceMs: number }>()
-  /** The current or last round. `beganMs` is a `runningTime`, and `progress` is the `#logProgress` of that moment. */
-  #round = { isRunning: false, beganMs: 0, rules: [] as readonly RetentionRule[], progress: '' }
+  /** The current or last round. `beganMs` is a `runningTime`, and `inputs` is the result of `#inputs` at that moment. */
+  #round = { isRunning: false, beganMs: 0, rules: [] as readonly RetentionRule[], inputs: '' }
 
   constructor(needs: SweeperNeeds) {
     this.#needs = needs
@@ -81,7 +81,7 @@ class Sweeper {
     })
     while (!closed.aborted) {
       const rules = state().level >= levelForRemovals ? this.#needs.rules() : []
-      this.#round = { isRunning: true, beganMs: runningTime(clock), rules, progress: this.#logProgress() }
+      this.#round = { isRunning: true, beganMs: runningTime(clock), rules, inputs: this.#inputs() }
       await this.#sweepAll(rules)
       const steps = rules.flatMap(rule => (rule.keepMs === null ? [] : stepMsOf(rule)))
       this.#round.isRunning = false
@@ -184,16 +184,18 @@ class Sweeper {
     return Math.floor(began.ageMs + runningTime(clock) - began.atMs)
   }
 
-  /** Changes with the cluster's level, and with the term or the end of a partition that this node leads. */
-  #logProgress(): string {
-    const { engine, state, dataPartitions } = this.#needs
-    let progress = `${state().level}`
+  /** Changes with the term or the end of a partition that this node leads, and with the rules that apply there. */
+  #inputs(): string {
+    const { engine, state, dataPartitions, rules } = this.#needs
+    let inputs = ''
     for (const partition of dataPartitions()) {
       const own = engine.status(partition)
       if (own?.role === 'leader' && own.canServe)
-        progress += ` ${partition}:${own.term}:${own.commitIndex}:${own.durableIndex}`
+        inputs += ` ${partition}:${own.term}:${own.commitIndex}:${own.durableIndex}`
     }
-    return progress
+    if (inputs === '' || state().level < levelForRemovals) return inputs
+    for (const { key, keepMs } of rules()) inputs += ` ${key}:${keepMs}`
+    return inputs
   }
 
   /** Whether another round would find nothing, however much time a test clock has skipped. */
@@ -204,7 +206,7 @@ class Sweeper {
         const isWaiting = state === undefined || (state.rules[key]?.seen.length ?? 0) > 0
         if (isWaiting || scan.blockedSinceMs() !== undefined) return false
       }
-    return this.#round.progress === this.#logProgress()
+    return this.#round.inputs === this.#inputs()
   }
 
   /** Whether a test clock must wait before it skips ahead. */
