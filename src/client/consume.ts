@@ -2,7 +2,7 @@
 // the results.
 import { checkPositive } from '../api/check-arguments.ts'
 import type { ConsumeOptions, ConsumersApi, PulledEvents } from '../api/consumers-api.ts'
-import type { Clock, Random } from '../core/clock.ts'
+import type { Cancel, Clock, Random } from '../core/clock.ts'
 import { fullMessage, GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
 import { restoreName } from '../core/system-types.ts'
@@ -17,9 +17,18 @@ const renewMs = 5000
 const leaseMs = 30_000
 /** How long pulls may keep failing before the loop gives up. */
 const unreachedMsMax = 60_000
+/** A stop lets a pull run until it is this old. An older pull is waiting for events, and is abandoned at once. */
+const pullGraceMs = 1000
 const backoff = { backoffMsMin: 100, backoffMsMax: 5000 }
 /** The maximum length of the reported error message. */
 const messageCharactersMax = 2000
+
+interface ConsumeNeeds {
+  readonly clock: Clock
+  readonly random: Random
+  /** True if `consumers` belongs to a node in this process, whose `pull` releases its lease when it is aborted. */
+  readonly isLocal?: boolean
+}
 
 /**
  * Calls `handle` for each event, at least once and in order per partition. Resolves when `signal` aborts. Throws
@@ -31,10 +40,7 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
   name: string,
   handle: HandlerFunction<Event, WithUuid<HandlerContext>>,
   options: ConsumeOptions = {},
-  { clock, random }: { readonly clock: Clock; readonly random: Random } = {
-    clock: systemClock,
-    random: Math.random,
-  },
+  { clock, random, isLocal = false }: ConsumeNeeds = { clock: systemClock, random: Math.random },
 ): Promise<void> {
   if (typeof handle !== 'function')
     throw new GlynError('INVALID_ARGUMENT', `consume: the handler for consumer ${name} is not a function`)
@@ -50,13 +56,32 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
   const failed = new AbortController()
   const over = AbortSignal.any([signal, failed.signal])
 
+  /** The lease in an abandoned response would block its partition until it expires, and count as a failed attempt. */
+  async function pull(): Promise<PulledEvents> {
+    const request = { leaseMs, ...(max === undefined ? {} : { max }) }
+    if (isLocal) return await consumers.pull(name, { ...request, signal: over })
+    const graceEndsMs = clock.now() + pullGraceMs
+    const abandoned = new AbortController()
+    let cancel: Cancel | undefined
+    const onStop = (): void => {
+      cancel = clock.after(Math.max(0, graceEndsMs - clock.now()), () => abandoned.abort(over.reason))
+    }
+    over.addEventListener('abort', onStop)
+    try {
+      return await consumers.pull(name, { ...request, signal: abandoned.signal })
+    } finally {
+      over.removeEventListener('abort', onStop)
+      cancel?.()
+    }
+  }
+
   async function work(): Promise<void> {
     let failures = 0
     let sinceMs = clock.now()
     while (!over.aborted) {
       let pulled: PulledEvents
       try {
-        pulled = await consumers.pull(name, { leaseMs, signal: over, ...(max === undefined ? {} : { max }) })
+        pulled = await pull()
         failures = 0
         sinceMs = clock.now()
       } catch (error) {

@@ -5,6 +5,9 @@ import { consumeEvents } from '../../src/client/consume.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import type { EventEnvelope } from '../../src/core/event.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
+import { pause, withHardDeadline } from '../../src/time/waiting.ts'
+import { counter } from '../support/counter.ts'
+import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 
 const events = ['thing/a/1', 'thing/a/2'].map(id => ({ id, metadata: {} }) as unknown as EventEnvelope)
 const pulled: PulledEvents = { lease: '1.1.1.1', leaseMs: 30_000, attempt: 1, events }
@@ -52,3 +55,68 @@ t.test('nothing is said about a lease after its last acknowledgement', async t =
   await new Promise(resolve => setTimeout(resolve, 20))
   t.strictSame(said, ['ack'])
 })
+
+/** Starts a client whose responses take 200 ms to arrive. An abort discards the response, as a closed socket does. */
+async function startDistantClient(world: World) {
+  const node = await world.start('a', { aggregates: [counter] })
+  await node.consumers.create('mail', { maxAttempts: 1 })
+  const { clock } = world
+  const pull: ConsumersApi['pull'] = (name, options) =>
+    withHardDeadline(
+      clock,
+      60_000,
+      async () => {
+        const response = await node.consumers.pull(name, options)
+        await pause(clock, 200)
+        return response
+      },
+      { late: () => new Error('no response'), outer: options?.signal },
+    )
+  const stop = new AbortController()
+  const handled: string[] = []
+  const working = consumeEvents(
+    { ...node.consumers, pull },
+    'mail',
+    event => void handled.push(event.id),
+    { signal: stop.signal },
+    { clock, random: () => 0 },
+  )
+  return {
+    node,
+    handled,
+    /** Returns how many milliseconds the stop took. */
+    async stop(): Promise<number> {
+      const startedMs = clock.now()
+      stop.abort()
+      await working
+      return clock.now() - startedMs
+    },
+  }
+}
+
+t.test('a stop releases the lease that is on its way, so another client gets the event at once', t =>
+  onVirtualTime(t, async world => {
+    const { node, handled, stop } = await startDistantClient(world)
+    await node.execute('counter', 'a', { type: 'Add', data: { by: 1 } })
+    await world.advance(100)
+    t.match(await node.consumers.list(), [{ leased: 1 }], 'the response has not arrived')
+    await stop()
+    t.strictSame(handled, [])
+    t.match(await node.consumers.pull('mail', { timeoutMs: 100 }), {
+      attempt: 1,
+      events: [{ id: 'counter/a/1' }],
+    })
+  }),
+)
+
+for (const [idleMs, stopMs] of [
+  [300, 700],
+  [5000, 1],
+] as const)
+  t.test(`a client that has waited ${idleMs} ms for events stops within ${stopMs} ms`, t =>
+    onVirtualTime(t, async world => {
+      const { stop } = await startDistantClient(world)
+      await world.advance(idleMs)
+      t.ok((await stop()) <= stopMs)
+    }),
+  )

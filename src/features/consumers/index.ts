@@ -32,7 +32,7 @@ export function startConsumers(needs: ConsumersNeeds): RunningConsumers {
   const consumers = createConsumersApi({ ...needs, list, leaders })
   const consume: NodeApi['consume'] = (name, handle, { signal, ...options } = {}) => {
     const ending = signal === undefined ? closed : AbortSignal.any([closed, signal])
-    return consumeEvents(consumers, name, handle, { ...options, signal: ending }, needs)
+    return consumeEvents(consumers, name, handle, { ...options, signal: ending }, { ...needs, isLocal: true })
   }
   return { api: { consumers, consume }, list, leaders }
 }

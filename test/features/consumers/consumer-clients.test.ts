@@ -21,7 +21,25 @@ const node = await createNode({
   aggregates: [counter],
   timing: testTiming,
 })
-const server = await createControlServer({ node, tcp: { host: '127.0.0.1', port: 0 }, log: silentLog })
+/** The pulls that the server is running. It notices a disconnect only some time after the client has left. */
+const pulls = { running: 0 }
+const watched = {
+  ...node,
+  consumers: {
+    ...node.consumers,
+    async pull(...args: Parameters<typeof node.consumers.pull>) {
+      pulls.running += 1
+      try {
+        return await node.consumers.pull(...args)
+      } finally {
+        pulls.running -= 1
+      }
+    },
+  },
+}
+const untilPullsEnd = () => eventually(() => pulls.running === 0, 'the server has noticed the disconnect')
+const tcp = { host: '127.0.0.1', port: 0 }
+const server = await createControlServer({ node: watched, tcp, log: silentLog })
 t.teardown(async () => {
   await server.close()
   await node.close()
@@ -59,6 +77,7 @@ t.test('two programs share the events, and whoever waits gets what comes', async
   )
   stop.abort()
   await Promise.all(working)
+  await untilPullsEnd()
   await addToAll()
   t.match(
     (await consumers.list()).find(({ name }) => name === 'shared'),
@@ -85,6 +104,7 @@ t.test(
     t.equal(io.err(), 'counter/cli/1: sh exited with exit code 3: no ink\n')
     io.signal('SIGTERM')
     t.equal(await ended, 0)
+    await untilPullsEnd()
 
     const reader = createMemoryIo(io.cwd)
     const reading = run(['consume', 'programs', ...url], reader)
