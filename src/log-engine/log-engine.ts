@@ -3,6 +3,9 @@ import type { ClusterNode, ClusterSettings } from '../cluster/cluster-state.ts'
 import { InvariantError, invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
+import { controllerPartition } from '../core/partition-of.ts'
+import type { Position } from '../core/position.ts'
+import type { CommandRecord } from '../core/record.ts'
 import { peerIdOf, replicaId } from '../core/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
@@ -10,6 +13,7 @@ import { caughtUpEntriesMaxDefault } from '../raft/replication.ts'
 import type { PartitionEngine, PartitionGroup } from '../replication/partition-engine.ts'
 import type { GroupListener } from '../replication/raft-groups.ts'
 import { createRoleHistory } from '../replication/role-history.ts'
+import { encodeRecord } from '../store/record-codec.ts'
 import type { LocalStore } from '../store/store.ts'
 import { oncePerTurn, pause } from '../time/waiting.ts'
 import { createAnnouncements } from './announcements.ts'
@@ -31,7 +35,7 @@ import type { ConfirmedView, LogStore, NodeReport, NodeRow } from './log-store.t
 import { defaultLogTiming, type LogTiming } from './log-timing.ts'
 import { createMemberMirror, type MirroredController } from './mirror-members.ts'
 import { createPlacements } from './placements.ts'
-import { createServerCheck } from './server-check.ts'
+import { createServerCheck, type ServerChange } from './server-check.ts'
 
 /** How long a stop waits for the commits in flight, and then again for the release of the rows. */
 const stopMsMax = 1000
@@ -55,6 +59,8 @@ export interface LogEngineInit {
   readonly onNodes: (nodes: readonly ClusterNode[]) => void
   /** Called when `isServerUnconfirmed` has changed. */
   readonly onServerChanged: () => void
+  /** Returns the record that marks a possible loss of entries after `end`, or undefined if the log has it already. */
+  readonly markServerChange: (end: Position, change: ServerChange) => CommandRecord | undefined
   readonly maySpeak: (peerId: string) => boolean
   readonly nameOf: (peerId: string) => string
   readonly listenerOf: (partition: number) => GroupListener
@@ -178,7 +184,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     dirty.clear()
     for (const group of working) {
       const isCached = group.cached.index === group.confirmed.index
-      if (group.phase === 'filling' && isCached) group.start()
+      if (group.phase === 'filling' && isCached) group.start(markerFor(group))
       if (group.accepted.index < group.confirmed.index) follower.add(group)
       else if (group.queue.length + group.reads.length > 0) committer.add(group)
       else if (group.phase === 'transferring' && isCached && !committer.isCommitting(group))
@@ -188,6 +194,14 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     follower.flush()
     // A snapshot waits for the write of a commit in flight.
     if (committer.isIdle()) cache.flush()
+  }
+
+  /** An unconfirmed server may have lost entries, whose positions and event ids the new leader would reuse. */
+  function markerFor({ partition, cached }: LogGroup): Uint8Array | undefined {
+    const change = serverCheck.unverifiableChange()
+    if (change === undefined || partition === controllerPartition) return undefined
+    const record = init.markServerChange({ partition, index: cached.index }, change)
+    return record && encodeRecord(record)
   }
 
   function report(): NodeReport {

@@ -121,7 +121,8 @@ export class LogGroup {
     this.confirmed = end
   }
 
-  start(): void {
+  /** `marker` is a command that commits together with the `noop`, and before it. */
+  start(marker: Uint8Array | undefined): void {
     invariant(
       this.cached.index === this.confirmed.index,
       () =>
@@ -129,7 +130,8 @@ export class LogGroup {
     )
     this.#enter('starting')
     this.proposed = this.cached
-    this.enqueue('noop', [new Uint8Array()])
+    const first = marker === undefined ? [] : [this.#propose('command', marker)]
+    this.queue.push([...first, this.#propose('noop', new Uint8Array())])
   }
 
   open(): void {
@@ -150,15 +152,16 @@ export class LogGroup {
 
   /** Queues consecutive entries that commit together. */
   enqueue(kind: EntryKind, payloads: readonly Uint8Array[]): void {
-    const entries = payloads.map(payload => {
-      const { index, hash } = this.proposed
-      const entry = { index: index + 1, term: this.term, kind, payload, hash }
-      entry.hash = hashEntry(hash, entry)
-      this.proposed = endOf(entry)
-      this.pendingBytes += entryBytes(entry)
-      return entry
-    })
-    this.queue.push(entries)
+    this.queue.push(payloads.map(payload => this.#propose(kind, payload)))
+  }
+
+  #propose(kind: EntryKind, payload: Uint8Array): Entry {
+    const { index, hash } = this.proposed
+    const entry = { index: index + 1, term: this.term, kind, payload, hash }
+    entry.hash = hashEntry(hash, entry)
+    this.proposed = endOf(entry)
+    this.pendingBytes += entryBytes(entry)
+    return entry
   }
 
   #enter(phase: Phase): void {

@@ -18,10 +18,18 @@ const rememberFollowed = (store: Pick<LocalStore, 'write'>, server: string | nul
 export const forgetFollowedServer = (store: Pick<LocalStore, 'write'>): Promise<void> =>
   rememberFollowed(store, null)
 
+/** The last confirmed server and the current one. */
+export interface ServerChange {
+  readonly from: string
+  readonly to: string
+}
+
 export interface ServerCheck {
   /** Call it with each heartbeat's view, before the node acts on it. */
   observe(view: ConfirmedView): void
   isUnconfirmed(): boolean
+  /** Returns the unconfirmed change, unless this node's cache is about to confirm it or to halt the cluster. */
+  unverifiableChange(): ServerChange | undefined
 }
 
 export function createServerCheck(
@@ -34,8 +42,8 @@ export function createServerCheck(
 ): ServerCheck {
   const { database, log, health, groups } = context
   let followed = init.store.settings().get(followedSetting)
-  /** The unconfirmed server, and the ends of its logs when this node first saw it. */
-  let pending: { readonly server: string; readonly rows: readonly PartitionRow[] } | undefined
+  /** The unconfirmed change, and the ends of the logs when this node first saw it. */
+  let pending: (ServerChange & { readonly rows: readonly PartitionRow[] }) | undefined
   let isWriting = false
 
   /** A cache that has reached these ends has verified that they continue it. A query node lacks most partitions. */
@@ -79,8 +87,9 @@ export function createServerCheck(
     observe({ server, partitions, halt }) {
       const { recorded, current } = server
       const before = pending
-      if (current === null || !isUnconfirmed(server)) pending = undefined
-      else if (pending?.server !== current) pending = { server: current, rows: partitions }
+      if (recorded === null || current === null || !isUnconfirmed(server)) pending = undefined
+      else if (pending?.from !== recorded || pending.to !== current)
+        pending = { from: recorded, to: current, rows: partitions }
       if (pending !== before) report(server)
       if (current === null || halt !== null) return
       if (pending !== undefined) {
@@ -89,5 +98,7 @@ export function createServerCheck(
       else if (followed !== current) follow(current)
     },
     isUnconfirmed: () => pending !== undefined,
+    unverifiableChange: () =>
+      pending === undefined || followed === pending.from ? undefined : { from: pending.from, to: pending.to },
   }
 }

@@ -12,6 +12,7 @@ import type { EventOrder } from '../features/ordering/index.ts'
 import { createLogEngine } from '../log-engine/log-engine.ts'
 import { createDetours } from '../mesh/detours.ts'
 import type { LogCopy } from '../readers/log-copy.ts'
+import { serverChangeRecord } from '../readers/reactions/restores.ts'
 import { createLeaderTable } from '../registry/leader-table.ts'
 import { createLeaderWait } from '../registry/leader-wait.ts'
 import { createRouter } from '../registry/router.ts'
@@ -174,6 +175,8 @@ function createEngine(
     controller: () => later().cluster.controller,
     record: () => later().cluster.membership.self(),
     onServerChanged: () => later().reviewPauses(),
+    markServerChange: (end, serverChange) =>
+      serverChangeRecord(store, end, { timeMs: Math.floor(clock.wallTime()), serverChange }),
     onNodes: nodes => later().cluster.membership.learn(nodes),
   })
 }

@@ -273,10 +273,13 @@ t.test('the runbook recovers a cluster from two point-in-time restores', async t
     /^server +\d+\/3\n.*^state +unconfirmed$/ms,
     'the new timeline is noticed without a cache',
   )
+  const early = await start('early')
+  await hasBalances(t, [early], adopted, 'the balances are those of the second restore point')
+  await deposit(early, 'bob', 3)
+  await early.kill('SIGTERM')
   await cli(['store', 'adopt', '--yes', ...store])
   const e = await start('e')
-  await hasBalances(t, [e], adopted, 'the balances are those of the second restore point')
-  await deposit(e, 'bob', 3)
-  t.not(await keyOf(3), lostKey, 'the second adoption changes the keys again')
-  await hasBalances(t, [e], { ...adopted, bob: 158 }, 'a new command counts')
+  t.not(await keyOf(3), lostKey, 'an event that was stored before the adoption has a new key too')
+  await deposit(e, 'bob', 4)
+  await hasBalances(t, [e], { ...adopted, bob: 162 }, 'both new commands count')
 })

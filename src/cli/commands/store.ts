@@ -44,7 +44,7 @@ shows whether commits were lost. Handlers and activities then wait.
 
 WARNING: Confirm only if a synchronous standby was promoted, or the data was
 moved while all nodes were stopped. Otherwise run \`glyn-node store adopt\`,
-because new events would reuse the idempotency keys of lost ones.`
+because subscriptions that had read lost events would skip new ones.`
 
 const adoptDetails = `
 Stop all nodes first. The history continues in a new cluster, as after

@@ -75,7 +75,7 @@ function checkServer({ database, isServerUnconfirmed }: StatusSources): Finding[
     {
       id: 'server',
       what: `handlers and activities wait, because the database ${database.location} has another server or timeline, and no cache shows whether it has lost entries`,
-      todo: 'if a synchronous standby was promoted, run glyn-node store confirm-failover. Otherwise stop all nodes at once, because new events can get the idempotency keys of lost ones, and run glyn-node store adopt. See docs/runbooks/database.md',
+      todo: 'if a synchronous standby was promoted, run glyn-node store confirm-failover. Otherwise stop all nodes at once, because subscriptions that had read lost events skip new ones, and run glyn-node store adopt. See docs/runbooks/database.md',
     },
   ]
 }

@@ -12,7 +12,7 @@ import type { ClusterRow, LogEnd, PartitionRow } from '../../log-engine/log-stor
 import { firstEntry } from '../../log-engine/open-cache.ts'
 import { missingEntriesError, readPages } from '../../log-engine/read-pages.ts'
 import { genesisHash } from '../../raft/entry.ts'
-import { restoredKey, restoredRecord } from '../../readers/reactions/restores.ts'
+import { type RestoredData, restoredKey, restoredRecord } from '../../readers/reactions/restores.ts'
 import { decodeRecord, encodeRecord } from '../../store/record-codec.ts'
 import { chainEntries, forkedSettings } from '../backup/index.ts'
 import { checkKeysUnused, type Databases, requireCluster, transferKeys, watchNodes } from './databases.ts'
@@ -62,13 +62,12 @@ export async function adoptDatabase(
 
   const rows = view.partitions.filter(({ partition }) => partition !== controllerPartition)
   const old = await readSettings(admin, cluster, view.partitions[controllerPartition])
-  const forkPoint = new Map(rows.map(({ partition, end }) => [partition, end.index]))
   const plan: AdoptionPlan = {
     location: admin.location,
     oldClusterId: old.clusterId,
     halt: view.halt,
     newestAt: await findNewestTime(admin, rows),
-    token: formatToken(forkPoint),
+    token: formatToken(new Map(rows.map(({ partition, end }) => [partition, end.index]))),
     keyStore: keys === undefined ? null : { location: keys.location, isEmpty: keyStoreId === null },
   }
   await approve(plan)
@@ -78,7 +77,15 @@ export async function adoptDatabase(
   const takenAt = plan.newestAt ?? new Date(timeMs).toISOString()
   // The controller gets a new log, because the old one describes the old cluster's nodes, and may revive a revoked access token.
   const pages: LogPage[] = [{ partition: controllerPartition, entries: [firstEntry()] }]
-  for (const row of rows) pages.push(await markRestore(admin, row, timeMs))
+  const forkPoint = new Map<number, number>()
+  for (const row of rows) {
+    const markers = await admin.readAggregate(restoredKey(row.partition))
+    pages.push(markRestore(row, { before: markers.length, timeMs }))
+    // Entries that nodes have written on the unconfirmed server may have the positions of lost ones.
+    const settled = markers.findLastIndex(({ payload }) => serverLeftAt(payload) !== view.server.recorded)
+    const change = markers[settled + 1]
+    forkPoint.set(row.partition, change === undefined ? row.end.index : change.index - 1)
+  }
   const owner = await keys?.create({ id: createId(), clusterId: old.clusterId })
   await admin.adopt({
     expected: { clusterId: old.clusterId, partitions: view.partitions },
@@ -144,9 +151,16 @@ async function findNewestTime(admin: LogAdmin, rows: readonly PartitionRow[]): P
 }
 
 /** The marker pauses activities, and gives later events other idempotency keys than the lost ones. */
-async function markRestore(admin: LogAdmin, row: PartitionRow, timeMs: number): Promise<LogPage> {
-  const { partition, term, end } = row
-  const before = await admin.countEntries(restoredKey(partition))
-  const payload = encodeRecord(restoredRecord(partition, { before, timeMs, isFromBackup: true }))
+function markRestore(
+  { partition, term, end }: PartitionRow,
+  marker: { readonly before: number; readonly timeMs: number },
+): LogPage {
+  const payload = encodeRecord(restoredRecord(partition, { ...marker, isFromBackup: true }))
   return { partition, entries: chainEntries(end, [{ term: term + 1, kind: 'command', payload }]) }
+}
+
+/** Returns the last confirmed server before the change that a marker records, or undefined for any other marker. */
+function serverLeftAt(marker: Uint8Array): string | undefined {
+  const data = JSON.parse(decodeRecord(marker).events[0]?.data ?? '{}') as RestoredData
+  return data.serverChange?.from
 }

@@ -28,8 +28,8 @@ export interface Adoption extends NewCluster {
 /** Each change is one durable transaction. It records the current server, and leaves no leader, node or halt. */
 export interface LogAdmin
   extends Pick<LogStore, 'location' | 'cluster' | 'confirm' | 'read' | 'confirmServer' | 'close'> {
-  /** Counts the entries of an aggregate, except removed ones. */
-  countEntries(aggregate: AggregateKey): Promise<number>
+  /** Reads all entries of a short aggregate in order, except removed ones. */
+  readAggregate(aggregate: AggregateKey): Promise<readonly Pick<Entry, 'index' | 'payload'>[]>
   /**
    * Creates a cluster with these logs, of which each starts at index 1. `pages` may be called again after a rollback.
    * Throws {@link notEmpty} if the database has a cluster.

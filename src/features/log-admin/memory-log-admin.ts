@@ -21,11 +21,10 @@ export function createMemoryLogAdmin(tables: MemoryLogTables): LogAdmin {
 
   return {
     ...store,
-    countEntries: async ({ type, id }) =>
+    readAggregate: async ({ type, id }) =>
       tables.partitions
         .flatMap(({ log }) => log.filter(({ kind }) => kind === 'command'))
-        .map(({ payload }) => decodeRecord(payload).aggregate)
-        .filter(aggregate => aggregate.type === type && aggregate.id === id).length,
+        .filter(({ payload }) => isDeepStrictEqual(decodeRecord(payload).aggregate, { type, id })),
     async upload(cluster, pages) {
       if (tables.cluster !== undefined) throw notEmpty(store.location)
       write(cluster, [...pages()])

@@ -61,17 +61,15 @@ export function createPostgresLogAdmin(options: PostgresOptions, log: Log): LogA
 
   return {
     ...store,
-    async countEntries({ type, id }) {
-      const [row] = await connections.run(
+    readAggregate: ({ type, id }) =>
+      connections.run(
         session =>
-          session.query<{ count: number }>(
-            `select count(*) from ${schema}.log where aggregate_type = $1 and aggregate_id = $2`,
+          session.query<{ index: number; payload: Buffer }>(
+            `select idx as index, payload from ${schema}.log where aggregate_type = $1 and aggregate_id = $2 order by idx`,
             [type, id],
           ),
         { isRepeatable: true },
-      )
-      return row?.count ?? 0
-    },
+      ),
     async upload(cluster, pages) {
       await openLogSchema(connections, settings.schema)
       await inTransaction(async session => {

@@ -145,6 +145,7 @@ export function createOrderedConsumerReader(init: {
   }
 
   async function learnRestores(rows: readonly StoredEvent[]): Promise<void> {
+    if (all.mayGainRestores) restores.clear()
     for (const { partition } of rows) {
       if (restores.has(partition)) continue
       const found = await readRestored<Promise<readonly StoredEvent[]>>(

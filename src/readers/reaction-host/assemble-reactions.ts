@@ -74,7 +74,7 @@ export function assembleReactions(init: {
   readonly state: () => ClusterState
   readonly remote: RemoteAggregates
   readonly members: MemberCalls
-  readonly engine: Pick<PartitionEngine, 'status' | 'notes' | 'isServerUnconfirmed'>
+  readonly engine: Pick<PartitionEngine, 'status' | 'notes' | 'database' | 'isServerUnconfirmed'>
   readonly isConnected: (peerId: string) => boolean
   readonly clusterId: () => string
   readonly dataPartitions: () => readonly number[]
@@ -140,6 +140,7 @@ export function assembleReactions(init: {
 
 /** Creates the event source for consumers in the global order. */
 function readAll(init: {
+  readonly engine: Pick<PartitionEngine, 'database'>
   readonly feed: Feed
   readonly cipher: SubjectCipher
   readonly upcaster: EventUpcaster
@@ -162,6 +163,7 @@ function readAll(init: {
   return {
     heads: feed.heads,
     partitionOf,
+    mayGainRestores: init.engine.database() !== null,
     forgotten: () => forgotten,
     readCuts: (afterIndex, options) => order().readCuts(afterIndex, options),
     findPassed: (positions, options) => order().findPassed(positions, options),

@@ -1,10 +1,13 @@
-// Marks the points at which a partition was restored from a backup or recovered. Later events may reuse the ids of lost
-// ones. Those ids are known to other systems as idempotency keys and, without a restore point, to other partitions as
-// command ids. So ids derived after a restore include its number.
+// Marks the points at which a partition was restored from a backup, recovered, or continued on a database server that may
+// have lost commits. Later events may reuse the ids of lost ones. Those ids are known to other systems as idempotency keys
+// and, without a restore point, to other partitions as command ids. So ids derived after a restore include its number.
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { AggregateKey, Metadata } from '../../core/command.ts'
+import type { Position } from '../../core/position.ts'
 import type { CommandRecord, StoredEvent } from '../../core/record.ts'
 import { ownIdPrefix, restoreName, systemPrefix } from '../../core/system-types.ts'
+import type { ServerChange } from '../../log-engine/server-check.ts'
+import type { LocalStore } from '../../store/store.ts'
 import type { ReactionLog } from './reaction.ts'
 
 /** Each partition holds one of these aggregates, with one event per restore. */
@@ -23,19 +26,26 @@ export const restoredKey = (partition: number): AggregateKey => ({
 export interface RestoredData {
   /** Set by a restore, whose cluster may be a copy of one that still runs. Recoveries and earlier releases omit it. */
   readonly isFromBackup?: true | undefined
+  /** Set by a leader that continues the log on an unconfirmed database server. */
+  readonly serverChange?: ServerChange | undefined
 }
 
 /** Returns the record that follows the surviving entries. `before` is the number of earlier restores. */
 export const restoredRecord = (
   partition: number,
-  { before, timeMs, isFromBackup }: { readonly before: number; readonly timeMs: number } & RestoredData,
+  {
+    before,
+    timeMs,
+    isFromBackup,
+    serverChange,
+  }: { readonly before: number; readonly timeMs: number } & RestoredData,
 ): CommandRecord => ({
   aggregate: restoredKey(partition),
   firstSequence: before + 1,
   commandId: `${ownIdPrefix}restored/${timeMs}`,
   timeMs,
   metadata: '{}',
-  events: [{ type: 'Restored', version: 1, data: JSON.stringify({ isFromBackup }) }],
+  events: [{ type: 'Restored', version: 1, data: JSON.stringify({ isFromBackup, serverChange }) }],
 })
 
 /** Earlier releases derive other ids from the same causes, so below this level a recovery leaves no marker. */
@@ -69,6 +79,18 @@ export const restoresIn = (rows: readonly StoredEvent[]): Restores => ({
   before: index => rows.findLast(row => row.index < index)?.timeMs,
   lastFromBackup: rows.findLast(row => (JSON.parse(row.data) as RestoredData).isFromBackup === true),
 })
+
+/** Returns the marker that must precede new entries on this server, or undefined if an earlier leader has written it. */
+export function serverChangeRecord(
+  store: Pick<LocalStore, 'readAggregate'>,
+  { partition, index }: Position,
+  marker: { readonly timeMs: number; readonly serverChange: ServerChange },
+): CommandRecord | undefined {
+  const rows = readRestored(store, { partition, throughIndex: index })
+  const { serverChange: last } = JSON.parse(rows.at(-1)?.data ?? '{}') as RestoredData
+  if (last?.from === marker.serverChange.from && last.to === marker.serverChange.to) return undefined
+  return restoredRecord(partition, { before: rows.length, ...marker })
+}
 
 /** Returns the metadata with its restore number replaced or removed. */
 export function withRestore(metadata: Metadata, restore: number | undefined): Metadata {
