@@ -13,7 +13,7 @@ import { plainReasons } from '../dead-letters/reasons.ts'
 import { refusedKey } from '../dead-letters/refused-commands.ts'
 import { causedBy } from '../reactions/cause.ts'
 import type { PerformContext } from '../reactions/reaction.ts'
-import { withRestore } from '../reactions/restores.ts'
+import { readRestored, restoresIn, withRestore } from '../reactions/restores.ts'
 import { outputEntry, passedOverId, settledId, waitedId } from './derived-id.ts'
 import {
   instanceType,
@@ -28,6 +28,7 @@ import {
   list,
   listOrRecord,
   type ProcessContext,
+  type Sending,
   sendOne,
   sendTimeoutMs,
 } from './process-sends.ts'
@@ -110,7 +111,7 @@ export async function tryUnlisted(
   if (step === undefined) throw new Error(`instance ${row.aggregateId} has no step ${sequence}`)
   const { sends, waits } = JSON.parse(step.data) as Reacted
   const one = sends?.[ordinal]
-  if (one !== undefined) await sendOne(context, { row: step, ordinal, one }, performing)
+  if (one !== undefined) await sendAgain(context, { row: step, ordinal, one }, performing)
   else if (waits !== undefined) await deliverOrList(context, row, { ...waits, step: sequence }, performing)
 }
 
@@ -212,10 +213,25 @@ async function deliver(
   if (step !== undefined && next.type === 'rejection') {
     const one = (JSON.parse(step.data) as Reacted).sends?.[next.ordinal]
     if (one !== undefined)
-      await sendOne(context, { row: step, ordinal: next.ordinal, one }, performing, next.step)
+      await sendAgain(context, { row: step, ordinal: next.ordinal, one }, performing, next.step)
   }
   // The input leaves the queue even if it was not delivered.
   await environment.send(dropInputCommand(parked), options)
+}
+
+/**
+ * Sends a command of an earlier step with that step's restore number. With a later number, the target would take its
+ * stored outcome for that of a lost command.
+ */
+async function sendAgain(
+  context: ProcessContext,
+  sending: Sending,
+  performing: PerformContext,
+  waited?: number,
+): Promise<void> {
+  const { partition, index } = sending.row
+  const markers = await readRestored(context.environment.store, { partition, throughIndex: index })
+  await sendOne(context, sending, { ...performing, restore: restoresIn(markers).before(index) }, waited)
 }
 
 /** Reads another step of the same instance, which is in this partition. */

@@ -1,8 +1,10 @@
 // Commands that are stored on a changed database server while no cache shows whether it has lost commits.
 import t from 'tap'
 import { partitionOf } from '../../../src/core/partition-of.ts'
+import { parseToken } from '../../../src/core/token.ts'
 import { adoptDatabase, confirmFailover } from '../../../src/features/log-admin/index.ts'
-import type { GlynNode } from '../../../src/index.ts'
+import { defineProcess, type GlynNode, send } from '../../../src/index.ts'
+import { counter } from '../../support/counter.ts'
 import { onVirtualTime, type World } from '../../support/virtual-cluster.ts'
 import { backUpLog, createApplication, databasesOf, onDatabase, visit } from './databases.ts'
 
@@ -46,20 +48,25 @@ async function writeOverLostEvent(world: World) {
   const { history } = (await a.status()).cluster
   world.wipe('a')
   restore()
+  const restoredMs = world.clock.wallTime()
+  await world.advance(1000)
   const b = await app.start('b')
   await visit(b, 'ann', '/new')
-  return { app, b, history, kept, lost, lostBill }
+  return { app, b, history, kept, lost, lostBill, restoredMs }
 }
 
 t.test('after an adoption, an event that was stored before it has none of the keys of a lost one', t =>
   onVirtualTime(
     t,
     async world => {
-      const { app, b, history, kept, lost, lostBill } = await writeOverLostEvent(world)
+      const { app, b, history, kept, lost, lostBill, restoredMs } = await writeOverLostEvent(world)
       const bill = await consumeKeys(b, 1)
       t.notSame(bill, lostBill, 'a consumer does not wait, and gets a new key at once')
       await world.stop('b')
-      await adopt(world)
+      const { token, newestAt } = await adopt(world)
+      const { partition, index } = lost.position
+      t.ok(Number(parseToken(token).get(partition)) < index, 'the printed token precedes the lost event')
+      t.ok(Date.parse(newestAt ?? '') < restoredMs, 'the printed time precedes the restore')
       const c = await app.start('c')
       await c.handlers.resume('charge')
       await world.advance(3000)
@@ -74,7 +81,7 @@ t.test('after an adoption, an event that was stored before it has none of the ke
   ),
 )
 
-t.test('a failover that is confirmed by mistake reuses no key', t =>
+t.test('an event that was stored before a mistaken confirmation has no key of a lost one', t =>
   onVirtualTime(
     t,
     async world => {
@@ -171,3 +178,54 @@ t.test('a consumer in the global order gets new keys from a partition that is ta
     onDatabase,
   ),
 )
+
+for (const [after, change] of [
+  ['a failover', (world: World) => promote(world)],
+  ['an adoption', adopt],
+] as const)
+  t.test(`a rejection that is queued behind a parked event reaches its instance after ${after}`, t =>
+    onVirtualTime(
+      t,
+      async world => {
+        const isBroken = { gate: true, process: true }
+        const gate = {
+          ...counter,
+          type: 'gate',
+          handle(...args: Parameters<typeof counter.handle>) {
+            if (isBroken.gate) throw new Error('not yet')
+            return counter.handle(...args)
+          },
+        }
+        const rejections = new Set<string>()
+        const order = defineProcess({
+          name: 'order',
+          emptyState: {},
+          attempts: 1,
+          filter: { aggregateTypes: ['counter'] },
+          correlate: () => 'one',
+          react(_, { sequence }) {
+            if (sequence === 1) return [send('gate', 'x', { type: 'Add', data: { by: -5 } })]
+            if (isBroken.process) throw new Error('a bug')
+            return []
+          },
+          rejected: (_, { code }) => void rejections.add(code),
+        })
+        const options = { aggregates: [counter, gate], processes: [order] }
+        const a = await world.start('a', options)
+        for (const by of [1, 2]) await a.execute('counter', 'x', { type: 'Add', data: { by } })
+        await world.advance(2000)
+        isBroken.gate = false
+        await world.advance(20_000)
+        t.same([...rejections], [], 'the rejection is queued')
+        await world.stop('a')
+        await change(world)
+        isBroken.process = false
+        const b = await world.start('b', options)
+        await b.processes.retryRefused('order', { all: true })
+        await world.advance(10_000)
+        t.same([...rejections], ['below_zero'])
+        t.same(await b.processes.refused('order'), [])
+      },
+      onDatabase,
+    ),
+  )
