@@ -17,7 +17,7 @@ const renewMs = 5000
 const leaseMs = 30_000
 /** How long pulls may keep failing before the loop gives up. */
 const unreachedMsMax = 60_000
-/** A stop lets a pull run until it is this old. An older pull is waiting for events, and is abandoned at once. */
+/** A stop lets a pull run until it is this old. An older pull is almost always idle, and is abandoned at once. */
 const pullGraceMs = 1000
 const backoff = { backoffMsMin: 100, backoffMsMax: 5000 }
 /** The maximum length of the reported error message. */

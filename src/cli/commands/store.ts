@@ -44,7 +44,7 @@ shows whether commits were lost. Handlers and activities then wait.
 
 WARNING: Confirm only if a synchronous standby was promoted, or the data was
 moved while all nodes were stopped. Otherwise run \`glyn-node store adopt\`,
-because subscriptions that had read lost events would skip new ones.`
+because new events can reuse the positions and idempotency keys of lost ones.`
 
 const adoptDetails = `
 Stop all nodes first. The history continues in a new cluster, as after
@@ -168,7 +168,7 @@ const emptyKeyStore = ({ keyStore }: AdoptionPlan): readonly string[] =>
 const describePlan = (plan: AdoptionPlan): string =>
   [
     `Cluster ${plan.oldClusterId} ends, and a new one continues with the history in ${plan.location}.`,
-    ...(plan.newestAt === null ? [] : [`Its newest command is from ${plan.newestAt}.`]),
+    ...(plan.newestAt === null ? [] : [`Its newest confirmed command is from ${plan.newestAt}.`]),
     ...emptyKeyStore(plan),
   ].join('\n')
 

@@ -6,6 +6,7 @@ import { GlynError } from '../../core/errors.ts'
 import { clustersOf, identifyHistory } from '../../core/history-identity.ts'
 import { releaseTooOld, thisRelease } from '../../core/level.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
+import type { Positions } from '../../core/position.ts'
 import { formatToken } from '../../core/token.ts'
 import { endOf } from '../../log-engine/log-end.ts'
 import type { ClusterRow, LogEnd, PartitionRow } from '../../log-engine/log-store.ts'
@@ -23,9 +24,9 @@ export interface AdoptionPlan {
   readonly location: string
   readonly oldClusterId: string
   readonly halt: string | null
-  /** The time of the newest command in the database, in ISO 8601, or null if none was found. */
+  /** The time of the newest command up to `token`, in ISO 8601, or null if none was found. */
   readonly newestAt: string | null
-  /** The position token of the end of the history. */
+  /** The position token of the fork point. Later entries were written on an unconfirmed server, and are kept too. */
   readonly token: string
   /** Null if the cluster has no key store. With `isEmpty`, the keys of its encrypted events are lost. */
   readonly keyStore: { readonly location: string; readonly isEmpty: boolean } | null
@@ -35,7 +36,14 @@ export interface Adopted extends AdoptionPlan {
   readonly clusterId: string
 }
 
-/** The newest command is sought among this many entries at the end of each partition. */
+interface AdoptedLog extends PartitionRow {
+  /** The number of restore markers in it. */
+  readonly restores: number
+  /** The last entry that is known to be part of the old cluster's history. */
+  readonly forkIndex: number
+}
+
+/** The newest command is sought among this many entries before the fork point of each partition. */
 const tailEntries = 50
 
 /**
@@ -62,12 +70,15 @@ export async function adoptDatabase(
 
   const rows = view.partitions.filter(({ partition }) => partition !== controllerPartition)
   const old = await readSettings(admin, cluster, view.partitions[controllerPartition])
+  const logs: AdoptedLog[] = []
+  for (const row of rows) logs.push(await inspectLog(admin, row, view.server.recorded))
+  const forkPoint = new Map(logs.map(({ partition, forkIndex }) => [partition, forkIndex]))
   const plan: AdoptionPlan = {
     location: admin.location,
     oldClusterId: old.clusterId,
     halt: view.halt,
-    newestAt: await findNewestTime(admin, rows),
-    token: formatToken(new Map(rows.map(({ partition, end }) => [partition, end.index]))),
+    newestAt: await findNewestTime(admin, forkPoint),
+    token: formatToken(forkPoint),
     keyStore: keys === undefined ? null : { location: keys.location, isEmpty: keyStoreId === null },
   }
   await approve(plan)
@@ -77,15 +88,7 @@ export async function adoptDatabase(
   const takenAt = plan.newestAt ?? new Date(timeMs).toISOString()
   // The controller gets a new log, because the old one describes the old cluster's nodes, and may revive a revoked access token.
   const pages: LogPage[] = [{ partition: controllerPartition, entries: [firstEntry()] }]
-  const forkPoint = new Map<number, number>()
-  for (const row of rows) {
-    const markers = await admin.readAggregate(restoredKey(row.partition))
-    pages.push(markRestore(row, { before: markers.length, timeMs }))
-    // Entries that nodes have written on the unconfirmed server may have the positions of lost ones.
-    const settled = markers.findLastIndex(({ payload }) => serverLeftAt(payload) !== view.server.recorded)
-    const change = markers[settled + 1]
-    forkPoint.set(row.partition, change === undefined ? row.end.index : change.index - 1)
-  }
+  for (const log of logs) pages.push(markRestore(log, timeMs))
   const owner = await keys?.create({ id: createId(), clusterId: old.clusterId })
   await admin.adopt({
     expected: { clusterId: old.clusterId, partitions: view.partitions },
@@ -139,10 +142,26 @@ async function readSettings(
   return state.settings ?? settings
 }
 
-async function findNewestTime(admin: LogAdmin, rows: readonly PartitionRow[]): Promise<string | null> {
+/** Entries that were written on an unconfirmed server may have the positions of lost ones, so the fork precedes them. */
+async function inspectLog(
+  admin: LogAdmin,
+  row: PartitionRow,
+  confirmedServer: string | null,
+): Promise<AdoptedLog> {
+  const markers = await admin.readAggregate(restoredKey(row.partition))
+  let forkIndex = row.end.index
+  for (const { index, payload } of markers.toReversed()) {
+    const { serverChange } = JSON.parse(decodeRecord(payload).events[0]?.data ?? '{}') as RestoredData
+    if (serverChange?.from !== confirmedServer) break
+    forkIndex = index - 1
+  }
+  return { ...row, restores: markers.length, forkIndex }
+}
+
+async function findNewestTime(admin: LogAdmin, forkPoint: Positions): Promise<string | null> {
   let newestMs = Number.NEGATIVE_INFINITY
-  for (const { partition, end } of rows) {
-    const range = { partition, after: Math.max(0, end.index - tailEntries), through: end.index }
+  for (const [partition, through] of forkPoint) {
+    const range = { partition, after: Math.max(0, through - tailEntries), through }
     const entries = (await admin.read([range], Number.MAX_SAFE_INTEGER)).get(partition) ?? []
     const last = entries.findLast(({ kind }) => kind === 'command')
     if (last !== undefined) newestMs = Math.max(newestMs, decodeRecord(last.payload).timeMs)
@@ -151,16 +170,7 @@ async function findNewestTime(admin: LogAdmin, rows: readonly PartitionRow[]): P
 }
 
 /** The marker pauses activities, and gives later events other idempotency keys than the lost ones. */
-function markRestore(
-  { partition, term, end }: PartitionRow,
-  marker: { readonly before: number; readonly timeMs: number },
-): LogPage {
-  const payload = encodeRecord(restoredRecord(partition, { ...marker, isFromBackup: true }))
+function markRestore({ partition, term, end, restores }: AdoptedLog, timeMs: number): LogPage {
+  const payload = encodeRecord(restoredRecord(partition, { before: restores, timeMs, isFromBackup: true }))
   return { partition, entries: chainEntries(end, [{ term: term + 1, kind: 'command', payload }]) }
-}
-
-/** Returns the last confirmed server before the change that a marker records, or undefined for any other marker. */
-function serverLeftAt(marker: Uint8Array): string | undefined {
-  const data = JSON.parse(decodeRecord(marker).events[0]?.data ?? '{}') as RestoredData
-  return data.serverChange?.from
 }

@@ -30,7 +30,7 @@ export interface AllEvents {
     range: { readonly partition: number; readonly fromSequence: number; readonly limit: number },
     options: Options,
   ): Promise<readonly StoredEvent[]>
-  /** True if a leader can mark a restore while the cluster runs. This node then has every partition. See `restores.ts`. */
+  /** True if a leader can mark a restore while the cluster runs. Reading the markers again is then a local read. */
   readonly mayGainRestores: boolean
   /** Returns a number that changes after each erasure. Events read earlier must then be discarded. */
   forgotten(): number
