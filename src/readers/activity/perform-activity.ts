@@ -200,7 +200,7 @@ class ActivityRun {
       const calling = (span: string | undefined): ReturnType<CallHandler> => {
         traceparent = span
         return call({ ...this.#callOf(), traceparent, notAfterMs: this.#deadlineMs }, runtime.closed, () =>
-          readmit(gate, this.#context.halt, this.#turn),
+          readmit(gate, this.#context.halt, this.#turn, this.#deadlineMs),
         )
       }
       result = await (traceHandler?.(this.#settings.name, event, calling) ?? calling(undefined))

@@ -61,13 +61,17 @@ export function createLaneTurn(
   }
 }
 
-/** Lets a call that a crash has interrupted wait for the rate limit. Throws {@link Halted} if it must not start again. */
+/**
+ * Lets a call that a crash has interrupted wait for the rate limit, but not beyond its wall-clock deadline, which the
+ * call checks itself. Throws {@link Halted} if it must not start again for another reason.
+ */
 export async function readmit(
   gate: CallGate,
   halt: AbortSignal,
   turn: Pick<LaneTurn, 'isDropped'> | undefined,
+  deadlineMs?: number,
 ): Promise<void> {
-  await gate.enter(halt, { isRetry: true, hasSlot: true, isDropped: turn?.isDropped })
+  await gate.enter(halt, { isRetry: true, hasSlot: true, deadlineMs, isDropped: turn?.isDropped })
   if (halt.aborted || turn?.isDropped() === true) throw new Halted()
 }
 

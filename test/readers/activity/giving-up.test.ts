@@ -2,6 +2,8 @@
 import t from 'tap'
 import { describeWork } from '../../../src/api/describe-calls.ts'
 import { defineActivity, defineHandler, PermanentError, RetryAfterError, send } from '../../../src/index.ts'
+import { createCallGate } from '../../../src/readers/reactions/call-gate.ts'
+import { readmit } from '../../../src/readers/reactions/lane-turn.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import {
   charge,
@@ -71,6 +73,22 @@ for (const [wait, limit] of [
       t.same(called, ['o1'])
     }),
   )
+
+t.test('a call that is repeated after a thread crash waits for the rate limit only until its deadline', t =>
+  onVirtualTime(t, async ({ clock, advance }) => {
+    const gate = createCallGate({ clock, concurrency: () => 1, perSecond: () => 1 / 3600 })
+    const halt = new AbortController().signal
+    await gate.enter(halt, { isRetry: false })
+    let isWaiting = true
+    void readmit(gate, halt, undefined, clock.wallTime() + 3000).then(() => {
+      isWaiting = false
+    })
+    await advance(2900)
+    t.ok(isWaiting)
+    await advance(300)
+    t.notOk(isWaiting)
+  }),
+)
 
 t.test("a manual retry of last week's parked event gives up without a call", t =>
   onVirtualTime(t, async world => {
