@@ -58,7 +58,10 @@ t.test('a running node halts a cluster that has lost entries, and adopting the d
 
       const adopted = await adopt(world)
       t.match(adopted, { oldClusterId: a.clusterId, keyStore: { isEmpty: false }, newestAt: /^2026-/ })
-      await t.rejects(app.start('a'), { code: 'CLUSTER_MISMATCH', message: /empty data directory/ })
+      await t.rejects(app.start('a'), {
+        code: 'CLUSTER_MISMATCH',
+        message: /empty data directory.*store adopt/,
+      })
       const b = await app.start('b')
       t.equal(b.clusterId, adopted.clusterId)
       t.match(await customerOf(b, 'ann'), { name: 'Name of ann', visits: 1 })
