@@ -83,11 +83,13 @@ export async function startChildNode(
     readonly flags?: readonly string[]
     /** The path of `bin/glyn-node.js`. Defaults to that of the package under test. */
     readonly executable?: string | undefined
+    /** Further environment variables. */
+    readonly environment?: NodeJS.ProcessEnv
   } = {},
 ): Promise<ChildNode> {
   const { bootstrap = [], config = createConfig(folder), flags = [] } = options
   const launch = () =>
-    launchNode(options.executable ?? executable, [
+    launchNode(options.executable ?? executable, { ...process.env, ...options.environment }, [
       ...['--topic', names.topic, '--scope', names.scope],
       ...['--partitions', `${options.partitions ?? partitions}`],
       ...['--config', config, '--data-dir', join(folder, name), '--name', name, '--log-level', 'error'],
@@ -130,10 +132,12 @@ interface ReadyLine {
 
 function launchNode(
   program: string,
+  env: NodeJS.ProcessEnv,
   options: readonly string[],
 ): Promise<{ readonly child: ChildProcess; readonly ready: ReadyLine }> {
   const child = spawn(process.execPath, [program, 'start', '--json', ...options], {
     stdio: ['ignore', 'pipe', 'inherit'],
+    env,
   })
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {

@@ -12,7 +12,7 @@ export function runPartProcess(
   settings: BenchSettings,
   signal: AbortSignal,
 ): Promise<PartOutput> {
-  const timeoutMs = (part.isOptIn ? 90 : 20) * 60_000
+  const timeoutMs = (part.isOptIn ? 240 : 20) * 60_000
   const file = join(import.meta.dirname, part.isPeer ? 'peers' : '', `${part.name}.ts`)
   return new Promise<string>((resolve, reject) => {
     const child = spawn(process.execPath, [file, JSON.stringify(settings)], {

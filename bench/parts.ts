@@ -89,6 +89,12 @@ export const parts: readonly Part[] = [
     isOptIn: true,
     summary: 'three nodes through connect, against another checkout (--against)',
   },
+  {
+    name: 'aged',
+    isOptIn: true,
+    obstacle: () => (process.platform === 'linux' ? null : 'it reads /proc, so it needs Linux'),
+    summary: 'a shop with up to 1.5 million events, also --against (an hour; keep its data with --history)',
+  },
   { name: 'history', isOptIn: true, summary: 'a long history, with and without compression (20 minutes)' },
 ]
 

@@ -26,9 +26,10 @@ const usage = `  npm run bench                       runs all parts except the p
   npm run bench -- --from <file>      continues a saved report, and measures only the parts that it lacks
   npm run bench -- --write            with --manual: updates the tables in ${pages.join(' and ')}
   npm run bench -- --dir <folder>     measures on the disk of this folder (default: bench/results)
-  npm run bench -- --events <count>   sets the size of the history part (default: 20,000,000, which take 8 GB)
-  npm run bench -- --history <folder> keeps the data of history and sql-events there for later runs
-  npm run bench -- --against <folder> runs the part paired, which compares this checkout with another one
+  npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB), and one size for aged
+  npm run bench -- --history <folder> keeps the data of aged, history and sql-events there for later runs
+  npm run bench -- --case <name>      limits aged to one row of its tables, such as join; can be repeated
+  npm run bench -- --against <folder> compares this checkout with another one, in the part paired or that of --only
 
 Parts:
 ${parts.map(({ name, summary }) => `  ${name.padEnd(16)}${summary}`).join('\n')}`
@@ -44,14 +45,15 @@ const flags = parseFlags(usage, {
   from: { type: 'string' },
   write: { type: 'boolean', default: false },
   dir: { type: 'string', default: join(here, 'results') },
-  events: { type: 'string', default: '20000000' },
+  events: { type: 'string' },
+  case: { type: 'string', multiple: true, default: [] },
   history: { type: 'string' },
   against: { type: 'string' },
 })
 if (flags.against !== undefined) {
   if (!existsSync(join(flags.against, 'node_modules')))
     exitWithUsageError(`--against ${flags.against}: no node_modules there; allowed: a checkout after npm ci`)
-  flags.only.push('paired')
+  if (flags.only.length === 0) flags.only.push('paired')
 } else if (flags.only.includes('paired'))
   exitWithUsageError('the part paired needs --against <another checkout>')
 const partNames = parts.map(({ name }) => name)
@@ -64,7 +66,7 @@ if (!Number.isInteger(rounds) || rounds < 1 || rounds > 99)
   exitWithUsageError(`--rounds ${flags.rounds}: not a number of rounds; allowed: 1 to 99`)
 /** A shorter history does not fill a compressed block. */
 const historyEventsMin = 100_000
-const historyEvents = Number(flags.events)
+const historyEvents = Number(flags.events ?? 20_000_000)
 if (!Number.isInteger(historyEvents) || historyEvents < historyEventsMin)
   exitWithUsageError(`--events ${flags.events}: not a number of events; allowed: ${historyEventsMin} or more`)
 if (flags.write && (!flags.manual || flags.quick))
@@ -120,8 +122,11 @@ async function measureParts(): Promise<Report> {
     const built = join(here, 'results/package')
     buildPackage(built)
     process.env['PACKAGE_UNDER_TEST'] = built
+    const sizes = flags.quick ? quickSizes : fullSizes
     const settings: BenchSettings = {
-      ...(flags.quick ? quickSizes : fullSizes),
+      ...sizes,
+      aged: flags.events === undefined ? sizes.aged : { ...sizes.aged, events: [historyEvents] },
+      agedCases: flags.case,
       folder,
       historyEvents,
       historyFolder: flags.history === undefined ? null : resolve(flags.history),

@@ -40,6 +40,8 @@ export const fullSizes = {
   check: { orders: 10_000, eventsPerAggregate: 1000 },
   /** The number of timed calls, how long the rate limit is observed, and the number of commands in the larger fan-out. */
   activities: { calls: 8000, limitMs: 20_000, fanOut: 100_000 },
+  /** The sizes of the shop's history, and the number of commands in a load. */
+  aged: { events: [0, 150_000, 1_500_000], commands: 24_000 },
 }
 
 type Sizes = typeof fullSizes
@@ -71,6 +73,7 @@ export const quickSizes: Sizes = {
   costsShare: 0.1,
   check: { orders: 500, eventsPerAggregate: 50 },
   activities: { calls: 400, limitMs: 11_000, fanOut: 2000 },
+  aged: { events: [3000], commands: 480 },
 }
 
 export interface BenchSettings extends Readonly<Sizes> {
@@ -78,9 +81,11 @@ export interface BenchSettings extends Readonly<Sizes> {
   readonly folder: string
   /** The number of deposits in the `history` part. */
   readonly historyEvents: number
+  /** The measurements that the `aged` part takes. If empty, it takes all. */
+  readonly agedCases: readonly string[]
   /** Where long histories are kept for the next run. If null, they are deleted. */
   readonly historyFolder: string | null
-  /** The folder of the built package that the `paired` part compares with. */
+  /** The folder of the built package that `--against` names. */
   readonly otherPackage: string | null
 }
 

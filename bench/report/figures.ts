@@ -47,6 +47,9 @@ export const tableHeadings = {
   'check-memory': 'memory of check',
   'sql-events': 'sql --events against export',
   history: 'history',
+  'aged-loads': 'commands to an aged shop',
+  'aged-operations': 'operation beside a bystander',
+  'aged-copies': 'copy of an aged shop',
   ratios: 'ratio',
 } as const
 

@@ -27,9 +27,10 @@ t.test('the flags select parts', async t => {
     'log-throughput',
     'log-snapshot',
     'paired',
+    'aged',
     'history',
   ])
-  t.same(leftOut(selected({ peers: true })), ['log-snapshot', 'paired', 'history'])
+  t.same(leftOut(selected({ peers: true })), ['log-snapshot', 'paired', 'aged', 'history'])
 })
 
 t.test('a NATS server that cannot sync every write is refused', async t => {

@@ -1,0 +1,70 @@
+// Commands to orders that are not in memory, on a newly started node. A load lasts until the queries have caught up.
+import { randomUUID } from 'node:crypto'
+import { summarize } from '../measure.ts'
+import { inMegabytes, inMs, plain, type Row } from '../report/figures.ts'
+import {
+  type Cases,
+  queriesCaughtUp,
+  residentBytes,
+  type Shop,
+  startSettled,
+  storeBytes,
+  writtenBytes,
+} from './shop-node.ts'
+import { orderId, payloadOf, perStep } from './workload.ts'
+
+const inFlight = 32
+/** A prime, so that a load visits every order once before it repeats one. */
+const stride = 104_729
+const notes = Array.from({ length: 100 }, (_, number) => payloadOf(`note ${number}`))
+
+/** Returns the latencies. */
+export async function sendAll(count: number, send: () => Promise<unknown>): Promise<number[]> {
+  const latencies: number[] = []
+  let started = 0
+  async function caller(): Promise<void> {
+    while (started < count) {
+      started += 1
+      const sentMs = performance.now()
+      await send()
+      latencies.push(performance.now() - sentMs)
+    }
+  }
+  await Promise.all(Array.from({ length: inFlight }, caller))
+  return latencies
+}
+
+async function load(
+  shop: Shop,
+  { share = 1, hasReads = false, hasSlowDisk = false },
+): Promise<Row['figures']> {
+  const node = await startSettled(shop, { hasSlowDisk })
+  const orders = shop.steps * perStep.orders
+  const count = shop.commands * share
+  let visited = 0
+  async function send(): Promise<void> {
+    visited += 1
+    const id = orders === 0 ? randomUUID() : orderId((visited * stride) % orders)
+    const outcome = await node.note(id, notes[visited % notes.length] ?? {})
+    if (hasReads) await node.client.call(`/v1/queries/orders/get?id=${id}&after=${JSON.parse(outcome).token}`)
+  }
+  await sendAll(count / 3, send)
+  await queriesCaughtUp(node)
+  const before = { ms: performance.now(), all: writtenBytes(node.pid()), store: storeBytes(node) }
+  const latencies = await sendAll(count, send)
+  await queriesCaughtUp(node)
+  const { perSecond, p99Ms } = summarize(inFlight, latencies, performance.now() - before.ms)
+  return {
+    'per second': plain(perSecond),
+    p99: inMs(p99Ms),
+    'kB written per command': plain((writtenBytes(node.pid()) - before.all) / count / 1000),
+    'of these to the store': plain((storeBytes(node) - before.store) / count / 1000),
+    memory: inMegabytes(residentBytes(node)),
+  }
+}
+
+export const loads: Cases = {
+  'cold commands': shop => load(shop, {}),
+  'a read per write': shop => load(shop, { share: 1 / 2, hasReads: true }),
+  'slow disk': shop => load(shop, { share: 3 / 8, hasSlowDisk: true }),
+}
