@@ -1,6 +1,7 @@
 // Manages the actors of the partitions that this node leads: active, loading and cached ones. An aggregate has only one
 // actor at a time, so each decision builds on all earlier ones.
 import { LRUCache } from 'lru-cache'
+import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { type AggregateActor, actorBytes, actorName } from './aggregate-actor.ts'
 import type { AggregateBinding } from './aggregate-code.ts'
@@ -8,6 +9,7 @@ import type { TakeSnapshot } from './aggregate-snapshot.ts'
 import { TryAgain } from './journal.ts'
 import type { Leadership, Leaderships, Loading } from './leaderships.ts'
 import type { Quarantine } from './quarantine.ts'
+import { createSlowLoads, type SlowLoad } from './slow-loads.ts'
 
 const defaultActorsMax = 100_000
 const defaultCacheBytesMax = 128 * 1024 * 1024
@@ -15,7 +17,7 @@ const defaultCacheBytesMax = 128 * 1024 * 1024
 export interface AggregateActors {
   /**
    * Runs `work` on an aggregate's actor and keeps the actor in memory meanwhile. The work starts synchronously if the
-   * actor is in memory or its history is short. Throws AGGREGATE_QUARANTINED, or {@link TryAgain} while a stale actor
+   * actor is in memory or loads at once. Throws AGGREGATE_QUARANTINED, or {@link TryAgain} while a stale actor
    * is still in use.
    */
   use<Result>(
@@ -41,15 +43,17 @@ export interface AggregateActors {
   codeChanged(types: ReadonlySet<string>): void
   /** Evicts all idle actors. */
   evictIdle(): void
+  slowLoads(): readonly SlowLoad[]
 }
 
 export function createAggregateActors(init: {
+  readonly clock: Pick<Clock, 'now'>
   readonly quarantine: Quarantine
   readonly cache: { readonly actorsMax?: number; readonly bytesMax?: number }
   readonly leaderships: Leaderships
   readonly takeSnapshot: TakeSnapshot
 }): AggregateActors {
-  const { quarantine, leaderships, takeSnapshot } = init
+  const { clock, quarantine, leaderships, takeSnapshot } = init
   const { isCurrent, notLeader } = leaderships
   const { actorsMax = defaultActorsMax, bytesMax = defaultCacheBytesMax } = init.cache
   const actorBytesMin = Math.floor(bytesMax / actorsMax)
@@ -60,6 +64,7 @@ export function createAggregateActors(init: {
   })
   /** Incremented on invalidation, so that a load in progress can detect it. */
   let invalidations = 0
+  const slowLoads = createSlowLoads()
 
   /** Makes the actor active and adds references to it. */
   function activate(leadership: Leadership, actor: AggregateActor, references: number): AggregateActor {
@@ -82,6 +87,7 @@ export function createAggregateActors(init: {
       takeSnapshot(found)
       return activate(leadership, found, 1)
     }
+    const beganMs = clock.now()
     // Nothing is proposed for this aggregate meanwhile, because all callers wait for the same load.
     const loading: Loading = {
       refCount: 1,
@@ -93,6 +99,7 @@ export function createAggregateActors(init: {
             throw new TryAgain('a subject was erased while the aggregate was loading', () =>
               Promise.resolve(),
             )
+          slowLoads.loaded(actor, clock.now() - beganMs)
           takeSnapshot(actor)
           return activate(leadership, actor, loading.refCount)
         },
@@ -208,8 +215,10 @@ export function createAggregateActors(init: {
       idle.delete(name)
       return true
     },
+    slowLoads: slowLoads.list,
     codeChanged(types) {
       invalidations += 1
+      for (const type of types) slowLoads.forget(type)
       for (const [name, { key }] of [...idle.entries()]) if (types.has(key.type)) idle.delete(name)
       for (const { actors } of leaderships.all())
         for (const actor of actors.values()) if (types.has(actor.key.type)) actor.isStale = true

@@ -24,6 +24,7 @@ import { createLeaderships, type Leaderships, unknownOutcome } from './leadershi
 import { createProposals } from './proposals.ts'
 import { createQuarantine, type Quarantine } from './quarantine.ts'
 import { createRefusals, type Refusal, type Refusals } from './refusals.ts'
+import type { SlowLoad } from './slow-loads.ts'
 
 export type { AggregateBinding, AggregateBindings } from './aggregate-code.ts'
 export type { LoadedState } from './journal.ts'
@@ -104,6 +105,8 @@ export interface AggregateHost extends AggregateReads {
   truncated(partition: number): void
   /** Returns the number of pending calls. */
   pendingCount(): number
+  /** Returns the aggregates whose load was slow for lack of snapshots, at most one of each type. */
+  slowLoads(): readonly SlowLoad[]
   /** Returns the pending work of a partition that this node leads, or of one of its aggregates. */
   pendingOf(partition: number, aggregate?: AggregateKey): PendingStatus
   /** Returns why this node refused an aggregate's recent commands, newest first. */
@@ -147,6 +150,7 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
   })
   const takeSnapshot = createTakeSnapshot({ clock, log, cipher, write: journal.writeSnapshot })
   const actors = createAggregateActors({
+    clock,
     quarantine: init.quarantine ?? createQuarantine({ clock, log }),
     cache: init.cache ?? {},
     leaderships,
@@ -233,6 +237,7 @@ export function createAggregateHost(init: AggregateHostInit): AggregateHost {
       if (leadership !== undefined) actors.markStale(leadership)
     },
     pendingCount: calls.count,
+    slowLoads: actors.slowLoads,
     pendingOf(partition, aggregate) {
       const leadership = leaderships.of(partition)
       if (leadership === undefined) return { count: 0, oldest: [], reads: 0 }

@@ -35,7 +35,7 @@ interface Range {
 }
 
 export interface LocalHistory {
-  /** Loads synchronously if the history fits one page. Resolves to undefined if `isWanted` becomes false. */
+  /** Loads synchronously if the history fits one page and the disk is fast. Resolves to undefined if `isWanted` becomes false. */
   load(
     init: ActorInit,
     options: { readonly throughIndex: number; readonly isWanted: () => boolean },
@@ -58,7 +58,7 @@ export interface LocalHistory {
   startedServing(): void
 }
 
-/** A load yields after each page, and while archived events are fetched. */
+/** A load yields after each page, and while events are prefetched or fetched from the archive. */
 type Steps<Result> = Generator<Promise<void> | undefined, Result, void>
 
 interface Load {
@@ -85,25 +85,42 @@ export function createLocalHistory(init: {
 
   function resume(): void {
     const load = loads.shift()
-    if (load !== undefined) advance(load)
+    if (load !== undefined && advance(load)) loads.push(load)
     if (loads.length > 0) clock.soon(resume)
   }
 
-  function advance(load: Load): void {
+  /** Runs one step. Returns true if the load needs another turn. */
+  function advance(load: Load): boolean {
     const { steps, isWanted, resolve, reject } = load
     try {
       const step = isWanted() ? steps.next() : { done: true as const, value: undefined }
       if (step.done === true) resolve(step.value)
-      else if (step.value === undefined) loads.push(load)
-      else step.value.then(() => add(load), reject)
+      else if (step.value === undefined) return true
+      else advanceAfter(step.value, load)
     } catch (error) {
       reject(error)
     }
+    return false
+  }
+
+  /** A short load ends here, without queueing behind the pages of long ones. */
+  function advanceAfter(waiting: Promise<void>, load: Load): void {
+    waiting.then(() => advance(load) && add(load), load.reject)
   }
 
   function add(load: Load): void {
     loads.push(load)
     if (loads.length === 1) clock.soon(resume)
+  }
+
+  function* prefetch({ type, id }: AggregateKey, fromSequence: number, snapshotOf?: string): Steps<void> {
+    const warming = store.prefetch?.({
+      aggregate: { type, id },
+      fromSequence,
+      limit: loadPageEvents,
+      snapshotOf,
+    })
+    if (warming !== undefined) yield warming
   }
 
   function* readPage(
@@ -115,6 +132,8 @@ export function createLocalHistory(init: {
       } catch (error) {
         if (!(error instanceof HistoryOffloaded) || store.fetch === undefined) throw error
         yield store.fetch(error.blocks)
+        // One fetch can wake many loads, which must take turns.
+        yield undefined
       }
     }
   }
@@ -133,6 +152,8 @@ export function createLocalHistory(init: {
   /** Loads the snapshot, if this code took it, and the later events. Yields after each page. */
   function* loadActor(actorInit: ActorInit, throughIndex: number): Steps<AggregateActor> {
     const { key, definition, definitionId, partition } = actorInit
+    const snapshotOf = definition.snapshotEvery === undefined ? undefined : definitionId
+    yield* prefetch(key, 1, snapshotOf)
     const found = definition.snapshotEvery === undefined ? undefined : store.latestSnapshot(key)
     const usable =
       found !== undefined && found.definition === definitionId && found.index <= throughIndex
@@ -148,6 +169,7 @@ export function createLocalHistory(init: {
       for (const event of page) replayEvent(actor, cipher.open(event))
       if (page.length < loadPageEvents) break
       yield undefined
+      yield* prefetch(key, actor.committedSequence + 1)
     }
     if (mayHaveRetries(key)) yield* loadKeptRetries(actor, throughIndex)
     resetProposedState(actor)
@@ -218,7 +240,7 @@ export function createLocalHistory(init: {
       return new Promise((resolve, reject) => {
         const load = { steps, isWanted, resolve, reject }
         if (first.value === undefined) add(load)
-        else first.value.then(() => add(load), reject)
+        else advanceAfter(first.value, load)
       })
     },
     readPartition: (partition, range) => orFetch(() => store.readPartition(partition, range)),

@@ -18,6 +18,7 @@ export const entryPoints = [
   'diagnosis/history-sql/history-sql-child',
   'store/sqlite/checkpoint-thread',
   'store/sqlite/lock-keeper-process',
+  'store/sqlite/prefetch-thread',
   'store/sqlite/shared/shared-file-thread',
   'store/sqlite/sqlite-key-thread',
   'store/sqlite/sqlite-writer-thread',

@@ -70,7 +70,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly feed: Pick<Feed, 'heads'>
   readonly sharedFeed: SharedFeed | undefined
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
-  readonly host: Pick<AggregateHost, 'pendingCount'>
+  readonly host: Pick<AggregateHost, 'pendingCount' | 'slowLoads'>
   readonly quarantine: Pick<Quarantine, 'status'>
   readonly counts: CallCounts
   readonly queries: NodeQueries
@@ -168,6 +168,7 @@ export function createSourceCollector(
     // Application code.
     commands: { ...needs.counts.commands(), pending: needs.host.pendingCount() },
     quarantined: needs.quarantine.status(),
+    slowLoads: needs.host.slowLoads(),
     reactions: ownReactions.map(reaction => ({
       ...reaction,
       refused: refusedOf(reaction, refused),

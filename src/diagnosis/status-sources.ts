@@ -1,6 +1,7 @@
 // The inputs of `status` and of the health checks: everything that a node knows about itself and its cluster.
 
 import type { QuarantineStatus } from '../aggregates/quarantine.ts'
+import type { SlowLoad } from '../aggregates/slow-loads.ts'
 import type { ClusterSources } from '../api/health-check.ts'
 import type { MemberStatus, NodeStatus } from '../api/node-api.ts'
 import type { Contacts } from '../cluster/contacts.ts'
@@ -90,6 +91,7 @@ export interface StatusSources
   readonly stuckTimers: readonly StuckTimers[]
   /** Aggregates that this node failed to load. */
   readonly quarantined: QuarantineStatus
+  readonly slowLoads: readonly SlowLoad[]
   readonly commands: NodeStatus['commands']
   readonly leaderships: number
   /** The expiry time of this node's TLS certificate, or null without TLS. */

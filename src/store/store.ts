@@ -74,6 +74,15 @@ export interface Removal {
   readonly throughSequence: number
 }
 
+/** The page of an aggregate's events that a load is about to read. */
+export interface PrefetchRequest {
+  readonly aggregate: AggregateKey
+  readonly fromSequence: number
+  readonly limit: number
+  /** If the code with this id has taken a snapshot, the load reads that and the events after it. */
+  readonly snapshotOf?: string | undefined
+}
+
 /** The state of a partition when the store is opened. */
 export interface RecoveredPartition {
   readonly partition: number
@@ -176,6 +185,11 @@ export interface LocalStore {
   readonly archivable?: ArchivableBlocks
   /** Resolves when a read that threw `HistoryOffloaded` can be retried. Rejects with UNAVAILABLE. */
   fetch?(blocks: readonly OffloadedBlock[]): Promise<void>
+  /**
+   * Resolves when this page can probably be read without waiting for the disk, or after a short deadline. It never
+   * rejects. Returns undefined while reads are fast, and is absent if there is no disk.
+   */
+  prefetch?(request: PrefetchRequest): Promise<void> | undefined
   /** The durable log of one partition, for consensus. */
   log(partition: number): LogReader
   /**

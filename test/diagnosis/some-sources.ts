@@ -129,6 +129,7 @@ export function sources(
     stuckTimers: [],
     reactions: [],
     quarantined: { count: 0, first: [] },
+    slowLoads: [],
     commands: { ...createCallCounts().commands(), pending: 0 },
     leaderships: 0,
     historyProblems: [],

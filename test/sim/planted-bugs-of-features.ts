@@ -1,6 +1,7 @@
 // Planted bugs in encryption, named consumers, dead letters, read models and `status`.
 import type { PlantedBug } from './planted-bugs.ts'
 import { copyBugs } from './planted-copy-bugs.ts'
+import { loadBugs } from './planted-load-bugs.ts'
 import { placingBugs } from './planted-placing-bugs.ts'
 import { routingBugs } from './planted-routing-bugs.ts'
 
@@ -25,6 +26,7 @@ export const featureBugs: readonly PlantedBug[] = [
   ...routingBugs,
   ...placingBugs,
   ...copyBugs,
+  ...loadBugs,
   {
     name: 'projection-ignores-conflict',
     what: 'a projection handles events although another instance has moved the checkpoint',

@@ -25,6 +25,7 @@ const usage = `  npm run sim -- --seed 123 [--quiet]                one seed, to
   npm run sim -- --seeds 200 --world consumers        small clusters with named consumers
   npm run sim -- --seeds 200 --world projections      small clusters with a read model in another database
   npm run sim -- --seeds 200 --world watches          small clusters with live queries
+  npm run sim -- --seeds 200 --world loads            small clusters whose leaders change while aggregates load from slow disks
   npm run sim -- --seeds 200 --world copies           small clusters whose replicas fall behind and copy history in bulk
   npm run sim -- --seeds 200 --world migrations       small clusters that deploy and roll back versions of a process manager
   npm run sim -- --seeds 200 --world placing          small clusters whose queries run on some nodes only

@@ -34,6 +34,17 @@ export const worlds = {
   routing: routingWorld,
   placing: placingWorld,
   copies: copiesWorld,
+  /** A new leader has no aggregate in memory, and may lose its leadership while it loads them from a slow disk. */
+  loads: (seed: number): SimulateOptions => ({
+    ...smallCluster(seed),
+    clients: 8,
+    seconds: 10,
+    reacts: seed % 2 === 0,
+    claims: seed % 3 === 0,
+    ordered: false,
+    restores: false,
+    faults: ['slow-disk', 'pause', 'restart'],
+  }),
   /** Global order, with every fault that could disturb it. The cluster is small, so a seed takes about a second. */
   order(seed: number): SimulateOptions {
     const dice = createDice(seed).apart('world')

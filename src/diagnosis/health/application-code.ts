@@ -29,6 +29,15 @@ function checkQuarantinedAggregates({ quarantined: { count, first } }: StatusSou
   ]
 }
 
+const noteSlowLoads = ({ slowLoads }: StatusSources): Finding[] =>
+  slowLoads.map(({ aggregate, events, ms }) => ({
+    id: `slow ${aggregate.type}`,
+    what: `${aggregateName(aggregate)} took ${(ms / 1000).toFixed(1)} s to load, and its commands waited meanwhile`,
+    because: `${aggregate.type} has no snapshots, so ${events.toLocaleString('en-US')} events were replayed`,
+    todo: `add snapshotEvery: 100 to the definition of ${aggregate.type}`,
+    tone: 'note',
+  }))
+
 const checkHistoryReadable = ({ historyProblems }: StatusSources): Finding[] =>
   historyProblems.map(text => ({ id: text, what: text, todo: null }))
 
@@ -83,7 +92,7 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
   kind: 'aggregate',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
-  find: checkQuarantinedAggregates,
+  find: sources => [...checkQuarantinedAggregates(sources), ...noteSlowLoads(sources)],
 }
 
 export const historyCheck: HealthCheck<StatusSources> = {

@@ -18,6 +18,7 @@ import { readArchivedBlocks } from './archived-blocks.ts'
 import { readStreams, scatteredMin } from './block-streams.ts'
 import { commandBitsDefault, commandHash, hasBlockTables } from './block-tables.ts'
 import { corrupt, plainBytes } from './log-entries.ts'
+import type { ReadTime } from './prefetcher.ts'
 import { readRemovals } from './removals.ts'
 import { sqliteCodeOf, unlessCorrupt } from './sqlite-errors.ts'
 
@@ -33,6 +34,8 @@ export interface BlockReaderOptions {
   readonly onScattered?: ((aggregate: AggregateKey) => void) | undefined
   /** Called when a read got by without a derived table, because the table is damaged. */
   readonly onDamage?: (() => void) | undefined
+  /** Reports how long a lookup of an aggregate took, without any decompression. */
+  readonly onRead?: ((read: ReadTime) => void) | undefined
 }
 
 /**
@@ -373,6 +376,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
     },
     readAggregate(aggregate, { partition, fromSequence, afterIndex, throughIndex, limit }) {
       const events: StoredEvent[] = []
+      const beganMs = performance.now()
       const known = readNumber.get(aggregate.type, aggregate.id)
       if (known === undefined || known.last < fromSequence) return events
       const { number, last } = known
@@ -387,6 +391,7 @@ export function createBlockReader(database: Database, options: BlockReaderOption
       let mayBeConsolidated = true
       let opens = 0
       let blockRow = readBlockAt.get(number, from) ?? readBlockFrom.get(number, from)
+      options.onRead?.({ ms: performance.now() - beganMs, rows: 1 })
       while (blockRow !== undefined && blockRow.firstIndex <= throughIndex && events.length < limit) {
         const { sequence } = blockRow
         const wanted = Math.max(sequence, from)

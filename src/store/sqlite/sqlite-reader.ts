@@ -56,18 +56,19 @@ export type SqliteReader = Pick<
 export function createSqliteReader(
   database: Database,
   location: string,
-  options: Pick<BlockReaderOptions, 'commandBits' | 'onScattered' | 'onDamage'> & {
+  options: Pick<BlockReaderOptions, 'commandBits' | 'onScattered' | 'onDamage' | 'onRead'> & {
     /** The text of this snapshot is damaged. It counts as missing until the next snapshot of the aggregate replaces it. */
     readonly onUnreadableSnapshot?: (aggregate: AggregateKey) => void
   } = {},
 ): SqliteReader {
-  const { commandBits, onScattered, onDamage } = options
+  const { commandBits, onScattered, onDamage, onRead } = options
   const statements = prepareReaderStatements(database)
   const blocks = createBlockReader(database, {
     location,
     openMax: openBlocksMax,
     onScattered,
     onDamage,
+    onRead,
     ...(commandBits === undefined ? {} : { commandBits }),
   })
   const tailIndex = createTailIndex(database)
@@ -153,8 +154,10 @@ export function createSqliteReader(
       firstSequenceAfter({ type, id }, afterIndex),
     )
     const wanted = limit - old.length
+    const beganMs = performance.now()
     const rows =
       wanted > 0 ? statements.readAggregate.all(type, id, first, partition, throughIndex, wanted) : []
+    onRead?.({ ms: performance.now() - beganMs, rows: rows.length })
     if (rows.length < wanted) {
       streams.catchUp()
       const after = rows.at(-1)?.[sequenceColumn] ?? first - 1

@@ -4,11 +4,13 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import { HistoryOffloaded } from '../../core/history-offloaded.ts'
 import { type Log, silentLog } from '../../core/log.ts'
 import type { LogReader } from '../../raft/raft.ts'
+import { realTimers } from '../../time/waiting.ts'
 import type { ArchivableBlocks } from '../archivable.ts'
 import { archiveSetting } from '../check-write.ts'
 import { type DirectoryLock, lockDirectory } from '../directory-lock.ts'
 import type { LocalStore } from '../store.ts'
 import type { PackingOptions } from './packer.ts'
+import { createPrefetcher } from './prefetcher.ts'
 import { openReadConnection } from './sqlite-connection.ts'
 import { toStoreError } from './sqlite-errors.ts'
 import { createSqliteReader } from './sqlite-reader.ts'
@@ -69,7 +71,9 @@ function createStore(components: {
 }): LocalStore {
   const { path, log, writer, releaseLock, compresses } = components
   const database = openReadConnection(path)
+  const prefetcher = createPrefetcher({ path, log, timers: realTimers })
   const reader = createSqliteReader(database, path, {
+    onRead: prefetcher.observe,
     onScattered: writer.scattered,
     onDamage: writer.repair,
     onUnreadableSnapshot: aggregate =>
@@ -88,8 +92,10 @@ function createStore(components: {
     log.error({ store: path }, message)
   }
 
+  const closedError = (): GlynError => new GlynError('SHUTTING_DOWN', `store ${path}: it is closed`)
+
   function read<Result>(action: () => Result): Result {
-    if (!database.open) throw new GlynError('SHUTTING_DOWN', `store ${path}: it is closed`)
+    if (!database.open) throw closedError()
     try {
       return action()
     } catch (error) {
@@ -126,6 +132,8 @@ function createStore(components: {
   async function close(): Promise<void> {
     try {
       database.close()
+      // The writer must close last, because only it can remove the WAL.
+      await prefetcher.close()
       await writer.close()
     } finally {
       releaseLock()
@@ -136,7 +144,7 @@ function createStore(components: {
     storageId: writer.storageId,
     location: path,
     compresses,
-    write: batch => writer.write(batch),
+    write: batch => (closing === null ? writer.write(batch) : Promise.reject(closedError())),
     committed: writer.committed,
     recover: () => read(() => reader.recover()),
     log: logOf,
@@ -145,6 +153,7 @@ function createStore(components: {
     takeEntries: writer.takeEntries,
     removeEvents: writer.removeEvents,
     archivable,
+    prefetch: prefetcher.prefetch,
     async fetch(blocks) {
       const { message } = new HistoryOffloaded(blocks, reader.settings().get(archiveSetting))
       if (fetching === undefined)

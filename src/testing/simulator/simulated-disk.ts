@@ -38,6 +38,8 @@ export const simulatedPace: PaceLimits = {
 
 /** Blocks are small, so that a few entries fill one. */
 const blockCharacters = 1000
+/** The deadline of a real prefetch. */
+const prefetchMsMax = 1000
 
 export const healthyDisk: DiskHealth = { syncMsMin: 0.2, syncMsMax: 2, failure: 'none' }
 
@@ -85,6 +87,7 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
   const durable = init.content ?? createMemoryStore({ storageId: init.storageId, blockCharacters })
   const keys = createMemoryKeyStore()
   const keyDice = dice.apart('keys')
+  const readDice = dice.apart(`reads of ${init.storageId}`)
   /** A node that does not compress its history copies it as entries. */
   const takesBlocks = dice.apart(`blocks of ${init.storageId}`).chance(0.5)
   let health = healthyDisk
@@ -165,11 +168,19 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
       return taken.end
     }
 
+    /** A disk with slow syncs has slow reads too, so leaders change while aggregates load. */
+    function prefetch(): Promise<void> | undefined {
+      if (health.syncMsMax <= healthyDisk.syncMsMax) return undefined
+      const delayMs = readDice.between(0, Math.min(health.syncMsMax, prefetchMsMax))
+      return new Promise(resolve => void time.after(delayMs, () => process.deliver(resolve)))
+    }
+
     const { takeBlocks: _, ...reads } = durable
     return {
       ...reads,
       location: `disk of ${init.storageId}`,
       write,
+      prefetch,
       ...(takesBlocks ? { takeBlocks } : {}),
       syncs: () => syncs.times(isBusy ? time.now() - beganMs : 0),
       async close() {
