@@ -3,7 +3,8 @@ import type { ClusterNode } from '../cluster/cluster-state.ts'
 import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import { controllerPartition } from '../core/partition-of.ts'
-import { genesisHash, isKnownHash } from '../raft/entry.ts'
+import { type Entry, genesisHash, isKnownHash } from '../raft/entry.ts'
+import { entryBytes } from '../raft/entry-bytes.ts'
 import { retryWhenOverloaded } from '../replication/raft-writes.ts'
 import type { LocalStore } from '../store/store.ts'
 import { CacheMismatch, checkRow } from './cache-mismatch.ts'
@@ -13,6 +14,13 @@ import type { LogEnd, LogStore, PartitionRow } from './log-store.ts'
 import { missingEntriesError, readPages } from './read-pages.ts'
 
 const progressIntervalMs = 1000
+/** Fewer entries are written like those of a running node. */
+const bulkEntriesMin = 1000
+/**
+ * The rows of one transaction share its writes of index pages. The indexes are not deferred, so that an interrupted fill
+ * can continue, also with an earlier release.
+ */
+const bulkBytes = 4 * 1024 * 1024
 
 /** The calls of a start. They retry while the database is unavailable. */
 export type StartingDatabase = Pick<LogStore, 'read' | 'location'>
@@ -60,7 +68,7 @@ export async function verifyCache(
   }
 }
 
-/** Appends the entries up to the confirmed rows, and returns their number. It reads a page while it writes the previous one. */
+/** Appends the entries up to the confirmed rows, and returns their number. It reads on while it writes. */
 export async function fillCache(
   rows: readonly PartitionRow[],
   init: {
@@ -78,17 +86,31 @@ export async function fillCache(
   let done = 0
   let reportedAt = clock.now()
   let writing = Promise.resolve()
+  const isBulk = total >= bulkEntriesMin && store.setWriteMode !== undefined
+  if (isBulk) await store.setWriteMode?.('filling')
+  const unwritten: Entry[] = []
+  let unwrittenBytes = 0
 
   for (const { partition, end: confirmed } of rows) {
     for (let after = cachedOf(partition); after.index < confirmed.index; ) {
       signal.throwIfAborted()
       const request = { partition, after, confirmed }
-      const [[page]] = await Promise.all([readPages(database, [request]), writing])
+      const reading = readPages(database, [request])
+      // A failed write ends the fill at once.
+      const [page] = await Promise.race([reading, writing.then(() => reading)])
       const last = page?.at(-1)
       if (!page || last === undefined) throw missingEntriesError(database.location, request)
-      const batch = { partitions: [writeOf(partition, page)], snapshots: [], settings: {} }
-      signal.throwIfAborted()
-      writing = retryWhenOverloaded({ store, clock }, batch)
+      for (const entry of page) {
+        unwritten.push(entry)
+        unwrittenBytes += entryBytes(entry)
+      }
+      if (!isBulk || unwrittenBytes >= bulkBytes || last.index === confirmed.index) {
+        await writing
+        signal.throwIfAborted()
+        const batch = { partitions: [writeOf(partition, unwritten.splice(0))], snapshots: [], settings: {} }
+        unwrittenBytes = 0
+        writing = retryWhenOverloaded({ store, clock }, batch)
+      }
       after = endOf(last)
       done += page.length
       if (clock.now() - reportedAt < progressIntervalMs) continue
@@ -97,6 +119,7 @@ export async function fillCache(
     }
   }
   await writing
+  if (isBulk) await store.setWriteMode?.('serving')
   return done
 }
 

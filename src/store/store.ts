@@ -55,6 +55,14 @@ export interface StoreBatch {
   readonly settings: Readonly<Record<string, string | null>>
 }
 
+/**
+ * - `serving` suits small batches, and is the mode of a store that has just been opened.
+ * - `filling` suits batches of megabytes, before anything else writes to the store.
+ * - `restoring` is like `filling`, but also defers the indexes until the mode ends. No aggregate can be read meanwhile,
+ *   and after a crash the store must be discarded.
+ */
+export type WriteMode = 'serving' | 'filling' | 'restoring'
+
 /** A block that is sent to another replica. */
 export interface SentBlock extends Block {
   /** The hash of its last entry. */
@@ -146,6 +154,8 @@ export interface LocalStore {
    * the batch was accepted.
    */
   write(batch: StoreBatch): Promise<void>
+  /** Applies to later batches, and fails like `write`. The method is absent if the store has only one way to write. */
+  setWriteMode?(mode: WriteMode): Promise<void>
   /**
    * Reports a partition's commit index, or 0 if its log was discarded. External readers of the database see the commit
    * a second later, even if no write follows. The method is absent if there can be no such readers.

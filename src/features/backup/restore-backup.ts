@@ -199,6 +199,7 @@ export async function fillStore(
   const loss = await options.planLoss?.()
   const filler = createGapFiller(name, loss)
   const writer = createWriter(store)
+  await store.setWriteMode?.('restoring')
   /** By partition: the index of the last entry whose events were removed. */
   const lastRemoved = new Map<number, number>()
   let header: BackupHeader | null = null
@@ -219,6 +220,7 @@ export async function fillStore(
       const { summary } = part
       filler.checkEnd(summary)
       await writer.flush()
+      await store.setWriteMode?.('serving')
       const voter = replicaId({ peerId, storageId: store.storageId })
       const cluster = restoredSettings(summary, { clusterId, timeMs, engine: options.engine })
       const locate = (aggregate: AggregateKey) => {

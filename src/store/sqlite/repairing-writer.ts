@@ -87,6 +87,7 @@ export function createRepairingWriter(
     storageId: writer.storageId,
     wal: writer.wal,
     commit: group => repairing(() => writer.commit(group)),
+    setWriteMode: mode => repairing(() => writer.setWriteMode(mode)),
     committed: indexes => writer.committed(indexes),
     keepUp: isBusy => repairing(() => writer.keepUp(isBusy)),
     foldStep: rowsMin => repairing(() => writer.foldStep(rowsMin)),

@@ -145,6 +145,7 @@ function createStore(components: {
     location: path,
     compresses,
     write: batch => (closing === null ? writer.write(batch) : Promise.reject(closedError())),
+    setWriteMode: writer.setWriteMode,
     committed: writer.committed,
     recover: () => read(() => reader.recover()),
     log: logOf,

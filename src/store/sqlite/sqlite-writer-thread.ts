@@ -172,6 +172,12 @@ function run(): void {
         next = receive()
         continue
       }
+      if (next.type === 'mode') {
+        writer.setWriteMode(next.mode)
+        send({ type: 'did', number: next.number, end: null })
+        next = receive()
+        continue
+      }
       if (next.type === 'take') {
         takeHistory(next)
         next = receive()

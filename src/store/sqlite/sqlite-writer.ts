@@ -9,7 +9,7 @@ import type { Entry } from '../../raft/entry.ts'
 import { checkWrite, levelSetting, storageIdIsReserved, storageIdSetting } from '../check-write.ts'
 import { decodeRecord, isEncodingOf } from '../record-codec.ts'
 import { shortDigestIn } from '../removed-entry.ts'
-import type { PartitionWrite } from '../store.ts'
+import type { PartitionWrite, WriteMode } from '../store.ts'
 import { archivedBlocksTables, readArchivedBlocks, writeArchivedBlocks } from './archived-blocks.ts'
 import { createBlockReader } from './block-reader.ts'
 import { createBlockRewriter } from './block-rewriter.ts'
@@ -17,6 +17,7 @@ import { createStreamWriter } from './block-streams.ts'
 import { blocksLevel, blockTables } from './block-tables.ts'
 import { createBlockWriter } from './block-writer.ts'
 import { walBytesKept } from './checkpoints.ts'
+import { deferIndexes } from './deferred-indexes.ts'
 import { createKindsOfLog } from './event-kinds.ts'
 import { createEventRemover } from './event-remover.ts'
 import { createLastSequences } from './last-sequences.ts'
@@ -29,7 +30,7 @@ import { syncCommits } from './sqlite-connection.ts'
 import { keepOlderReleasesOut, migrate, migrations, readLevel } from './sqlite-schema.ts'
 import { createTailFold } from './tail-fold.ts'
 import { createTakeBlocks } from './taken-blocks.ts'
-import { createTakeEntries } from './taken-entries.ts'
+import { createAppendToLog, createTakeEntries } from './taken-entries.ts'
 import { createWal } from './wal.ts'
 import { prepareTransaction, unsynced, waitNoLonger } from './write-transaction.ts'
 import type { SqliteWriter, SqliteWriterOptions, WriteGroup } from './writer-interface.ts'
@@ -130,6 +131,14 @@ function createWriter(
   const lastSequences = createLastSequences(database)
   const removals = readRemovals(database)
   const kinds = createKindsOfLog(database)
+  const appendToLog = createAppendToLog({
+    database,
+    kinds,
+    clearTail: partition => truncateTail(partition, 0),
+  })
+  let mode: WriteMode = 'serving'
+  /** Set in the mode `restoring`. */
+  let buildIndexes: (() => void) | undefined
   const fold = createTailFold({
     database,
     partitions,
@@ -224,7 +233,14 @@ function createWriter(
       truncate(partition, written, truncateFrom)
       changed.set(partition, written)
     }
-    for (const entry of entries) insertEntry(partition, written, { entry, commit: hardState.commit })
+    if (mode === 'serving') {
+      for (const entry of entries) insertEntry(partition, written, { entry, commit: hardState.commit })
+    } else {
+      const records = entries.map(({ kind, payload }) => (kind === 'command' ? decodeRecord(payload) : null))
+      appendToLog(partition, written, { entries, records })
+      packer?.appended(entries.length)
+      changed.set(partition, written)
+    }
     written.hardState = hardState
     // The commit index is stored with new rows. Without any, it needs an update of the partition's row.
     const isVote = hardState.term !== before.term || hardState.vote !== before.vote
@@ -401,11 +417,10 @@ function createWriter(
     database,
     partitions,
     blocks,
-    kinds,
+    appendToLog,
     waiting,
     writePartition,
     foldAll,
-    clearTail: partition => truncateTail(partition, 0),
   })
 
   const takeBlocks = createTakeBlocks({
@@ -454,6 +469,13 @@ function createWriter(
       if (options.isCache === true && group.settings.length === 0) unsynced(database, write)
       else write()
       return performance.now() - writtenAtMs
+    },
+    setWriteMode(next) {
+      for (const written of partitions.values()) foldAll(written)
+      buildIndexes?.()
+      buildIndexes = next === 'restoring' ? deferIndexes(database) : undefined
+      lastSequences.reload()
+      mode = next
     },
     committed(indexes) {
       const further = indexes.flatMap(([partition, index]) => {

@@ -1,6 +1,7 @@
-// Appends another replica's committed entries, on the writer connection. They go directly into `log`, because the tail
+// Appends committed entries in bulk, on the writer connection. They go directly into `log`, because the tail
 // only pays off for small commits.
 import type { Database } from 'better-sqlite3'
+import { invariant } from '../../core/assert.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import { type CheckedEntries, checkSentEntries, type LogEnd } from '../sent-entries.ts'
 import type { BlockReader } from './block-reader.ts'
@@ -17,6 +18,36 @@ interface Taken extends CheckedEntries {
   readonly written: WrittenPartition
 }
 
+/** Must be called in a transaction that also writes the partition's row, and only if all of its rows are folded. */
+export type AppendToLog = (
+  partition: number,
+  written: WrittenPartition,
+  appended: Pick<CheckedEntries, 'entries' | 'records'>,
+) => void
+
+export function createAppendToLog(components: {
+  readonly database: Database
+  readonly kinds: KindsOfLog
+  /** Deletes the partition's rows from the tail. */
+  readonly clearTail: (partition: number) => void
+}): AppendToLog {
+  const insertRows = prepareLogRows(components.database)
+  return (partition, written, { entries, records }) => {
+    invariant(written.tail.length === 0, 'entries bypass the tail while it has earlier ones')
+    // Readers assume that a partition's rows in the tail are its newest, even those that are already folded.
+    components.clearTail(partition)
+    for (const [position, entry] of entries.entries()) {
+      const record = records[position] ?? null
+      insertRows(partition, entry, record)
+      written.foldedEvents += record?.events.length ?? 0
+    }
+    const through = written.lastIndex + entries.length
+    components.kinds.folded(partition, { after: written.lastIndex, through })
+    written.lastIndex = through
+    written.foldedIndex = through
+  }
+}
+
 /**
  * See `LocalStore.takeEntries`. After any error other than STORE_CORRUPT, the writer must not be used again.
  */
@@ -24,16 +55,13 @@ export function createTakeEntries(components: {
   readonly database: Database
   readonly partitions: Map<number, WrittenPartition>
   readonly blocks: BlockReader
-  readonly kinds: KindsOfLog
+  readonly appendToLog: AppendToLog
   readonly waiting: LockWaiting
   readonly writePartition: (partition: number, written: WrittenPartition) => void
   /** Folds until all of the partition's rows are in the log. */
   readonly foldAll: (written: WrittenPartition) => void
-  /** Deletes the partition's rows from the tail. */
-  readonly clearTail: (partition: number) => void
 }): TakeEntries {
-  const { database, partitions, blocks, kinds } = components
-  const insertRows = prepareLogRows(database)
+  const { database, partitions, blocks } = components
   const readRow = database.prepare<[number, number], { readonly term: number; readonly hash: Buffer | null }>(
     `select term, hash from log where id = ${rowId('?', '?', '0')}`,
   )
@@ -47,16 +75,7 @@ export function createTakeEntries(components: {
   const take = prepareTransaction(
     database,
     ({ partition, written, entries, records, end }: Taken) => {
-      // Readers assume that a partition's rows in the tail are its newest, even those that are already folded.
-      components.clearTail(partition)
-      for (const [position, entry] of entries.entries()) {
-        const record = records[position] ?? null
-        insertRows(partition, entry, record)
-        written.foldedEvents += record?.events.length ?? 0
-      }
-      kinds.folded(partition, { after: written.lastIndex, through: end.lastIndex })
-      written.lastIndex = end.lastIndex
-      written.foldedIndex = end.lastIndex
+      components.appendToLog(partition, written, { entries, records })
       written.hardState = end.hardState
       components.writePartition(partition, written)
     },

@@ -11,7 +11,7 @@ import type { CommittedEnd } from '../../raft/raft.ts'
 import { nativeMicrotask } from '../../time/native-timers.ts'
 import { realTimers, withHardDeadline } from '../../time/waiting.ts'
 import type { FetchedBlock, OffloadableBlock } from '../archivable.ts'
-import type { Removal, SentBlock, Snapshot, StoreBatch, StoreProblem } from '../store.ts'
+import type { Removal, SentBlock, Snapshot, StoreBatch, StoreProblem, WriteMode } from '../store.ts'
 import { createSyncCounter, type SyncTimes } from '../sync-times.ts'
 import type { PackingOptions } from './packer.ts'
 import { fromErrorMessage } from './sqlite-errors.ts'
@@ -45,6 +45,7 @@ const closeTimeoutMs = 60_000
 export interface WriterClient {
   readonly storageId: string
   write(batch: StoreBatch): Promise<void>
+  setWriteMode(mode: WriteMode): Promise<void>
   /** See `LocalStore.committed`. */
   committed(partition: number, index: number): void
   /** See `LocalStore.takeBlocks`. */
@@ -276,6 +277,9 @@ export async function startWriterClient(options: {
           const some = removals.slice(from, from + removalsAtOnce)
           await request(number => ({ type: 'remove', number, partition, removals: some }))
         }
+      },
+      async setWriteMode(mode) {
+        await request(number => ({ type: 'mode', number, mode }))
       },
       async archived({ leaving = [], fetched = [] }) {
         await request(number => ({ type: 'archived', number, leaving, fetched }))

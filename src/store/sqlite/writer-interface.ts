@@ -2,7 +2,7 @@
 import type { AggregateKey } from '../../core/command.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import type { FetchedBlock, OffloadableBlock } from '../archivable.ts'
-import type { PartitionWrite, Removal, SentBlock, Snapshot } from '../store.ts'
+import type { PartitionWrite, Removal, SentBlock, Snapshot, WriteMode } from '../store.ts'
 import type { DerivedTable } from './derived-tables.ts'
 import type { PackingFault, PackingOptions } from './packer.ts'
 import type { migrate } from './sqlite-schema.ts'
@@ -23,6 +23,7 @@ export interface SqliteWriter {
    * work.
    */
   commit(group: WriteGroup): number
+  setWriteMode(mode: WriteMode): void
   /** Stores the commit indexes of partitions, unless the database already has them. */
   committed(indexes: readonly (readonly [partition: number, index: number])[]): void
   /**

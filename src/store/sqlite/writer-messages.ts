@@ -2,7 +2,7 @@
 import type { AggregateKey } from '../../core/command.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import type { FetchedBlock, OffloadableBlock } from '../archivable.ts'
-import type { Removal, SentBlock, Snapshot } from '../store.ts'
+import type { Removal, SentBlock, Snapshot, WriteMode } from '../store.ts'
 import type { PackingOptions } from './packer.ts'
 import type { ErrorMessage } from './sqlite-errors.ts'
 import type { StoreTrouble } from './store-problems.ts'
@@ -77,6 +77,7 @@ export type ToWriter =
   | ScatteredMessage
   | TakeMessage
   | RemoveMessage
+  | { readonly type: 'mode'; readonly number: number; readonly mode: WriteMode }
   /** A reader has met damage in a derived table. */
   | { readonly type: 'repair' }
   | { readonly type: 'close' }
