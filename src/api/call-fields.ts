@@ -1,6 +1,8 @@
 // The known fields of every object that a call of a node or client takes, and a wrapper that reports all others. The
-// compiler asks for a row here when a call gains such a parameter, or a parameter gains a field.
+// compiler asks for a row here when a call gains such a parameter, or a parameter gains a field. The wrapper also refuses
+// names and ids that are missing, so that the node and its clients do that alike.
 import type { AggregateKey, Command } from '../core/command.ts'
+import { toText } from '../core/names.ts'
 import type { RecordedEvent } from '../core/record.ts'
 import {
   type AnyFieldNames,
@@ -20,10 +22,24 @@ type FieldsOf<Parameter> = Parameter extends readonly (infer Item)[]
       ? never
       : Parameter
 
+/** What messages call a parameter that is a string. */
+type Label =
+  | 'aggregate type'
+  | 'aggregate id'
+  | 'query'
+  | 'question'
+  | 'subject'
+  | 'kind'
+  | 'name'
+  | 'lease'
+  | 'text'
+
 /** One entry for each parameter. `refused` means that the call itself refuses unknown fields. */
 type Row<Parameters extends readonly unknown[]> = {
   readonly [Index in keyof Parameters]-?: [FieldsOf<Parameters[Index]>] extends [never]
-    ? null
+    ? Parameters[Index] extends string
+      ? Label
+      : null
     : FieldNames<FieldsOf<Parameters[Index]>> | 'refused'
 }
 
@@ -48,15 +64,15 @@ const question = { failover: true, ...readModel } as const
 const selection = { all: true, of: true } as const
 const failures = { kind: true, name: true, ...selection } as const
 const parkedEvents = {
-  parked: [null, read],
-  retryParked: [null, selection, read],
-  dropParked: [null, selection, read],
+  parked: ['name', read],
+  retryParked: ['name', selection, read],
+  dropParked: ['name', selection, read],
 } as const
 
 const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
   execute: [
-    null,
-    null,
+    'aggregate type',
+    'aggregate id',
     command,
     {
       commandId: true,
@@ -72,20 +88,20 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
     { aggregate, expectedSequence: true, commandId: true, timeMs: true, metadata: true, events },
     read,
   ],
-  loadAggregate: [null, null, { at: true, ...read }],
-  loadEvents: [null, null, { fromSequence: true, limit: true, ...read }],
-  deleteAggregate: [null, null, read],
-  query: [null, null, null, question],
-  queryJson: [null, null, null, question],
-  watch: [null, null, null, { after: true, history: true, ...read }],
-  watchJson: [null, null, null, { after: true, history: true, failover: true, ...read }],
+  loadAggregate: ['aggregate type', 'aggregate id', { at: true, ...read }],
+  loadEvents: ['aggregate type', 'aggregate id', { fromSequence: true, limit: true, ...read }],
+  deleteAggregate: ['aggregate type', 'aggregate id', read],
+  query: ['query', 'question', null, question],
+  queryJson: ['query', 'question', null, question],
+  watch: ['query', 'question', null, { after: true, history: true, ...read }],
+  watchJson: ['query', 'question', null, { after: true, history: true, failover: true, ...read }],
   publish: [{ type: true, data: true, aggregate }],
   subscribe: [
     { from: true, history: true, until: true, order: true, upcast: true, filter: true, signal: true },
   ],
   subscribers: [read],
   consume: [
-    null,
+    'name',
     null,
     { create: true, concurrency: true, max: true, timeoutMs: true, onError: true, signal: true },
   ],
@@ -110,17 +126,17 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
   activity: [read],
   speed: [read],
   flow: [read],
-  story: [null, read],
-  find: [null, read],
-  explain: [null, null, read],
-  latestSnapshot: [null, null, read],
-  aggregateStats: [null, null, read],
-  rebuildSnapshots: [null, { id: true, onProgress: true, signal: true }],
+  story: ['text', read],
+  find: ['text', read],
+  explain: ['aggregate type', 'aggregate id', read],
+  latestSnapshot: ['aggregate type', 'aggregate id', read],
+  aggregateStats: ['aggregate type', 'aggregate id', read],
+  rebuildSnapshots: ['aggregate type', { id: true, onProgress: true, signal: true }],
 
   backup: [{ signal: true }],
   noteBackup: [{ cluster: true, takenAt: true, isRepeated: true }],
-  forget: [null, { force: true, ...read }],
-  forgetStatus: [null, read],
+  forget: ['subject', { force: true, ...read }],
+  forgetStatus: ['subject', read],
   lostKeys: [read],
   forgetLostKeys: [read],
   learnAccessTokens: [read],
@@ -129,34 +145,34 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
 
   queries: {
     ...parkedEvents,
-    parked: [null, { limit: true, ...read }],
-    sql: [null, null, null, { limit: true, ...readModel }],
+    parked: ['name', { limit: true, ...read }],
+    sql: ['query', 'text', null, { limit: true, ...readModel }],
   },
-  handlers: { ...parkedEvents, list: [read], pause: [null, read], resume: [null, read] },
+  handlers: { ...parkedEvents, list: [read], pause: ['name', read], resume: ['name', read] },
   processes: {
     list: [read],
-    countInstances: [null, { after: true, ...read }],
-    migrateInstances: [null, { after: true, ...read }],
-    refused: [null, read],
-    retryRefused: [null, selection, read],
-    dropRefused: [null, selection, read],
+    countInstances: ['name', { after: true, ...read }],
+    migrateInstances: ['name', { after: true, ...read }],
+    refused: ['name', read],
+    retryRefused: ['name', selection, read],
+    dropRefused: ['name', selection, read],
   },
   consumers: {
     ...parkedEvents,
     list: [read],
-    create: [null, 'refused', read],
-    reset: [null, { from: true, filter: true, backfill: true }, read],
-    remove: [null, read],
-    confirmRebuild: [null, read],
-    pull: [null, { max: true, leaseMs: true, ...read }],
-    ack: [null, null, { through: true, ...read }],
-    nack: [null, null, { event: true, error: true, ...read }],
-    extend: [null, null, { leaseMs: true, ...read }],
+    create: ['name', 'refused', read],
+    reset: ['name', { from: true, filter: true, backfill: true }, read],
+    remove: ['name', read],
+    confirmRebuild: ['name', read],
+    pull: ['name', { max: true, leaseMs: true, ...read }],
+    ack: ['name', 'lease', { through: true, ...read }],
+    nack: ['name', 'lease', { event: true, error: true, ...read }],
+    extend: ['name', 'lease', { leaseMs: true, ...read }],
   },
   projections: {
-    open: [null, { filter: true, progress: true }, { needsEnded: true, mayRebuild: true, ...read }],
-    read: [null, { filter: true, progress: true }, { max: true, waitMs: true, ...read }],
-    report: [null, { filter: true, progress: true, error: true }, read],
+    open: ['name', { filter: true, progress: true }, { needsEnded: true, mayRebuild: true, ...read }],
+    read: ['name', { filter: true, progress: true }, { max: true, waitMs: true, ...read }],
+    report: ['name', { filter: true, progress: true, error: true }, read],
   },
   failures: {
     list: [{ limit: true, ...read }],
@@ -164,12 +180,12 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
     park: [failures, read],
     drop: [failures, read],
   },
-  leftBehind: { list: [read], drop: [null, null, read], handOver: [null, null, { to: true }, read] },
+  leftBehind: { list: [read], drop: ['kind', 'name', read], handOver: ['kind', 'name', { to: true }, read] },
   tokens: {
     list: [read],
-    create: [null, { may: true, expires: true, ...read }],
-    allow: [null, null, read],
-    revoke: [null, read],
+    create: ['name', { may: true, expires: true, ...read }],
+    allow: ['name', null, read],
+    revoke: ['name', read],
   },
   archive: { sync: [read], repair: [read], confirmOff: [read], skipErasures: [read] },
 }
@@ -185,7 +201,7 @@ const refusingCalls = new Set([
   'project',
 ])
 
-type AnyRow = readonly (AnyFieldNames | 'refused' | null)[]
+type AnyRow = readonly (AnyFieldNames | Label | 'refused' | null)[]
 interface AnyTable {
   readonly [name: string]: AnyRow | AnyTable
 }
@@ -211,10 +227,17 @@ export function watchCallFields<Api extends object>(api: Api, report: Report, { 
 
   function wrap(call: Call, row: AnyRow, name: string): Call {
     const checked = row.flatMap((names, index) =>
-      names === null || names === 'refused' ? [] : { names, index },
+      names === null || typeof names === 'string' ? [] : { names, index },
     )
     const refusedIndex = isTyped && refusingCalls.has(name) ? row.length - 1 : -1
     return (...parameters) => {
+      try {
+        checkTexts(row, parameters)
+      } catch (error) {
+        // A watch returns no promise.
+        if (name.startsWith('watch')) throw error
+        return Promise.reject(error)
+      }
       for (const { names, index } of checked) {
         const fields = findUnknownFields(parameters[index], names)
         if (fields.length === 0) continue
@@ -225,6 +248,17 @@ export function watchCallFields<Api extends object>(api: Api, report: Report, { 
   }
 
   return wrapAll(api, callFields, '') as Api
+}
+
+function checkTexts(row: AnyRow, parameters: readonly unknown[]): void {
+  for (let index = 0; index < row.length; index += 1) {
+    const label = row[index]
+    const value = parameters[index]
+    if (typeof value === 'string' || typeof label !== 'string' || label === 'refused') continue
+    // A definition stands for its name.
+    const { type, name } = (value ?? {}) as { readonly type?: unknown; readonly name?: unknown }
+    toText(label, (label === 'aggregate type' ? type : label === 'query' ? name : undefined) ?? value)
+  }
 }
 
 const isUnrelated = ({ name, known }: UnknownField): boolean => findMisspelt(name, known) === null

@@ -39,7 +39,7 @@ export function withSuggestion(typed: Partial<Record<ErrorCode, string>>, error:
   }
   if (found === undefined || !Array.isArray(allowed) || existing !== undefined) return error
   const didYouMean = findNearest(
-    found,
+    String(found),
     allowed.filter(word => typeof word === 'string'),
   )
   if (didYouMean === null) return error

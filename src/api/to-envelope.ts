@@ -23,7 +23,7 @@ export function toEnvelope(
   createId: () => string = createCommandId,
 ): CommandEnvelope {
   checkAggregateKey(aggregate)
-  checkName('command', command.type)
+  checkName('command', command?.type)
   const commandId = options.commandId ?? createId()
   checkName('command id', commandId)
   const user = options[sentBy]

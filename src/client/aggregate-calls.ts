@@ -10,11 +10,12 @@ import type { EventEnvelope } from '../core/event.ts'
 import { parseEnvelope } from '../core/json.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { type Timers, withHardDeadline } from '../time/waiting.ts'
+import { toPath } from './call-arguments.ts'
 import type { HttpBody, HttpTransport } from './http-calls.ts'
 import { readResponseLines } from './http-protocol.ts'
 
 export const aggregatePath = (type: string, id: string): string =>
-  `/v1/aggregates/${encodeURIComponent(type)}/${encodeURIComponent(id)}`
+  `/v1/aggregates/${toPath({ 'aggregate type': type, 'aggregate id': id })}`
 
 /** Every option except the signal is sent, and the node refuses those that it does not know. */
 export async function sendCommand(

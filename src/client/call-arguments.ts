@@ -1,14 +1,20 @@
 // Small helpers for the arguments of a client's calls. This file also runs in browsers.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
+import { toText } from '../core/names.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'
 
+/** Invalid values pass through, so that the call's own validation reports them. */
 export const typeOf = (aggregate: AnyAggregate | string): string =>
-  typeof aggregate === 'string' ? aggregate : aggregate.type
+  typeof aggregate === 'string' ? aggregate : aggregate?.type
 
-export const nameOf = (query: AnyQuery | string): string => (typeof query === 'string' ? query : query.name)
+export const nameOf = (query: AnyQuery | string): string => (typeof query === 'string' ? query : query?.name)
 
-export const toPath = (...names: readonly string[]): string => names.map(encodeURIComponent).join('/')
+/** Returns one segment of a path for each field. Every name in a URL passes through here. */
+export const toPath = (fields: Readonly<Record<string, unknown>>): string =>
+  Object.entries(fields)
+    .map(([field, value]) => encodeURIComponent(toText(field, value)))
+    .join('/')
 
 /** A misspelt option, such as `afer`, must not be ignored silently. */
 export function checkNames(call: string, options: object, allowed: string): void {

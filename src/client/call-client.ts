@@ -3,6 +3,7 @@ import { argumentsOf, type Call, type Operation } from '../api/operation.ts'
 import { type CalledApi, operations } from '../api/operations.ts'
 import { graceMs } from '../api/timeouts.ts'
 import { hasCode } from '../core/errors.ts'
+import { toPath } from './call-arguments.ts'
 import type { HttpCalls } from './http-calls.ts'
 
 export { graceMs }
@@ -64,7 +65,7 @@ function createSend(
       return header === undefined ? [] : [[header, String(value)] as const]
     })
     const inPath = args.slice(0, pathArguments)
-    const filledPath = path.replaceAll(/:\w+/g, () => encodeURIComponent(String(inPath.shift())))
+    const filledPath = path.replaceAll(/:(\w+)/g, (_, field: string) => toPath({ [field]: inPath.shift() }))
     const inBody = args.slice(pathArguments)
     try {
       const answer = await calls.call({

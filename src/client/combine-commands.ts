@@ -8,6 +8,7 @@ import { callTimeoutMs, graceMs, timeoutMsMax } from '../api/timeouts.ts'
 import type { Clock } from '../core/clock.ts'
 import { type AggregateKey, type Command, toJsonCommand } from '../core/command.ts'
 import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError } from '../core/errors.ts'
+import { toText } from '../core/names.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { withActiveTrace } from '../platform/tracing.ts'
 import { nativeImmediate } from '../time/native-timers.ts'
@@ -152,8 +153,8 @@ export function combineCommands(calls: HttpCalls, clock: Pick<Clock, 'now' | 'af
     const json = toJsonCommand(command)
     // A URL turns the type and the id into strings, so a batch does too.
     const line = JSON.stringify({
-      type: `${type}`,
-      id: `${id}`,
+      type: toText('aggregate type', type),
+      id: toText('aggregate id', id),
       command: json.type,
       data: json.data,
       ...options,

@@ -10,6 +10,7 @@ import type { NodeApi, ReadOptions } from '../api/node-api.ts'
 import { callTimeoutMs, timeoutMsMax } from '../api/timeouts.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
+import { toText } from '../core/names.ts'
 import { type Attempt, type RetryOptions, retrying, within } from '../time/waiting.ts'
 
 /** What a client takes from the platform that it runs on. */
@@ -128,6 +129,7 @@ export function retryCommands(
 ): NodeApi['execute'] {
   return async (type, id, command, { retry: isRetry, ...options } = {}) => {
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
+    toText('command', command?.type)
     const retry = checkRetry({ ...options, retry: isRetry })
     // The id is created once, so that every retry is the same command.
     const commandId = options.commandId ?? createCommandId()

@@ -56,13 +56,17 @@ export function createTicketCalls(
     return (await post(`/v1/tickets/${path}`, { ...fields, validForMs }, others)) as Ticket
   }
   return {
-    createAnswerTicket: (
+    createAnswerTicket: async (
       query: AnyQuery | string,
       question: string,
       parameters: unknown,
       options?: TicketOptions,
-    ) => create(`queries/${toPath(nameOf(query), question)}`, { parameters }, options),
-    createEventsTicket: (aggregate, id, options) =>
-      create(`aggregates/${toPath(typeOf(aggregate), id)}`, {}, options),
+    ) => await create(`queries/${toPath({ query: nameOf(query), question })}`, { parameters }, options),
+    createEventsTicket: async (aggregate, id, options) =>
+      await create(
+        `aggregates/${toPath({ 'aggregate type': typeOf(aggregate), 'aggregate id': id })}`,
+        {},
+        options,
+      ),
   }
 }

@@ -13,6 +13,7 @@ import type { Clock, Random } from '../core/clock.ts'
 import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import { interruptible } from '../time/interruptible.ts'
 import { backoffMs, pause, startTimer } from '../time/waiting.ts'
+import { toPath } from './call-arguments.ts'
 
 /** How long all nodes may be down, as during a restart, before a watch gives up. */
 const reconnectMsDefault = 60_000
@@ -138,7 +139,7 @@ export function watchPath(
     history: history ?? '',
     ...(after === undefined ? {} : { after }),
   })
-  return `/v1/watch/${encodeURIComponent(name)}/${encodeURIComponent(question)}?${query}`
+  return `/v1/watch/${toPath({ query: name, question })}?${query}`
 }
 
 /** Replaces the error with which an older node refuses the route. */

@@ -20,6 +20,8 @@ export const capitalized = (text: string): string => text.charAt(0).toUpperCase(
 
 /** Formats any input value for an error message, truncated to a readable length. */
 export function showValue(value: unknown, charactersMax = 120): string {
+  // JSON would show NaN and Infinity as null.
+  if (typeof value === 'number') return String(value)
   try {
     return (JSON.stringify(value) ?? String(value)).slice(0, charactersMax)
   } catch {

@@ -35,5 +35,22 @@ export function checkName(field: string, value: unknown): asserts value is strin
   )
 }
 
+/**
+ * Converts a name or an id to text. Numbers, bigints and objects with their own `toString` are allowed. Throws INVALID_ARGUMENT
+ * for a mistake, because the node could not tell it from the valid id "undefined" or "[object Object]".
+ */
+export function toText(field: string, value: unknown): string {
+  const hasText =
+    typeof value?.toString === 'function' && typeof value !== 'function' && typeof value !== 'symbol'
+  const text = hasText ? `${value}` : ''
+  const isMistake = typeof value !== 'string' && /^(NaN|undefined|null)$|\[object /.test(text)
+  // A lone surrogate has no form in a URL.
+  if (text !== '' && !isMistake && !/\p{Cs}/u.test(text)) return text
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    `${field} is ${showValue(value, 80)}; allowed: a non-empty, well-formed string`,
+  )
+}
+
 /** A decoder may drop a leading byte order mark. In other positions, the mark is invisible and useless. */
 const unstorable = /[\p{Cc}\p{Cs}\uFEFF]/u

@@ -150,7 +150,7 @@ export function createClient(options: FetchClientOptions): FetchClient {
       const query = nameOf(definition)
       const { partial = false, ...others } = own
       const headers = { 'glyn-failover': 'true', 'glyn-partial': String(partial) }
-      const path = `/v1/queries/${toPath(query, question)}`
+      const path = `/v1/queries/${toPath({ query, question })}`
       const calls = transport({ type: 'answer', query, question, parameters })
       return await read(calls, { method: 'POST', path, headers, body: parameters }, others)
     },

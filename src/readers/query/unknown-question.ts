@@ -7,7 +7,7 @@ export function unknownQuestion(name: string, question: string, questions: reado
   const text =
     allowed.length === 0
       ? `query ${name} answers no questions`
-      : `query ${name} has no question ${JSON.stringify(question)}; allowed: ${allowed.join(', ')}`
+      : `query ${name} has no question ${JSON.stringify(String(question))}; allowed: ${allowed.join(', ')}`
   return new GlynError('UNKNOWN_QUESTION', text, { details: { allowed } })
 }
 

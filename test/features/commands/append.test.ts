@@ -85,7 +85,7 @@ t.test('an invalid append is named, and refused before anything is written', t =
       /append 2: aggregate type is "glyn\.reactions"/,
     )
     await refused({ expectedSequence: -1 }, /append 2: expectedSequence is -1/)
-    await refused({ timeMs: Number.NaN }, /append 2: timeMs is null/)
+    await refused({ timeMs: Number.NaN }, /append 2: timeMs is NaN/)
     await refused({ timeMs: Date.UTC(10_000) }, /append 2: timeMs is 2\d+; .* the end of the year 9999/)
     await refused({ metadata: '{"a":1}' }, /append 2: metadata a is 1/)
     await refused({ events: [] }, /append 2: events is \[\]/)
