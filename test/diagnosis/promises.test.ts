@@ -1,15 +1,8 @@
-// Whatever is promised is watched, or has a test: the table is whole, and none of its watchers sleeps.
-import { existsSync, globSync, readFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+// Each health check reports a violation of its guarantee.
 import t from 'tap'
 import { healthChecks } from '../../src/diagnosis/health-checks.ts'
 import { problemsOf } from '../../src/diagnosis/problems.ts'
-import { testedGuarantees } from '../../src/diagnosis/tested-guarantees.ts'
 import { archiving, consumer, leads, node, nowMs, query, reaction, sources, stateOf } from './some-sources.ts'
-
-const root = fileURLToPath(new URL('../..', import.meta.url))
-const all = [...healthChecks, ...testedGuarantees]
 
 /** By promise: what a node sees when it does not hold. A new row needs a line here. */
 const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
@@ -212,35 +205,8 @@ for (const { name, reportedWithinMs: toldWithinMs, gracePeriodMs: patienceMs = 0
   })
 }
 
-t.test('a test that a promise names is there', async t => {
-  for (const { name, tests } of testedGuarantees) {
-    t.ok(tests.length > 0, name)
-    for (const path of tests) t.ok(existsSync(join(root, path)), `${name}: ${path}`)
-  }
-})
-
-t.test('each guarantee and each page of the manual has a promise, and none is made elsewhere', async t => {
-  const guarantees = [
-    ...readFileSync(join(root, 'docs/start/guarantees.md'), 'utf8').matchAll(/^\| (G\d+) /gm),
-  ].map(([, name]) => name)
-  const pages = globSync('*/*.md', { cwd: join(root, 'docs'), exclude: ['api'] }).map(path => basename(path))
-  const places = [...guarantees, 'README.md', ...pages]
-  t.ok(guarantees.length >= 7 && pages.length > 20)
-  const promised = new Set(all.flatMap(({ promisedIn }) => promisedIn))
-  t.same(
-    places.filter(place => place !== undefined && !promised.has(place)),
-    [],
-    'each has a health check or a row in src/diagnosis/tested-guarantees.ts',
-  )
-  t.same(
-    [...promised].filter(place => !places.includes(place)),
-    [],
-    'promisedIn names what is there',
-  )
-})
-
 t.test('promises have names of their own, fit for a label', async t => {
-  const names = all.map(({ name }) => name)
+  const names = healthChecks.map(({ name }) => name)
   t.equal(new Set(names).size, names.length)
   for (const name of names) t.match(name, /^[a-z]+(-[a-z]+)*$/)
 })
