@@ -39,13 +39,13 @@ export function distribute([first, ...others]: Cluster, path: string): void {
   for (const { folder } of others) cpSync(join(first.folder, path), join(folder, path), { recursive: true })
 }
 
-/** Follows "Form a cluster". The pages about operations also assume the HTTP API. */
+/** Follows "Form a cluster". */
 export async function formCluster(t: Test, cluster: Cluster, flags: string): Promise<void> {
   await follow(t, cluster[0], stepsIn([blockWith(production, 'keygen swarm.key\n')]))
   distribute(cluster, 'swarm.key')
   const printed = blockWith(production, '--expect 3').text.trim()
   for (const machine of cluster) {
-    machine.command = `${printed.replace('--name node-1', `--name ${machine.name}`)} --http 127.0.0.1:8080 ${flags}`
+    machine.command = `${printed.replace('--name node-1', `--name ${machine.name}`)} ${flags}`
     await machine.start(machine.command)
   }
   for (const machine of cluster) await machine.node().waitFor('ready in cluster')
