@@ -132,7 +132,17 @@ t.test('a new watch is not older than an answer that its node has already given'
     const cluster = placedCluster(world, { copies: 1 })
     const { others } = await cluster.startAll('a', 'b', 'c')
     const other = cluster.node(others[0])
+    // The polls of the copy never return, so only a forwarded answer can outdate the watch's last one.
+    const { rpc } = world.partsOf(others[0])
+    const { request } = rpc
+    let polls = 0
+    rpc.request = (peerId, method, ...rest) => {
+      if (method !== 'queries.await-change') return request(peerId, method, ...rest)
+      polls += 1
+      return new Promise(() => {})
+    }
     record(other.watch('totals', 'of', { id: 'c-1' }))
+    await world.until(() => polls > 0, 'the watch polls the copy')
     for (let total = 1; total <= 20; total += 1) {
       const { token } = await add(other, 'c-1')
       await other.query('totals', 'of', { id: 'c-1' }, { after: token })
