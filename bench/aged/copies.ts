@@ -13,7 +13,7 @@ import {
 } from './shop-node.ts'
 
 const partitionsOf = async (node: ShopNode): Promise<readonly { term: number; voters: string[] }[]> =>
-  (await node.get<{ partitions: { term: number; voters: string[] }[] }>('/v1/cluster?brief=true')).partitions
+  (await node.get<{ partitions: { term: number; voters: string[] }[] }>('/v1/cluster?own=true')).partitions
 
 const sumOfTerms = async (node: ShopNode): Promise<number> =>
   (await partitionsOf(node)).reduce((sum, { term }) => sum + term, 0)
