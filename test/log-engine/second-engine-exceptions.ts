@@ -42,6 +42,7 @@ export const excludedTests: Readonly<Record<string, readonly (readonly [file: st
       ['parity/five-defects', 'defect 3'],
       ['pubsub/feed-on-cluster', 'with five nodes and three replicas'],
       ['readers/process/activation', 'an input for an instance whose leader holds'],
+      ['readers/process/events-beat-timers', 'a partition without a leader'],
     ],
   'They expect that nothing commits without a majority, or without the mesh. Here one node and the database suffice.':
     [

@@ -1,4 +1,4 @@
-// Planted bugs in how reactions receive routed events, and in how they skip the others.
+// Planted bugs in how reactions receive routed events and skip the others, and in how timers wait for them.
 import type { PlantedBug } from './planted-bugs.ts'
 
 const bug = (name: string, what: string, file: string, find: string, replace: string): PlantedBug => ({
@@ -8,6 +8,8 @@ const bug = (name: string, what: string, file: string, find: string, replace: st
   inWorld: 'reactions',
   changes: [{ file: `src/readers/${file}`, find, replace }],
 })
+
+const timerBug = (...parts: Parameters<typeof bug>): PlantedBug => ({ ...bug(...parts), inWorld: 'timers' })
 
 export const routedReactionBugs: readonly PlantedBug[] = [
   bug(
@@ -37,5 +39,19 @@ export const routedReactionBugs: readonly PlantedBug[] = [
     'reactions/routed-cursor.ts',
     'this.#skip(this.cursor.position())',
     'this.#skip(this.#route.dueIndex())',
+  ),
+  timerBug(
+    'timer-does-not-wait',
+    'a timer fires when it is due, although an earlier event has not reached its instance',
+    'process/timers.ts',
+    'barrier.passedAt(now)',
+    'now',
+  ),
+  timerBug(
+    'timer-ignores-lost-leader',
+    'a timer does not wait for a partition whose leader does not answer',
+    'process/process-progress.ts',
+    '[...reports, ...(await Promise.all(asked))]',
+    'reports',
   ),
 ]

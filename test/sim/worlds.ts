@@ -23,6 +23,7 @@ import { migrationWorld } from './migration-world.ts'
 import { placingWorld } from './placing-world.ts'
 import { reactionWorld } from './reaction-world.ts'
 import { routingWorld } from './routing-world.ts'
+import { timerWorld } from './timer-world.ts'
 
 export const worlds = {
   /** The seed chooses every option. */
@@ -30,6 +31,7 @@ export const worlds = {
   activities: activityWorld,
   reactions: reactionWorld,
   migrations: migrationWorld,
+  timers: timerWorld,
   archive: archiveWorld,
   routing: routingWorld,
   placing: placingWorld,

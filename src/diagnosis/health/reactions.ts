@@ -116,7 +116,16 @@ function checkSameDefinitions({ running, state }: StatusSources): Finding[] {
 }
 
 const checkStuckTimers = ({ stuckTimers }: StatusSources): Finding[] =>
-  stuckTimers.map(({ process, timers, error }) => {
+  stuckTimers.map(({ process, timers, error, wait }): Finding => {
+    if (wait !== undefined)
+      return {
+        id: `${process} waits`,
+        what: `timers of process ${process} have been due for more than 10 s, and wait for earlier events that may cancel them`,
+        because: error ?? undefined,
+        ...(wait.isFault
+          ? { todo: 'fix the cause; the timers then fire automatically' }
+          : { todo: null, tone: 'note' }),
+      }
     const waiting = timers === 1 ? 'a timer' : `${timers} timers`
     return error === null
       ? {

@@ -31,7 +31,7 @@ export interface StoredTimer extends TimerBody {
   readonly name: string
   /** It is negative for a kept schedule that is already due. */
   readonly delayMs: number
-  /** Set for a date. Such a timer fires only after the process has received all earlier events. */
+  /** Set for a date. Releases up to 0.6.0 let only such timers wait for earlier events. */
   readonly dated?: true
   /** The date, if it had passed when the timer was set. */
   readonly pastMs?: number

@@ -1,61 +1,121 @@
-// Waits until a process manager has received all stored events, according to the partition leaders. A timer for a date
-// waits for that before it fires, because an undelivered event may cancel it.
+// Asks the partition leaders how far a process manager has received their events, with one request to each node.
 import { isUnsupportedMethod, type MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
-import { GlynError } from '../../core/errors.ts'
-import { pause } from '../../time/waiting.ts'
-import type { Reactions } from '../reaction-host/reactions.ts'
+import { messageOf } from '../../core/errors.ts'
+import { pause, within } from '../../time/waiting.ts'
 
-const method = 'reactions.told'
-const timeoutMs = 10_000
-const pollIntervalMs = 100
+/** The method for one partition. It is the only one that releases up to 0.6.0 serve. */
+const partitionMethod = 'reactions.told'
+const nodeMethod = 'reactions.progress'
+/** Releases before 0.4.0 serve neither method, so timers cannot wait for their partitions. */
+const levelForProgress = 4
+const timeoutMs = 3000
+/** Under load, some delivery is always in flight. A leader waits this long for those, which saves a second request. */
+const holdMsMax = 100
+const holdIntervalMs = 5
 
-type ProcessProgress = NonNullable<ReturnType<Reactions['progressOf']>>
+/** Why a process manager has not received the events of a partition. */
+export interface Obstacle {
+  readonly text: string
+  /** False if the wait is part of normal work, such as a backlog or a deployment. */
+  readonly isFault: boolean
+}
 
-interface ProgressRequest {
-  /** The original name. */
+export interface ProcessProgress {
+  /** The process has received all its events up to this index. */
+  readonly position: number
+  /** It covers every event that was acknowledged before the request. */
+  readonly commitIndex: number
+  /** Omitted if the process only lags, and by earlier releases. */
+  readonly obstacle?: Obstacle | undefined
+}
+
+/** The answer of a partition's leader, or the reason why there is none. */
+export type ProgressReport = { readonly partition: number } & (
+  | ProcessProgress
+  | { readonly obstacle: Obstacle }
+)
+
+/** Returns one report for each data partition. `process` is the original name. */
+export type ReadProgress = (process: string, signal: AbortSignal) => Promise<readonly ProgressReport[]>
+
+/** The progress of process managers, by their original names, in the partitions that this node leads. */
+export interface LocalProgress {
+  /** Returns undefined unless the process runs in the partition. A timer waits until it is at `awaitedIndex`. */
+  positionOf(process: string, partition: number, awaitedIndex: number): number | undefined
+  obstacleOf(process: string, partition: number): Obstacle | undefined
+}
+
+interface PartitionRequest {
   readonly process: string
   readonly partition: number
 }
 
-/** The returned function rejects like any call to a leader, and when the signal is aborted. */
-export function createProcessProgressWait(init: {
+interface NodeRequest {
+  readonly process: string
+  readonly partitions: readonly number[]
+}
+
+export function createProgressReader(init: {
   readonly members: MemberCalls
   readonly clock: Clock
+  readonly level: () => number
   readonly dataPartitions: () => readonly number[]
-  readonly reactions: () => Pick<Reactions, 'progressOf'>
-}): (process: string, signal: AbortSignal) => Promise<void> {
-  const { members, clock, dataPartitions } = init
+  readonly leaderOf: (partition: number) => string | null
+  /** A linearizable read of the commit index, because a deposed leader does not know the newest events. */
+  readonly confirmedHead: (partition: number) => Promise<number>
+  readonly local: () => LocalProgress
+}): ReadProgress {
+  const { members, clock, local } = init
 
-  const readProgress = members.method<ProgressRequest, ProcessProgress>(method, ({ process, partition }) => {
-    const progress = init.reactions().progressOf(process, partition)
-    if (progress !== undefined) return progress
-    const text = `the progress of process ${process} on partition ${partition} is not known yet`
-    throw new GlynError('UNAVAILABLE', text)
-  })
-
-  async function askLeader(request: ProgressRequest, signal: AbortSignal): Promise<ProcessProgress> {
-    try {
-      return await readProgress.onLeader(request.partition, request, { timeoutMs, signal })
-    } catch (error) {
-      // An earlier release cannot report its progress, and would let the timer fire anyway.
-      if (!isUnsupportedMethod(error, method)) throw error
-      return { position: 0, commitIndex: 0 }
+  async function readOwn({ process, partition }: PartitionRequest): Promise<ProcessProgress> {
+    const commitIndex = await init.confirmedHead(partition)
+    const untilMs = clock.now() + holdMsMax
+    for (;;) {
+      const position = local().positionOf(process, partition, commitIndex)
+      if (position !== undefined && position >= commitIndex) return { position, commitIndex }
+      if (clock.now() >= untilMs)
+        return { position: position ?? 0, commitIndex, obstacle: local().obstacleOf(process, partition) }
+      await pause(clock, holdIntervalMs)
     }
   }
 
-  async function waitFor(request: ProgressRequest, signal: AbortSignal): Promise<void> {
-    let throughIndex: number | undefined
-    for (;;) {
-      const { position, commitIndex } = await askLeader(request, signal)
-      throughIndex ??= commitIndex
-      if (position >= throughIndex) return
-      await pause(clock, pollIntervalMs, signal)
-      signal.throwIfAborted()
+  const ofPartition = members.method(partitionMethod, readOwn)
+
+  const ofNode = members.method(nodeMethod, async ({ process, partitions }: NodeRequest) => {
+    const reports: ProgressReport[] = []
+    const reads = partitions.map(async partition => {
+      reports.push({ partition, ...(await readOwn({ process, partition })) })
+    })
+    // The caller asks separately for each partition that is missing, and then gets its error.
+    await within(clock, timeoutMs, Promise.allSettled(reads))
+    return [...reports]
+  })
+
+  /** Unlike a request to a node, this follows redirects and waits for an election. */
+  async function askLeader(request: PartitionRequest, signal: AbortSignal): Promise<ProgressReport> {
+    const { partition } = request
+    try {
+      return { partition, ...(await ofPartition.onLeader(partition, request, { timeoutMs, signal })) }
+    } catch (error) {
+      // At a higher level, only a node that is still starting lacks the method.
+      if (init.level() < levelForProgress && isUnsupportedMethod(error, partitionMethod))
+        return { partition, position: 0, commitIndex: 0 }
+      return { partition, obstacle: { text: messageOf(error), isFault: true } }
     }
   }
 
   return async (process, signal) => {
-    await Promise.all(dataPartitions().map(partition => waitFor({ process, partition }, signal)))
+    const reads = [...Map.groupBy(init.dataPartitions(), init.leaderOf)].map(async ([leader, partitions]) => {
+      const reply =
+        leader === null ? null : await ofNode.tryOn(leader, { process, partitions }, { timeoutMs })
+      const reports = reply?.failure === null ? reply.answer : []
+      const answered = new Set(reports.map(({ partition }) => partition))
+      const others = partitions.filter(partition => !answered.has(partition))
+      // Each request adds a listener, so they share no signal.
+      const asked = others.map(partition => askLeader({ process, partition }, AbortSignal.any([signal])))
+      return [...reports, ...(await Promise.all(asked))]
+    })
+    return (await Promise.all(reads)).flat()
   }
 }

@@ -36,7 +36,6 @@ export interface TimerFiring {
   beginRound(): void
   /** Returns whether a slot is free. If none is, there is a backlog, and `onRoom` is called later. */
   requestSlot(): boolean
-  hasBacklog(): boolean
   /** Whether so many timers of the process are refused that its other timers must wait. */
   isSaturated(process: string): boolean
   /** Takes a slot until the timer is delivered or the timers are stopped. Never rejects. */
@@ -132,7 +131,6 @@ export function createTimerFiring(init: {
       hasBacklog ||= running >= firingMax
       return running < firingMax
     },
-    hasBacklog: () => hasBacklog,
     isSaturated: process => (refused.get(process) ?? 0) >= refusedMax,
     isBusy: () => running + refused.size > 0,
   }

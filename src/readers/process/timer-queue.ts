@@ -24,23 +24,12 @@ export interface Instant {
 type Slots = Pick<TimerFiring, 'requestSlot' | 'fire'>
 
 export class TimerQueue {
-  readonly process: string
-  /** Timers for dates have a separate queue, because they fire only up to `caughtUpAt`. */
-  readonly isDated: boolean
-  /** The process has received everything that was stored at this moment. */
-  caughtUpAt: Instant | undefined
-  isCatchingUp = false
   readonly #byWallTime = queueBy(({ timer }) => timer.dueMs)
   readonly #byDelay = queueBy(({ delayedUntilMs }) => delayedUntilMs)
   #added = 0
   /** The number of timers that have not fired. */
   #waiting = 0
   #pending = 0
-
-  constructor(process: string, isDated: boolean) {
-    this.process = process
-    this.isDated = isDated
-  }
 
   /** The number of timers that have not been removed, including fired ones. */
   get pending(): number {
@@ -62,37 +51,26 @@ export class TimerQueue {
     this.#endWait(queued)
   }
 
-  /** Returns the time until the first timer, which may be a removed one. */
+  /** Returns the time until the first timer that has neither fired nor been removed. */
   leftMs({ wallMs, ms }: Instant): number {
     return Math.min(
-      (this.#byWallTime.peek()?.timer.dueMs ?? Number.POSITIVE_INFINITY) - wallMs,
-      (this.#byDelay.peek()?.delayedUntilMs ?? Number.POSITIVE_INFINITY) - ms,
+      (firstWaiting(this.#byWallTime)?.timer.dueMs ?? Number.POSITIVE_INFINITY) - wallMs,
+      (firstWaiting(this.#byDelay)?.delayedUntilMs ?? Number.POSITIVE_INFINITY) - ms,
     )
   }
 
-  /** Fires the timers that are due at this moment, as long as slots are free. Returns the time until the next one. */
-  fireDue({ wallMs, ms }: Instant, slots: Slots): number {
-    return Math.min(
-      this.#fireFrom(this.#byWallTime, ({ timer }) => timer.dueMs - wallMs, slots),
-      this.#fireFrom(this.#byDelay, ({ delayedUntilMs }) => delayedUntilMs - ms, slots),
-    )
+  /** Fires the timers that were due at this moment, as long as slots are free. */
+  fireDue({ wallMs, ms }: Instant, slots: Slots): void {
+    this.#fireFrom(this.#byWallTime, ({ timer }) => timer.dueMs <= wallMs, slots)
+    this.#fireFrom(this.#byDelay, ({ delayedUntilMs }) => delayedUntilMs <= ms, slots)
   }
 
-  #fireFrom(
-    queue: PriorityQueue<QueuedTimer>,
-    leftMsOf: (queued: QueuedTimer) => number,
-    slots: Slots,
-  ): number {
-    for (let next = queue.peek(); next !== undefined; next = queue.peek()) {
-      const leftMs = next.isWaiting ? leftMsOf(next) : 0
-      if (leftMs > 0) return leftMs
-      if (next.isWaiting && !slots.requestSlot()) break
-      queue.pop()
-      if (!next.isWaiting) continue
+  #fireFrom(queue: PriorityQueue<QueuedTimer>, isDue: (queued: QueuedTimer) => boolean, slots: Slots): void {
+    for (let next = firstWaiting(queue); next !== undefined; next = firstWaiting(queue)) {
+      if (!isDue(next) || !slots.requestSlot()) return
       this.#endWait(next)
       void slots.fire(next.timer)
     }
-    return Number.POSITIVE_INFINITY
   }
 
   #endWait(queued: QueuedTimer): void {
@@ -102,6 +80,11 @@ export class TimerQueue {
     for (const queue of [this.#byWallTime, this.#byDelay])
       if (queue.size > 2 * this.#waiting + goneMax) queue.keep(({ isWaiting }) => isWaiting)
   }
+}
+
+function firstWaiting(queue: PriorityQueue<QueuedTimer>): QueuedTimer | undefined {
+  while (queue.peek()?.isWaiting === false) queue.pop()
+  return queue.peek()
 }
 
 const queueBy = (timeOf: (queued: QueuedTimer) => number): PriorityQueue<QueuedTimer> =>

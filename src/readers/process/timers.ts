@@ -1,14 +1,13 @@
-// Tracks the pending timers of one partition, and checks when they are due. `timer-queue.ts` orders them, and
-// `timer-firing.ts` delivers them to their instances.
+// Tracks the pending timers of one partition, and checks when they are due. `timer-queue.ts` orders them,
+// `timer-barrier.ts` holds them back for earlier events, and `timer-firing.ts` delivers them to their instances.
 
-import { messageOf } from '../../core/errors.ts'
 import { Alarm } from '../../time/alarm.ts'
-import { throttledLog } from '../../time/throttled-log.ts'
 import type { WorkMeter } from '../../time/work-meter.ts'
 import { type PendingTimer, timerKey } from '../reactions/checkpoint-aggregate.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
+import type { TimerBarrier } from './timer-barrier.ts'
 import { createTimerFiring, type TimerFailure } from './timer-firing.ts'
-import { type Instant, type QueuedTimer, TimerQueue } from './timer-queue.ts'
+import { type QueuedTimer, TimerQueue } from './timer-queue.ts'
 
 /** The wall clock is polled at this interval, because it may be adjusted. */
 const pollIntervalMs = 1000
@@ -21,7 +20,7 @@ export interface Timers {
   count(process: string): number
   /** Returns all of the process's timers, including those that are due. */
   of(process: string): readonly PendingTimer[]
-  /** Returns the timers that cannot fire, because their process has no file here or their delivery fails. */
+  /** Returns the timers that cannot fire, because their process has no file here or is stalled, or their delivery fails. */
   stuck(): readonly StuckTimers[]
   stop(): void
 }
@@ -31,9 +30,9 @@ export interface StuckTimers {
   readonly timers: number
   /** The last error, or null if no file defines the process. */
   readonly error: string | null
+  /** Set if the timers wait for earlier events. `error` is then the cause. */
+  readonly wait?: { readonly isFault: boolean }
 }
-
-const queueKey = (process: string, isDated: boolean): string => (isDated ? `${process} dated` : process)
 
 export function createTimers(init: {
   readonly environment: ReactionEnvironment
@@ -43,11 +42,13 @@ export function createTimers(init: {
   /** Timers wait while their process's file is missing on this node. */
   readonly isKnown: (process: string) => boolean
   readonly meterOf: (process: string) => WorkMeter
+  readonly barrierOf: (process: string) => TimerBarrier
 }): Timers {
-  const { environment, partition, signal } = init
-  const { clock, log } = environment
+  const { environment, signal, barrierOf } = init
+  const { clock } = environment
   /** All timers by {@link timerKey}. A fired timer stays until its step has been read back. */
   const pending = new Map<string, QueuedTimer>()
+  /** By process. */
   const queues = new Map<string, TimerQueue>()
   /** The due timers that keep failing, with their last error, by key. */
   const failing = new Map<string, TimerFailure>()
@@ -66,15 +67,18 @@ export function createTimers(init: {
   })
   signal.addEventListener('abort', stop)
 
-  /** The time until the next timer of each process. */
+  /** The time until the next timer of each process whose timers can fire. */
   function delaysMs(): readonly number[] {
     const now = { wallMs: clock.wallTime(), ms: clock.now() }
-    return [...queues.values()].flatMap(queue => (init.isKnown(queue.process) ? queue.leftMs(now) : []))
+    return [...queues].flatMap(([process, queue]) =>
+      init.isKnown(process) && barrierOf(process).stall() === undefined ? queue.leftMs(now) : [],
+    )
   }
 
   function stop(): void {
     isStopped = true
     unregister?.()
+    for (const process of queues.keys()) barrierOf(process).stopWaiting(check)
     alarm.cancel()
   }
 
@@ -88,49 +92,34 @@ export function createTimers(init: {
     firing.beginRound()
     let waitMs = pollIntervalMs
     const now = { wallMs: clock.wallTime(), ms: clock.now() }
-    for (const queue of queues.values()) {
-      if (!init.isKnown(queue.process) || firing.isSaturated(queue.process)) continue
-      const mustCatchUp = queue.isDated && environment.whenCaughtUp !== undefined
-      if (!mustCatchUp) waitMs = Math.min(waitMs, queue.fireDue(now, firing))
+    for (const [process, queue] of queues) {
+      const barrier = barrierOf(process)
+      const mayFire = init.isKnown(process) && !firing.isSaturated(process)
+      const passedAt = barrier.passedAt(now)
+      if (mayFire && passedAt !== undefined) queue.fireDue(passedAt, firing)
+      const leftMs = mayFire ? queue.leftMs(now) : pollIntervalMs
+      if (leftMs <= 0) barrier.wait(check)
       else {
-        if (queue.caughtUpAt !== undefined) queue.fireDue(queue.caughtUpAt, firing)
-        const leftMs = queue.leftMs(now)
-        if (leftMs > 0) waitMs = Math.min(waitMs, leftMs)
-        else if (!firing.hasBacklog()) void awaitCatchUp(queue, now)
+        barrier.stopWaiting(check)
+        waitMs = Math.min(waitMs, leftMs)
       }
     }
     if (pending.size > 0) checkWithin(Math.ceil(waitMs))
   }
 
-  /** Waits until the process has caught up, because an event that it has not received yet may cancel a due timer. */
-  async function awaitCatchUp(queue: TimerQueue, now: Instant): Promise<void> {
-    if (queue.isCatchingUp) return
-    queue.isCatchingUp = true
-    try {
-      await environment.whenCaughtUp?.(queue.process, signal)
-      queue.caughtUpAt = now
-      queue.isCatchingUp = false
-      failing.delete(`${queue.process} dated`)
-      checkWithin(0)
-    } catch (error) {
-      queue.isCatchingUp = false
-      if (signal.aborted) return
-      const why = messageOf(error)
-      const text = `process/${queue.process}: timers are due, but wait until the process manager has received all events: ${why}`
-      failing.set(`${queue.process} dated`, { process: queue.process, error: why })
-      throttledLog(log, clock, text).warn({ process: queue.process, partition }, text)
-    }
+  function queueOf({ process }: PendingTimer): TimerQueue {
+    const queue = queues.get(process) ?? new TimerQueue()
+    queues.set(process, queue)
+    return queue
   }
 
-  function queueOf({ process, dated }: PendingTimer): TimerQueue {
-    const isDated = dated === true
-    const key = queueKey(process, isDated)
-    let queue = queues.get(key)
-    if (queue === undefined) {
-      queue = new TimerQueue(process, isDated)
-      queues.set(key, queue)
-    }
-    return queue
+  function findBlocked(process: string, timers: number): readonly StuckTimers[] {
+    if (timers === 0) return []
+    if (!init.isKnown(process)) return [{ process, timers, error: null }]
+    const stall = barrierOf(process).stall()
+    return stall === undefined
+      ? []
+      : [{ process, timers, error: stall.text, wait: { isFault: stall.isFault } }]
   }
 
   function gone(key: string): void {
@@ -147,13 +136,10 @@ export function createTimers(init: {
       checkWithin(1)
     },
     gone,
-    count: process =>
-      [false, true].reduce((sum, isDated) => sum + (queues.get(queueKey(process, isDated))?.pending ?? 0), 0),
+    count: process => queues.get(process)?.pending ?? 0,
     of: process => [...pending.values()].flatMap(({ timer }) => (timer.process === process ? [timer] : [])),
     stuck: () => [
-      ...[...queues.values()].flatMap(({ process, pending: timers }) =>
-        timers === 0 || init.isKnown(process) ? [] : [{ process, timers, error: null }],
-      ),
+      ...[...queues].flatMap(([process, queue]) => findBlocked(process, queue.pending)),
       ...[...Map.groupBy(failing.values(), ({ process }) => process)].map(([process, all]) => ({
         process,
         timers: all.length,

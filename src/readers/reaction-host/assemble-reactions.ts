@@ -28,7 +28,7 @@ import { createReasons } from '../dead-letters/reasons.ts'
 import { decryptingFeed } from '../decrypt-events.ts'
 import { createLeadingNodes } from '../handler/leading-nodes.ts'
 import { processOf } from '../process/process-aggregate.ts'
-import { createProcessProgressWait } from '../process/process-progress.ts'
+import { createProgressReader } from '../process/process-progress.ts'
 import type { AllEvents } from '../reactions/all-events.ts'
 import { createCheckpointNotes } from '../reactions/checkpoint-notes.ts'
 import type { ReactionEnvironment, ReactionLog } from '../reactions/reaction.ts'
@@ -86,6 +86,20 @@ export function assembleReactions(init: {
   const reactions: Reactions = createReactions({
     startThread: init.startThread,
     activeVersions: init.activeVersions,
+    readProgress: createProgressReader({
+      members: init.members,
+      clock,
+      level: init.level,
+      dataPartitions: init.dataPartitions,
+      leaderOf: partition => init.table.leaderOf(partition).leader,
+      async confirmedHead(partition) {
+        if (sharedFeed === undefined || init.engine.status(partition)?.role !== 'leader')
+          return await host().head(partition)
+        // One request to a shared store serves all partitions, and announces the events of other writers to the reactions.
+        return (await sharedFeed.log.refresh()).get(partition) ?? 0
+      },
+      local: () => reactions.progress,
+    }),
     environment: {
       store:
         shared === undefined || sharedFeed === undefined
@@ -115,7 +129,6 @@ export function assembleReactions(init: {
         ? {}
         : { checkpointsPerPartMax: init.checkpointsPerPartMax }),
       whenReached: (position, signal) => init.order()?.whenReached(position, signal),
-      whenCaughtUp: createProcessProgressWait({ ...init, reactions: () => reactions }),
       leadingNodes: createLeadingNodes(init),
       async readCommand(command, { timeoutMs }) {
         const partition = init.partitionOf(command.aggregate)

@@ -50,7 +50,6 @@ export interface Leaderships extends LeadershipEvents {
   need(): void
   /** Returns the commit index of each partition that this node leads. */
   heads(): ReadonlyMap<number, number>
-  commitIndexOf(partition: number): number | undefined
   readonly headHistory: HeadHistory
   /** Starts no new work, waits a limited time for current work and writes checkpoints. */
   drain(finishMs?: number): Promise<void>
@@ -98,7 +97,6 @@ export function createLeaderships(init: {
     need,
     heads,
     headHistory,
-    commitIndexOf: partition => leading.get(partition)?.commitIndex,
     lead(partition, { term, commitIndex, truncation }) {
       if (state === 'stopping' || leading.get(partition)?.term === term) return
       const leadership = { term, firstIndex: commitIndex, commitIndex, isHeld: false, truncation }

@@ -12,6 +12,7 @@ import {
   emptyConsumerPartition,
 } from '../consumer/consumer-partition.ts'
 import { type ConsumerRoute, createConsumerRoute } from '../consumer/consumer-route.ts'
+import type { TimerBarrier } from '../process/timer-barrier.ts'
 import { createTimers, type StuckTimers, type Timers } from '../process/timers.ts'
 import type { Checkpoint, Loss } from '../reactions/checkpoint-aggregate.ts'
 import type { CheckpointPositions } from '../reactions/checkpoint-keys.ts'
@@ -47,6 +48,7 @@ export interface PartitionReactionsInit
   readonly isKnownProcess: (process: string) => boolean
   /** Returns the meter of a process, by its original name. */
   readonly meterOfProcess: (process: string) => WorkMeter
+  readonly barrierOf: (process: string) => TimerBarrier
   readonly reactionsOf: (led: LeadershipContext) => readonly Reaction[]
   /** Called when this consumer, or any if it is omitted, may have more events to hand out. */
   readonly onConsumerChange: (consumer?: StoredConsumer) => void
@@ -157,6 +159,7 @@ class LedPartition implements PartitionReactions {
       ...this.#scope(),
       isKnown: init.isKnownProcess,
       meterOf: init.meterOfProcess,
+      barrierOf: init.barrierOf,
     })
     this.#routes = createPartitionRoutes({ ...this.#scope(), router: init.environment.router, clock })
     // The notification that the leader serves arrives just before its state is complete.

@@ -15,6 +15,8 @@ import { plainReasons } from '../dead-letters/reasons.ts'
 import { handlerKey } from '../handler/handler-reaction.ts'
 import type { Read } from '../handler/read-context.ts'
 import { processOf } from '../process/process-aggregate.ts'
+import type { LocalProgress, ReadProgress } from '../process/process-progress.ts'
+import { createTimerBarrier, type TimerBarrier } from '../process/timer-barrier.ts'
 import type { StuckTimers } from '../process/timers.ts'
 import { processKeys, withLeftBehind } from '../reactions/names.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
@@ -27,6 +29,7 @@ import {
 } from './hosted-reactions.ts'
 import { createLeaderships, type Leadership, type LeadershipEvents } from './leaderships.ts'
 import { handleLeft, type LeftBehindRequest } from './left-behind.ts'
+import { createLocalProgress } from './local-progress.ts'
 import { createPartitionReactions, type LastReader, type PartitionReactions } from './partition-reactions.ts'
 import {
   checkpointOfReaction,
@@ -48,6 +51,7 @@ export interface ReactionsInit {
   readonly handlers: readonly HostedHandler[]
   readonly processes: readonly HostedProcess[]
   readonly activeVersions: ActiveVersions
+  readonly readProgress: ReadProgress
   /** Starts the thread of a handler file. Defaults to a worker thread. */
   readonly startThread?: StartThread | undefined
   /** Returns the processes that have steps in a local log. Defaults to none. */
@@ -75,14 +79,7 @@ export interface Reactions
     LeadershipEvents {
   /** Resolves when all progress so far is in the log. */
   logPositions(partition: number): Promise<void>
-  /**
-   * Returns how far a process, by its original name, has received a partition's events, or undefined if this node does
-   * not know.
-   */
-  progressOf(
-    process: string,
-    partition: number,
-  ): { readonly position: number; readonly commitIndex: number } | undefined
+  readonly progress: LocalProgress
   /** Returns the slowest reader of a partition that this node leads, or undefined while that is unknown. */
   lastReader(partition: number): LastReader | undefined
   /** Sorted by kind and name. */
@@ -158,6 +155,8 @@ export function createReactions(init: ReactionsInit): Reactions {
   const headsOfKey = new Map<string, ReadonlyMap<number, number> | undefined>()
   /** The errors by reaction key. See `onMisnamed`. */
   const misnamed = new Map<string, LastError>()
+  /** By the original name of the process. */
+  const barriers = new Map<string, TimerBarrier>()
   let unloadedProcesses: readonly string[] = []
   /** The handler files that have loaded in this turn. */
   const loadedFiles = new Set<string>()
@@ -196,6 +195,14 @@ export function createReactions(init: ReactionsInit): Reactions {
     },
   })
 
+  function barrierOf(process: string): TimerBarrier {
+    const barrier =
+      barriers.get(process) ??
+      createTimerBarrier({ process, clock, log: environment.log, readProgress: init.readProgress })
+    barriers.set(process, barrier)
+    return barrier
+  }
+
   function begin(partition: number, { term, firstIndex, truncation }: Leadership): PartitionReactions {
     return createPartitionReactions({
       environment,
@@ -206,6 +213,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       truncation,
       isKnownProcess: name => hosted.hasProcess(name) && !hosted.holds.isHeld(name),
       meterOfProcess: hosted.meterOfProcess,
+      barrierOf,
       reactionsOf: hosted.reactionsOf,
       onMisnamed(key, message) {
         if (misnamed.has(key)) return
@@ -283,11 +291,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     committed: leaderships.committed,
     hold: leaderships.hold,
     logPositions: async partition => await led.get(partition)?.logPositions(),
-    progressOf(process, partition) {
-      const position = led.get(partition)?.positionOf(processKeys(process).in)
-      const commitIndex = leaderships.commitIndexOf(partition)
-      return position === undefined || commitIndex === undefined ? undefined : { position, commitIndex }
-    },
+    progress: createLocalProgress(led, hosted),
     lastReader(partition) {
       // An answer is needed even if no reactions exist.
       need()
@@ -336,7 +340,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     stuckTimers() {
       const all = Map.groupBy(
         [...led.values()].flatMap(partition => partition.stuckTimers()).filter(isMissed),
-        ({ process, error }) => `${process} ${error === null}`,
+        ({ process, error, wait }) => `${process} ${error === null} ${wait === undefined}`,
       )
       return [...all.values()].flatMap(([first, ...others]) =>
         first === undefined

@@ -29,7 +29,7 @@ export interface PendingTimer {
   /** The wall-clock time of the leader that recorded the step, plus the delay. */
   readonly dueMs: number
   readonly delayMs: number
-  /** Set for a date. The timer fires only after the process has read everything stored by then, which may cancel it. */
+  /** Set for a date. Releases up to 0.6.0 let only such timers wait for earlier events. */
   readonly dated?: true
 }
 

@@ -194,11 +194,6 @@ export interface ReactionEnvironment {
    * undefined if they already do. If omitted, there is no global order.
    */
   whenReached?(position: Position, signal: AbortSignal): Promise<void> | undefined
-  /**
-   * Resolves once the process has received all events stored so far, on all partitions. If omitted, timers do not wait
-   * for that.
-   */
-  whenCaughtUp?(process: string, signal: AbortSignal): Promise<void>
   /** Reads the upcast event from its partition's leader. The result is empty if there is no such event. */
   readEvent(
     position: EventLocator,

@@ -28,6 +28,7 @@ import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { warningOfActions } from '../test-warnings.ts'
 import type { ActivityWatch } from './activities/activity-watch.ts'
 import { type CommitOracle, hasEnded } from './commit-oracle.ts'
+import type { Deadline, DeadlineWatch } from './deadline-watch.ts'
 import type { TakenBackup } from './taken-backup.ts'
 import type { TraceSubject } from './trace.ts'
 
@@ -40,6 +41,7 @@ export interface ReactionWatchInit {
   /** Activities have their own checks, and their commands and their unfinished work count here too. */
   readonly activities: Pick<ActivityWatch, 'commands' | 'committed' | 'missing' | 'findBlocker'>
   readonly processes: readonly AnyProcess[]
+  readonly deadlines: DeadlineWatch
   readonly isGrouped: (type: string) => boolean
   readonly violated: (text: string, about: TraceSubject) => void
   /** Decides at random whether to inject an error into application code. */
@@ -72,6 +74,7 @@ interface OpenTimer {
   readonly dueMs: number
   /** A recurring timer is set again when it fires, so it is always open. */
   readonly isRepeated: boolean
+  readonly deadline: Deadline
 }
 
 /** The progress of one handler in one partition. */
@@ -274,6 +277,7 @@ export class ReactionWatch {
   #happened(row: StoredEvent): void {
     const event = toEventEnvelope(row)
     this.#committed.add(event.id)
+    this.#init.deadlines.stored(event.id)
     for (const process of this.#init.processes) {
       if (!this.#wants(process, row) || process.startFrom !== 'beginning') continue
       const instance = process.correlate(event)
@@ -345,10 +349,16 @@ export class ReactionWatch {
     else if (next.type === 'event')
       this.#waiting.set(key, { process, instance, step: next.step, event: next })
     if (input.type === 'none') return
+    const { deadlines } = this.#init
+    const checkNotOvertaken = (eventId: string): void => {
+      const text = deadlines.findOvertaking(key, eventId)
+      if (text !== undefined) report(text)
+    }
     if (input.type === 'event') {
       const deliveryKey = `${process} ${input.id}`
       if (this.#delivered.has(deliveryKey)) report(`it received ${input.id} twice`)
       if (!this.#committed.has(input.id)) report(`it received ${input.id}, which is not committed`)
+      checkNotOvertaken(input.id)
       this.#delivered.add(deliveryKey)
       this.#undelivered.delete(deliveryKey)
     } else if (input.type === 'rejection') {
@@ -360,17 +370,27 @@ export class ReactionWatch {
     } else if (input.type === 'timer') {
       const open = this.#timers.get(timerOf(process, instance, input.name))
       if (open?.setBy !== input.setBy) report(`timer ${input.name} of ${instance} fired, which was not set`)
+      else deadlines.fired(key, open.deadline)
       this.fired += 1
       this.#timers.delete(timerOf(process, instance, input.name))
     }
+    // An ended instance stores no step for the events that still arrive.
+    if (reacted.ended === true)
+      for (const [deliveryKey, one] of this.#undelivered)
+        if (one.process === process && one.instance === instance)
+          checkNotOvertaken(deliveryKey.slice(process.length + 1))
     for (const name of reacted.cancelled ?? []) this.#timers.delete(timerOf(process, instance, name))
-    for (const { name, delayMs, every } of reacted.timers ?? [])
+    for (const timer of reacted.timers ?? []) {
+      const { name, delayMs, every } = timer
+      const earlier = this.#timers.get(timerOf(process, instance, name))
       this.#timers.set(timerOf(process, instance, name), {
         setBy: sequence,
         delayMs,
         dueMs: row.timeMs + delayMs,
         isRepeated: every !== undefined,
+        deadline: deadlines.deadlineOf(timer, row.timeMs, earlier?.deadline),
       })
+    }
     const because = input.type === 'rejection' ? this.#decided.get(input.commandId)?.basis : undefined
     for (const [ordinal, { aggregate }] of (reacted.sends ?? []).entries()) {
       const id = outputId(process, instance, { sequence, ordinal })

@@ -138,6 +138,8 @@ export interface SimulatedNode {
   installOlder(): void
   /** Installs the current release, which takes effect at the next start. */
   upgrade(): void
+  /** The wall clock of its machine, even while the node is starting or down. */
+  wallTime(): number
   /** Sets the offset of the wall clock. */
   setClockOff(ms: number): void
   crash(): void
@@ -486,6 +488,7 @@ export function createSimulatedNode(
     upgrade() {
       installed = newRelease
     },
+    wallTime: () => wallTimeMs + clockOffMs + time.turnedMs() + time.now() * rate,
     setClockOff(ms) {
       clockOffMs = ms
     },

@@ -20,6 +20,7 @@ import { createCauseWatch } from './cause-watch.ts'
 import { CommitOracle } from './commit-oracle.ts'
 import { createCutWatch } from './cut-watch.ts'
 import { createDatabaseWorld, type DatabaseWorld } from './database/database-world.ts'
+import { createDeadlineWatch } from './deadline-watch.ts'
 import type { EngineWatch } from './engine-watch.ts'
 import { createErasureWatch, type ErasureWatch } from './erasure-watch.ts'
 import type { Fleet } from './fleet.ts'
@@ -130,6 +131,16 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     oracle: () => oracle,
     handlers: init.handlers,
     processes: init.processes,
+    deadlines: createDeadlineWatch({
+      now: time.now,
+      wallTimes() {
+        const { nodes } = fleet()
+        // If clocks jump, a timer may have been due a moment ago. A backup's events arrive before any node runs.
+        const isComparable = !plan.clockJumps && nodes.some(({ running }) => running !== undefined)
+        return isComparable ? nodes.map(node => node.wallTime()) : []
+      },
+      clockDriftMax: plan.clockDriftMax,
+    }),
     isGrouped: type => aggregates.get(type)?.grouped === true,
     violated,
     mayThrow,

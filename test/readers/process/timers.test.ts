@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
 import { silentLog } from '../../../src/core/log.ts'
+import { createTimerBarrier } from '../../../src/readers/process/timer-barrier.ts'
 import { createTimers } from '../../../src/readers/process/timers.ts'
 import { wrongVersion } from '../../../src/readers/process/version-errors.ts'
 import { type PendingTimer, timerKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
@@ -12,24 +13,25 @@ import { createManualClock } from '../../mesh/manual-clock.ts'
 const minuteMs = 60_000
 
 /** `fired`: the ids of commands that were accepted, in order. */
-function start(
-  t: Test,
-  {
-    failures = 0,
-    whenCaughtUp,
-  }: { failures?: number; whenCaughtUp?: ReactionEnvironment['whenCaughtUp'] } = {},
-) {
+function start(t: Test, { failures = 0, progress = () => ({ position: 1, commitIndex: 1 }) } = {}) {
   const manual = createManualClock()
   let aheadMs = 0
   let left = failures
   const fired: string[] = []
   const over = new AbortController()
+  const clock = { ...manual, wallTime: () => manual.wallTime() + aheadMs }
+  const readProgress = async () => [{ partition: 1, ...progress() }]
+  const barriers = new Map(
+    ['p', 'broken', 'other', 'renamed'].map(process => [
+      process,
+      createTimerBarrier({ process, clock, log: silentLog, readProgress }),
+    ]),
+  )
   const timers = createTimers({
     environment: {
-      clock: { ...manual, wallTime: () => manual.wallTime() + aheadMs },
+      clock,
       log: silentLog,
       store: { readAggregate: () => [] },
-      whenCaughtUp,
       execute(_partition: number, { commandId }: { commandId: string }) {
         if (commandId.includes('/full-'))
           return Promise.reject(new GlynError('AGGREGATE_FAILED', 'a thousand events wait already'))
@@ -45,6 +47,7 @@ function start(
     signal: over.signal,
     commitIndex: () => 1,
     isKnown: process => process === 'p' || process === 'broken',
+    barrierOf: process => barriers.get(process),
     meterOf: () => new WorkMeter(manual),
   })
   t.teardown(() => over.abort())
@@ -170,37 +173,48 @@ t.test('those that do not fire are told: of a process without a file, and those 
   t.equal(timers.stuck().length, 1, 'it has fired')
 })
 
-t.test('one for a date waits until its process was told of all events, and holds up no other', async t => {
-  const asked: PromiseWithResolvers<void>[] = []
-  const whenCaughtUp = () => {
-    const ask = Promise.withResolvers<void>()
-    asked.push(ask)
-    return ask.promise
+t.test('a process that always lags by two seconds delays each timer by about that much', async t => {
+  const progress = () => ({ position: manual.now() - 2000, commitIndex: manual.now() })
+  const { manual, timers, timer, fired } = start(t, { progress })
+  for (let second = 1; second <= 20; second += 1) timers.set(timer(`n-${second}`, second * 1000))
+  await manual.advance(2500)
+  for (let count = 0; count < 20; count += 1) {
+    await manual.advance(490)
+    t.equal(fired.length, count)
+    await manual.advance(510)
+    t.equal(fired.length, count + 1)
   }
-  const { manual, timers, timer, fired } = start(t, { whenCaughtUp })
-  const dated = (name: string, delayMs: number): PendingTimer => ({ ...timer(name, delayMs), dated: true })
-  timers.set(dated('paid', 0))
-  timers.set(dated('unpaid', 0))
-  timers.set(dated('next', 1500))
-  timers.set(timer('other', 1000))
-  await manual.advance(1000)
-  t.same(fired, ['glyn:due/p/1/other/i'])
-  t.equal(asked.length, 1, 'asked once for all')
-  timers.gone(timerKey(timer('paid', 0)))
-  await manual.advance(1000)
-  asked[0]?.resolve()
-  await manual.advance(10)
-  t.same(fired.slice(1), ['glyn:due/p/1/unpaid/i'], 'what came due since is asked for again')
   t.same(timers.stuck(), [])
-  asked[1]?.reject(new Error('no leader'))
-  await manual.advance(1)
-  t.same(timers.stuck(), [{ process: 'p', timers: 1, error: 'no leader' }])
-  await manual.advance(1100)
-  asked[2]?.resolve()
-  await manual.advance(10)
-  t.same(fired.slice(2), ['glyn:due/p/1/next/i'])
-  t.same(timers.stuck(), [])
-  t.equal(timers.count('p'), 3, 'until their steps are read back')
+})
+
+t.test('cancelled timers cause no poll, and end a wait', async t => {
+  let polls = 0
+  const { manual, timers, timer } = start(t, { progress: () => ({ position: 0, commitIndex: ++polls }) })
+  timers.set(timer('cancelled', 1000))
+  timers.set(timer('waiting', 5000))
+  timers.gone(timerKey(timer('cancelled', 0)))
+  await manual.advance(4999)
+  t.equal(polls, 0)
+  await manual.advance(minuteMs)
+  t.match(timers.stuck(), [{ error: /still catching up with partition 1/, wait: { isFault: false } }])
+  timers.gone(timerKey(timer('waiting', 0)))
+  await manual.advance(1000)
+  const before = polls
+  await manual.advance(minuteMs)
+  t.equal(polls, before)
+})
+
+t.test('a wall clock that was ahead and is corrected fires no timer early', async t => {
+  const { manual, timers, timer, fired, setWallAhead } = start(t)
+  setWallAhead(60 * minuteMs)
+  timers.set(timer('first', 10))
+  await manual.advance(100)
+  setWallAhead(0)
+  timers.set(timer('second', minuteMs))
+  await manual.advance(minuteMs - 10)
+  t.equal(fired.length, 1)
+  await manual.advance(20)
+  t.equal(fired.length, 2)
 })
 
 t.test(

@@ -161,6 +161,7 @@ export function createPartition() {
       const reactions = createReactions({
         environment,
         activeVersions: { of: () => 1, foundStored() {} },
+        readProgress: async () => [{ partition, position: 0, commitIndex: 0 }],
         handlers: [],
         processes: [],
         ...given,

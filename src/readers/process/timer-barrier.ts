@@ -1,0 +1,156 @@
+// Holds a due timer back until its process manager has received all events that were stored before it was due, because
+// one of them may cancel it. All partitions of a node share one barrier for each process manager.
+//
+// While a timer waits, the barrier polls the leaders. Each poll sets a mark: its start time, and the commit indexes that
+// the leaders then report. Once the process has passed a mark, the timers that were due at its time may fire. Several
+// marks can be open, so a process that always lags by a second delays its timers by about a second.
+import { type Cancel, type Clock, runningTime } from '../../core/clock.ts'
+import type { Log } from '../../core/log.ts'
+import { Alarm } from '../../time/alarm.ts'
+import { throttledLog } from '../../time/throttled-log.ts'
+import type { Obstacle, ProgressReport, ReadProgress } from './process-progress.ts'
+import type { Instant } from './timer-queue.ts'
+
+/** A poll costs each partition a round of heartbeats, so the interval grows with their number. */
+const intervalMsPerPartition = 3
+const intervalMsMax = 1000
+/** A longer wait is logged, and appears in `status`. */
+const stalledAfterMs = 10_000
+const marksMax = 100
+/** The wall clock counts whole milliseconds, so it never agrees exactly with the monotonic clock. */
+const roundingMs = 2
+
+export interface TimerBarrier {
+  /** Returns the latest moment whose events the process is known to have received, or undefined if there is none. */
+  passedAt(now: Instant): Instant | undefined
+  /** Calls the listener whenever that moment advances. The barrier polls only while it has a listener. */
+  wait(listener: () => void): void
+  stopWaiting(listener: () => void): void
+  /** Returns the cause of a wait that has lasted for more than ten seconds. */
+  stall(): Obstacle | undefined
+}
+
+interface Mark {
+  readonly at: Instant
+  /** The index that the process has yet to reach in each partition. It is undefined until the leader has answered. */
+  readonly targets: Map<number, number | undefined>
+}
+
+/** Exists while the barrier has listeners. */
+interface Wait {
+  /** Oldest first. */
+  readonly marks: Mark[]
+  readonly over: AbortController
+  readonly unregister: Cancel | undefined
+  isPolling: boolean
+  /** What keeps the process from passing the oldest mark. */
+  obstacle: Obstacle | undefined
+}
+
+export function createTimerBarrier(init: {
+  /** The original name. */
+  readonly process: string
+  readonly clock: Clock
+  readonly log: Log
+  readonly readProgress: ReadProgress
+}): TimerBarrier {
+  const { process, clock, log } = init
+  const listeners = new Set<() => void>()
+  const alarm = new Alarm(clock, pollNow)
+  let passed: Instant | undefined
+  let wait: Wait | undefined
+  let nextPollMs = 0
+
+  const waitedMs = (): number => clock.now() - (wait?.marks[0]?.at.ms ?? clock.now())
+  const stall = (): Obstacle | undefined => (waitedMs() > stalledAfterMs ? wait?.obstacle : undefined)
+
+  function pollNow(): void {
+    alarm.cancel()
+    if (wait?.isPolling === false) void poll(wait)
+  }
+
+  function schedulePoll(): void {
+    if (wait !== undefined) alarm.within(Math.max(0, nextPollMs - runningTime(clock)))
+  }
+
+  async function poll(current: Wait): Promise<void> {
+    const { marks, over } = current
+    const at = { wallMs: clock.wallTime(), ms: clock.now() }
+    const startMs = runningTime(clock)
+    current.isPolling = true
+    const reports = await init.readProgress(process, over.signal)
+    current.isPolling = false
+    if (over.signal.aborted) return
+    if (marks.length === marksMax) marks.pop()
+    // A node that has just started may not know the partitions yet.
+    if (reports.length > 0)
+      marks.push({ at, targets: new Map(reports.map(({ partition }) => [partition, undefined])) })
+    for (const mark of marks) applyReports(mark, reports)
+    const reached = marks.splice(0, marks.findLastIndex(({ targets }) => targets.size === 0) + 1).at(-1)
+    current.obstacle = marks[0] && findObstacle(marks[0], reports)
+    // A long wait is polled less often.
+    const intervalMs = Math.max((reports.length || 1) * intervalMsPerPartition, waitedMs() / 10)
+    nextPollMs = startMs + Math.min(intervalMsMax, intervalMs)
+    logStall()
+    schedulePoll()
+    if (reached === undefined) return
+    passed = reached.at
+    for (const listener of [...listeners]) listener()
+  }
+
+  function logStall(): void {
+    const obstacle = stall()
+    if (obstacle === undefined) return
+    const text = `process/${process}: timers are due, but wait for earlier events`
+    throttledLog(log, clock, text).warn({ process }, `${text}: ${obstacle.text}`)
+  }
+
+  return {
+    stall,
+    // If the wall clock has been set back since, the old reading would release timers that are not even due.
+    passedAt: now =>
+      passed && {
+        ms: passed.ms,
+        wallMs: Math.min(passed.wallMs, now.wallMs - (now.ms - passed.ms) + roundingMs),
+      },
+    wait(listener) {
+      listeners.add(listener)
+      if (wait !== undefined) return
+      // A test cluster skips time during a stall, and must learn at once when the stall is over.
+      const unregister = clock.skips?.register({
+        isBusy: () => false,
+        dueInMs: () => Number.POSITIVE_INFINITY,
+        wake: pollNow,
+      })
+      wait = { marks: [], over: new AbortController(), unregister, isPolling: false, obstacle: undefined }
+      schedulePoll()
+    },
+    stopWaiting(listener) {
+      if (!listeners.delete(listener) || listeners.size > 0) return
+      alarm.cancel()
+      wait?.over.abort()
+      wait?.unregister?.()
+      wait = undefined
+    },
+  }
+}
+
+function applyReports({ targets }: Mark, reports: readonly ProgressReport[]): void {
+  for (const report of reports) {
+    if (!('position' in report) || !targets.has(report.partition)) continue
+    const target = targets.get(report.partition) ?? report.commitIndex
+    if (report.position >= target) targets.delete(report.partition)
+    else targets.set(report.partition, target)
+  }
+}
+
+function findObstacle({ targets }: Mark, reports: readonly ProgressReport[]): Obstacle | undefined {
+  const obstacles = reports
+    .filter(({ partition }) => targets.has(partition))
+    .sort((a, b) => a.partition - b.partition)
+    .map(
+      ({ partition, obstacle }) =>
+        obstacle ?? { text: `the process is still catching up with partition ${partition}`, isFault: false },
+    )
+  return obstacles.find(({ isFault }) => isFault) ?? obstacles[0]
+}

@@ -1,0 +1,26 @@
+// Reports how far a process manager has received the events of a partition that this node leads, and what blocks it.
+import type { LocalProgress, Obstacle } from '../process/process-progress.ts'
+import { processKeys } from '../reactions/names.ts'
+import type { HostedReactions } from './hosted-reactions.ts'
+import type { PartitionReactions } from './partition-reactions.ts'
+
+const fault = (text: string): Obstacle => ({ text, isFault: true })
+
+export const createLocalProgress = (
+  led: ReadonlyMap<number, PartitionReactions>,
+  hosted: Pick<HostedReactions, 'hasProcess' | 'holds'>,
+): LocalProgress => ({
+  positionOf: (process, partition) => led.get(partition)?.positionOf(processKeys(process).in),
+  obstacleOf(process, partition) {
+    if (!hosted.hasProcess(process))
+      return fault(`the leader of partition ${partition} has not loaded the process`)
+    const cursor = led.get(partition)?.cursor(processKeys(process).in)?.status()
+    if (hosted.holds.isHeld(process) || cursor?.waits?.version !== undefined) {
+      const text = `the events of partition ${partition} wait for a leader with the active version of the process`
+      return { text, isFault: false }
+    }
+    if (cursor === undefined) return fault(`the process has not started on partition ${partition}`)
+    if (cursor.state === 'running') return undefined
+    return fault(`an event of partition ${partition} fails: ${cursor.lastError?.message}`)
+  },
+})

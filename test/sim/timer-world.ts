@@ -1,0 +1,58 @@
+// The world `timers`: events race against every kind of timer, in instances that receive them from all partitions.
+import { after, again, at, cancel, defineProcess, every, send } from '../../src/index.ts'
+import { addEverywhere, counter, tally, totals } from '../../src/testing/default-setup.ts'
+import type { SimulateOptions } from '../../src/testing/simulate.ts'
+import { createDice } from '../../src/testing/simulator/seeded-random.ts'
+
+const count = (id: string) => send('tally', id, { type: 'Count', data: { by: 1 } })
+const inMs = (event, ms: number) => new Date(Date.parse(event.time) + ms)
+
+const timerKinds = {
+  after: (_, name) => after('300ms', count('delays'), { name }),
+  since: (event, name) => after('300ms', count('dates'), { name, since: event, late: 'forever' }),
+  again: (_, name) => after('300ms', again(), { name }),
+  at: (event, name) => at(inMs(event, 300), count('dates'), { name, late: 'forever' }),
+  every: (_, name) => every('1s', again(), { name, keep: true }),
+  'catch-up': (_, name) => every('1s', again(), { name, catchUp: true }),
+}
+
+export const kindsOfTimers = Object.keys(timerKinds)
+
+/** Each seed has one kind of timer, so that the wait of one kind cannot hide that another does not wait. */
+export function timerWorld(seed: number): SimulateOptions {
+  const dice = createDice(seed).apart('world')
+  const kind = kindsOfTimers[seed % kindsOfTimers.length]
+  const racing = defineProcess({
+    name: 'racing',
+    filter: { aggregateTypes: ['counter'] },
+    startFrom: 'beginning',
+    onError: dice.pick(['retry', 'park']),
+    correlate: ({ sequence }) => `race-${sequence % 6}`,
+    emptyState: { events: 0 },
+    react({ events }, event, timer) {
+      if (timer !== undefined) return [cancel(timer)]
+      return { state: { events: events + 1 }, do: [timerKinds[kind](event, `${kind}-${events % 8}`)] }
+    },
+  })
+  return {
+    seed,
+    nodes: dice.pick([3, 3, 4]),
+    partitions: 3,
+    clients: 2,
+    seconds: 5,
+    expect: null,
+    growth: [],
+    slowDisk: false,
+    ordered: false,
+    claims: false,
+    reacts: false,
+    restores: dice.chance(0.1),
+    aggregates: [counter, tally],
+    queries: [totals],
+    processes: [racing],
+    async workload(client) {
+      await addEverywhere(client)
+      await client.pause(60)
+    },
+  }
+}

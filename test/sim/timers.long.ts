@@ -1,0 +1,18 @@
+// Under faults, no kind of timer overtakes an event that was stored before it was due.
+import t from 'tap'
+import { simulate } from '../../src/testing/index.ts'
+import { kindsOfTimers } from './timer-world.ts'
+import { optionsOf } from './worlds.ts'
+
+t.setTimeout(600_000)
+
+for (const engine of ['raft', 'database'] as const)
+  t.test(`each kind of timer waits for earlier events, with the engine ${engine}`, async t => {
+    let fired = 0
+    for (let seed = 1; seed <= kindsOfTimers.length; seed += 1) {
+      const report = await simulate(optionsOf('timers', seed, engine))
+      t.equal(report.violation, null, `seed ${seed}`, { story: report.story })
+      fired += report.timersFired
+    }
+    t.ok(fired > 20, `${fired} timers have fired`)
+  })
