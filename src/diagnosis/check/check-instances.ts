@@ -15,7 +15,7 @@ import {
   viewsOf,
 } from './instance-trial.ts'
 import { createStateJudge } from './judge-state.ts'
-import { judgeTimers } from './judge-timers.ts'
+import { judgePastTimer, judgeTimers } from './judge-timers.ts'
 import { commonProbes, idOf, isSameEffect, noEffect, type Released } from './probes.ts'
 import { correlateRecipe, stateRecipe, timerRecipe } from './recipes.ts'
 import { codeOf, type Definition, type Release } from './release.ts'
@@ -38,29 +38,29 @@ const remedies: Readonly<Record<InstanceFault['check'], string>> = {
 
 /** Records the replay of one release in `running`. */
 export const observeReplay = (running: RunningInstances, side: Side): RunObserver => ({
-  onInput(_id, row) {
-    running.noteInput(side, row)
-    return true
-  },
+  onInput: (_id, row) => running.noteInput(side, row),
   onStep: step => running.noteReplayedStep(side, step),
   onInstance: (id, instance, kinds) => running.noteReplay(side, id, instance, kinds),
 })
 
-/** Replays only the running instances with the old code, and records the events that the new code sends elsewhere. */
+/** Replays the history with the old code, and records the events that the new code sends elsewhere. */
 async function replayOldCode(
   context: CheckContext,
   { old, next }: TrialSetting['sides'],
   running: RunningInstances,
 ): Promise<void> {
-  function onInput(id: string, row: StoredEvent): boolean {
+  function onInput(id: string, row: StoredEvent): void {
     running.noteInput('old', row)
     const ids = idsOf(next, row)
     // An upcast may split an event into parts for several instances.
     const [to] = ids.includes(id) ? [] : ids.filter(other => !idsOf(old, row).includes(other))
     if (to !== undefined) running.noteMove({ event: eventIdOf(row), from: id, to })
-    return running.has(id)
   }
-  await runProcess(context, old.release, old.process, { ...observeReplay(running, 'old'), onInput })
+  await runProcess(context, old.release, old.process, {
+    ...observeReplay(running, 'old'),
+    onInput,
+    onTimers: (step, after) => running.pastTimers.note(step, after),
+  })
 }
 
 const idsOf = ({ release, process }: Released, row: StoredEvent): readonly string[] =>
@@ -152,6 +152,8 @@ export async function checkInstances(
       ? finding('failed', check, process, text, remedies[check])
       : risk(check, process, text, remedies[check])
   })
+  if (!all.some(fault => fault.check === 'timers'))
+    findings.push(...(await checkPastTimers(setting, process)))
   const { pastMove } = running
   if (pastMove !== null && counts.withProgress > 0 && !faults.has(orphaned)) {
     const text = `correlate returns other ids, so running instances may miss later events, as would ${pastMove.from}${describeMove(pastMove)}`
@@ -167,6 +169,27 @@ export async function checkInstances(
       `tried the new code on ${plural(counts.tried, 'running instance')}${rest}`,
     ),
   ]
+}
+
+/** No instance is affected yet, so the finding is a risk. */
+async function checkPastTimers(
+  setting: TrialSetting,
+  process: Definition<AnyProcess>,
+): Promise<readonly ReleaseFinding[]> {
+  const texts = new Map<string, string>()
+  await setting.context.code.each(
+    [setting.running.pastTimers.all()],
+    ({ id }) => id,
+    (past): undefined => {
+      const fault = judgePastTimer(setting, past)
+      if (fault === null || texts.has(fault.what)) return
+      texts.set(
+        fault.what,
+        `an instance that runs during the deployment ${fault.what}, as ${past.id} would have${fault.detail()}`,
+      )
+    },
+  )
+  return [...texts.values()].map(text => risk('timers', process, text, remedies.timers))
 }
 
 const orphaned = 'would be orphaned, because correlate returns other ids'

@@ -14,6 +14,7 @@ import { checkWaiting } from './check-waiting.ts'
 import { refusalOf } from './command-refusal.ts'
 import { type CheckContext, hasChangedUpcasts } from './context.ts'
 import { finding, plural, type ReleaseFinding } from './finding.ts'
+import { PastTimers } from './past-timers.ts'
 import type { Definition, Release } from './release.ts'
 import { type RunObserver, runProcess } from './run-process.ts'
 import { RunningInstances } from './running-instances.ts'
@@ -101,12 +102,12 @@ export async function checkProcess(
   }
   const before = old?.processes.get(process.storedName)
   const isChanged = before?.hash !== process.hash || hasChangedUpcasts(context, process.definition.filter)
-  const running = new RunningInstances()
+  const running = new RunningInstances(new PastTimers(context.redaction.isInCode))
   try {
     const stored = await guarded(() =>
       checkWaiting(context, process, before !== undefined && isChanged ? running : undefined),
     )
-    if (old === null || before === undefined || running.count === 0)
+    if (old === null || before === undefined || !isChanged)
       return [...stored, ...(await guarded(() => checkDecisions(context, process)))]
     const replayed = await guarded(async () => {
       const decisions = await checkDecisions(context, process, observeReplay(running, 'next'))

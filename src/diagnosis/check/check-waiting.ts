@@ -86,8 +86,8 @@ export async function checkWaiting(
   }
 
   await visitStoredInstances(context, process.storedName, {
-    onStep(step, { aggregateId, partition, index }) {
-      running?.noteStoredStep(step)
+    onStep(step, { aggregateId, partition, index }, instance) {
+      running?.noteStoredStep(aggregateId, step, instance)
       if (step.sends === undefined || index <= (sentThrough.get(partition) ?? 0)) return
       counts['pending command'] += step.sends.length
       checkSends('pending command', aggregateId, step.sends)

@@ -12,6 +12,8 @@ export interface CodeChanges {
   quotes(side: Side, text: string): boolean
   /** Returns the name of a timer without the parts that were built from data, such as `seat-*` for `seat-12`. */
   patternOf(timer: string): string
+  /** Whether the old code gives a timer this name, or a name that is not a literal. */
+  mayHaveSet(timer: string): boolean
   /** Whether the old code calls `cancel` with this name, or with a name that is not a literal. */
   mayHaveCancelled(timer: string): boolean
 }
@@ -24,6 +26,11 @@ export function compareCode(sources: Readonly<Record<Side, string>>): CodeChange
   const cancelled = new Set(
     [...sources.old.matchAll(/\bcancel\(\s*(?:(['"`])([\w.-]+)\1\s*\))?/g)].map(match => match[2]),
   )
+  const named = new Set(
+    [...sources.old.matchAll(/[{,]\s*name\s*(?::\s*(['"`])([\w.-]+)\1\s*(?=[,}])|[:,}])/g)].map(
+      match => match[2],
+    ),
+  )
   const parts = new Set([...old, ...next].flatMap(word => word.split('_')))
   return {
     removed: new Set([...old].filter(word => !next.has(word))),
@@ -35,6 +42,7 @@ export function compareCode(sources: Readonly<Record<Side, string>>): CodeChange
         : timer
             .replaceAll(/[A-Za-z\d]+/g, part => (parts.has(part) ? part : '*'))
             .replaceAll(/\*(\W\*)+/g, '*'),
+    mayHaveSet: timer => named.has(timer) || named.has(undefined),
     mayHaveCancelled: timer => cancelled.has(timer) || cancelled.has(undefined),
   }
 }

@@ -1,11 +1,35 @@
-// Decides whether the new code still cancels and recognises the timers that wait in a running instance.
-import type { InstanceFault, Outcome, Trial, TrialSetting, WaitingTimer } from './instance-trial.ts'
+// Decides whether the new code still cancels and recognises the timers that wait in an instance, or once did.
+import {
+  type InstanceFault,
+  type Outcome,
+  runTrial,
+  type Trial,
+  type TrialSetting,
+  viewsOf,
+  type WaitingTimer,
+} from './instance-trial.ts'
+import type { PastTimer } from './past-timers.ts'
 import { type Effect, isSameEffect } from './probes.ts'
 
 /** Returns the most certain fault of an instance, or null. */
 export function judgeTimers(setting: TrialSetting, trial: Trial): InstanceFault | null {
   const faults = trial.timers.flatMap(timer => judgeTimer(setting, trial, timer) ?? [])
   return faults.find(({ isCertain }) => isCertain) ?? faults[0] ?? null
+}
+
+/** Judges a timer as if it were still waiting. */
+export function judgePastTimer(
+  setting: TrialSetting,
+  { id, name, instance, received }: PastTimer,
+): InstanceFault | null {
+  // A stored step may stem from an even older release.
+  if (received === null && !setting.changes.mayHaveSet(name)) return null
+  const replay = { instance: null, received: received ?? [] }
+  const views = viewsOf(setting, { id, stored: instance, old: replay, next: replay, moved: undefined })
+  if (views === null) return null
+  const trial = runTrial(setting, views)
+  const timer = trial.timers.find(({ names }) => names.old === name)
+  return timer === undefined ? null : judgeTimer(setting, trial, timer)
 }
 
 function judgeTimer(

@@ -16,15 +16,18 @@ import { mayReactTo } from '../../readers/reactions/reaction.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { failuresMax } from './build-read-model.ts'
 import { type CheckContext, deliveredBy, withProgress } from './context.ts'
+import type { PastTimer } from './past-timers.ts'
 import type { Release } from './release.ts'
 import { kindOf } from './running-instances.ts'
 import { openScratchDatabase, pagesOf } from './scratch-database.ts'
 
 export interface RunObserver {
-  /** Called for each event that has an instance. If it returns false, the event is not delivered. */
-  onInput?(id: string, row: StoredEvent): boolean
+  /** Called for each event that has an instance. */
+  onInput?(id: string, row: StoredEvent): void
   /** Called for each decision. */
   onStep(step: Reacted, event: EventEnvelope): void
+  /** Called for each decision that sets a timer, with the instance after it. */
+  onTimers?(step: Reacted, after: Omit<PastTimer, 'name'>): void
   /** Called after an instance's last event. It is null if the code threw. `kinds` counts its events. */
   onInstance?(id: string, instance: InstanceState | null, kinds: ReadonlyMap<string, number>): void
 }
@@ -56,8 +59,9 @@ export async function runProcess(
         } catch (error) {
           fail(event.id, error)
         }
-        if (instance !== null && observer.onInput?.(instance, row) !== false)
-          inputs += insert.run(instance, JSON.stringify(event)).changes
+        if (instance === null) continue
+        observer.onInput?.(instance, row)
+        inputs += insert.run(instance, JSON.stringify(event)).changes
       }
     }
     const { aggregateTypes } = filter
@@ -103,6 +107,8 @@ export async function runProcess(
       const data = step.data as Reacted
       current.instance = applyStep(current.instance, { type: step.type, data })
       observer.onStep(data, event)
+      if (data.timers !== undefined)
+        observer.onTimers?.(data, { id, instance: current.instance, received: [...current.kinds.keys()] })
     }
     const sorted = pagesOf(
       db.prepare('select instance, event from inputs order by instance, rowid'),

@@ -4,6 +4,7 @@ import type { EventEnvelope } from '../../core/event.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import type { InstanceState, Reacted } from '../../readers/process/process-aggregate.ts'
 import type { SentCommand } from './command-refusal.ts'
+import type { PastTimers } from './past-timers.ts'
 import { openScratchDatabase, pagesOf } from './scratch-database.ts'
 
 export type Side = 'old' | 'next'
@@ -51,13 +52,15 @@ export class RunningInstances {
   readonly rejectionCodes = new Set<string>()
   /** The first event of an instance that is not running, which the new code correlates to another one. */
   pastMove: Move | null = null
+  readonly pastTimers: PastTimers
   readonly #samples = new Map<string, StoredEvent[]>()
   readonly #db = openScratchDatabase()
   readonly #insert
   readonly #find
   readonly #update
 
-  constructor() {
+  constructor(pastTimers: PastTimers) {
+    this.pastTimers = pastTimers
     this.#db.exec(
       'pragma journal_mode = off; create table running (id primary key, stored, old, next, moved); begin',
     )
@@ -76,7 +79,13 @@ export class RunningInstances {
     return this.count > 0 && this.#find.get(id) !== undefined
   }
 
-  noteStoredStep({ input, sends = [], timers = [] }: Reacted): void {
+  noteStoredStep(id: string, step: Reacted, instance: InstanceState): void {
+    const { input, sends = [], timers = [] } = step
+    // No replay has these inputs. A schedule's next occurrence is not set by the code.
+    if (input.type === 'rejection' || input.type === 'timer') {
+      const own = timers.filter(({ name }) => input.type !== 'timer' || name !== input.name)
+      this.pastTimers.note({ input, timers: own }, { id, instance, received: null })
+    }
     if (input.type === 'rejection') addBounded(this.rejectionCodes, input.code)
     for (const sent of [...sends, ...timers.flatMap(timer => timer.sends)])
       if (this.commands.size < collectedMax)

@@ -12,7 +12,8 @@ import {
 import { type CheckContext, withProgress } from './context.ts'
 
 export interface InstanceVisitor {
-  onStep?(step: Reacted, row: StoredEvent): void
+  /** `instance` includes the step. */
+  onStep?(step: Reacted, row: StoredEvent, instance: InstanceState): void
   /** Receives ended instances too. If `hasEmptyState` is set, the state is null, because it depends on the release. */
   onInstance(id: string, instance: InstanceState): void
 }
@@ -41,7 +42,7 @@ export async function visitStoredInstances(
     if (row.type !== reactedType) return
     const step = JSON.parse(row.data) as Reacted
     instance = applyStep({ ...instance, sequence: row.sequence - 1 }, { type: row.type, data: step })
-    visitor.onStep?.(step, row)
+    visitor.onStep?.(step, row, instance)
   }
 
   const phase = `reading the instances of ${storedName}`

@@ -93,11 +93,44 @@ t.test('a change passes if no running instance is affected', async t => {
   const { checkBackup } = await runBilling(t, ending, { done: ['Start', 'Pay', 'Cancel'] })
   const changed = edited(
     ending,
-    ['processes', "'remind'", "'nudge'"],
     ['processes', /\bpaid\b/g, 'isPaid'],
     ['processes', '=> event.aggregate.id', "=> 'plan-' + event.aggregate.id"],
   )
   t.same(failuresOf(await checkBackup(changed)), [])
+})
+
+t.test('a renamed timer is a risk while none is waiting', async t => {
+  const ending = edited(
+    billing,
+    ['processes', "[cancel('bill')]", "[cancel('retry'), end()]"],
+    ['processes', "'receipt'", "'no'"],
+    ['processes', "[cancel('remind'),", "[cancel('remind'), cancel('retry'),"],
+    [
+      'processes',
+      'emptyState',
+      "rejected: () => [after('1d', note('x', 'again'), { name: 'retry' })], emptyState",
+    ],
+  )
+  // The rejection arrives while the plan is used.
+  const done = ['Start', 'Pay', 'Close', ...Array(20).fill('Use'), 'Cancel']
+  const { checkBackup } = await runBilling(t, ending, { done })
+  for (const name of ['remind', 'retry']) {
+    const renamed = edited(ending, ['processes', `'${name}'`, "'nudge'"])
+    t.match(failuresOf(await checkBackup(renamed)), [
+      new RegExp(
+        `^risk timers:billing: .* no longer cancels, as done would have with the timer ${name}, at the event Paid`,
+      ),
+    ])
+    const migration = `{ to: 2, timer: ({ name }) => name === '${name}' ? { name: 'nudge' } : undefined }`
+    t.same(failuresOf(await checkBackup(versioned(renamed, migration))), [], 'a migration renames it')
+  }
+  const unset = edited(ending, [
+    'processes',
+    /, \{ name: 'retry' \}|, after\('10s', again\(\), \{ name: 'remind' \}\)/g,
+    '',
+  ])
+  const removed = edited(unset, ['processes', "cancel('remind'), cancel('retry'),", ''])
+  t.same(failuresOf(await checkBackup(removed, { against: unset })), [], 'the old code no longer sets it')
 })
 
 t.test('a rare instance is found behind many ordinary ones', async t => {
