@@ -42,8 +42,13 @@ export function handlerReaction(
     const event = toEventEnvelope(row)
     const handling = { event, attempt, idempotencyKey: idempotencyKeyOf(formerly, event.id, restore) }
     const admitAgain = (): Promise<void> => readmit(gate, halt, turn)
-    if (trace === undefined) await call(handling, signal, admitAgain)
-    else await trace(name, event, traceparent => call({ ...handling, traceparent }, signal, admitAgain))
+    runtime.handlerCalls.running += 1
+    try {
+      if (trace === undefined) await call(handling, signal, admitAgain)
+      else await trace(name, event, traceparent => call({ ...handling, traceparent }, signal, admitAgain))
+    } finally {
+      runtime.handlerCalls.running -= 1
+    }
   }
 
   async function callInTurn(row: StoredEvent, context: PerformContext, turn: LaneTurn): Promise<void> {

@@ -15,6 +15,8 @@ export interface HandlerRuntime {
   readonly closed: AbortSignal
   /** The calls of activities that are running or being recorded, by the id of their step. */
   readonly calls: Map<string, Promise<FoundStep | undefined>>
+  /** The running calls of plain handlers. Each ends with its leadership, because only the leader can record it. */
+  readonly handlerCalls: { running: number }
   /** The number of commands that may still be sent concurrently. */
   readonly senders: { free: number }
   /** Waits until the node serves reads. */
@@ -47,6 +49,7 @@ export function createHandlerRuntime(
   return {
     closed: closing.signal,
     calls: new Map(),
+    handlerCalls: { running: 0 },
     senders: { free: sendersMax },
     read: async request => await (await reads.promise)(request),
     serveReads: reads.resolve,

@@ -26,12 +26,18 @@ const fieldsOfType = new Map<unknown, AnyFieldNames>(
 )
 
 /** Returns the unknown fields of all actions in a result of `react` or `rejected`. Invalid results are refused elsewhere. */
-export function findActionFields(reaction: unknown): readonly UnknownField[] {
+export const findActionFields = (reaction: unknown): readonly UnknownField[] =>
+  actionsOf(reaction).flatMap(fieldsOfAction)
+
+/** An action as user code has returned it, before its validation. */
+export type UncheckedAction = Partial<ProcessAction> | null
+
+function actionsOf(reaction: unknown): readonly UncheckedAction[] {
   const actions = Array.isArray(reaction) ? reaction : (reaction as { readonly do?: unknown } | null)?.do
-  return Array.isArray(actions) ? actions.flatMap(fieldsOfAction) : []
+  return Array.isArray(actions) ? actions : []
 }
 
-function fieldsOfAction(action: Partial<ProcessAction> | null): readonly UnknownField[] {
+function fieldsOfAction(action: UncheckedAction): readonly UnknownField[] {
   const names = fieldsOfType.get(action?.type)
   if (action === null || names === undefined) return []
   const own = [...droppedFieldsOf(action), ...findUnknownFields(action, names, action.type)]
@@ -40,15 +46,17 @@ function fieldsOfAction(action: Partial<ProcessAction> | null): readonly Unknown
 
 /**
  * Returns a process manager that behaves like this one, and passes the unknown fields of its actions to `report`. It
- * inherits from the original, so it follows a reload of the original's code.
+ * inherits from the original, so it follows a reload of the original's code. `inspect` receives all actions.
  */
 export function watchActionFields<Process extends AnyProcess>(
   process: Process,
   report: (fields: readonly UnknownField[]) => void,
+  inspect?: (actions: readonly UncheckedAction[]) => void,
 ): Process {
   function inspected(reaction: unknown): unknown {
     const fields = findActionFields(reaction)
     if (fields.length > 0) report(fields)
+    inspect?.(actionsOf(reaction))
     return reaction
   }
   const react = (...input: Parameters<AnyProcess['react']>): unknown => inspected(process.react(...input))

@@ -53,6 +53,7 @@ export function assembleReactions(init: {
   readonly handlers?: readonly HostedHandler[]
   readonly processes?: readonly HostedProcess[]
   readonly checkpointsPerPartMax?: number
+  readonly codeMayChange?: boolean
   readonly startThread?: StartThread
   readonly cipher: SubjectCipher
   /** Registers a listener that is called when a subject is forgotten. */
@@ -86,6 +87,7 @@ export function assembleReactions(init: {
   const reactions: Reactions = createReactions({
     startThread: init.startThread,
     activeVersions: init.activeVersions,
+    isDevelopment: init.codeMayChange === true,
     readProgress: createProgressReader({
       members: init.members,
       clock,

@@ -108,7 +108,7 @@ export interface HostedReactions {
   }[]
   /** Returns the process name under which each loaded activity stores its results and its refused commands. */
   activityProcesses(): readonly string[]
-  readonly runtime: Pick<HandlerRuntime, 'calls' | 'serveReads'>
+  readonly runtime: Pick<HandlerRuntime, 'handlerCalls' | 'calls' | 'serveReads'>
   /** The timings of handlers, by name. */
   readonly timings: Timings
   /** Counts the commands of handlers, by handler name and target aggregate type. */
@@ -137,6 +137,7 @@ export function createHostedReactions(init: {
   readonly processes: readonly HostedProcess[]
   readonly activeVersions: ActiveVersions
   readonly startThread?: StartThread | undefined
+  readonly isDevelopment: boolean
   /** Called once a file has reported its handler's name and version. */
   readonly onHandlerLoaded: (info: HandlerSettings, file: string) => void
 }): HostedReactions {
@@ -233,6 +234,7 @@ export function createHostedReactions(init: {
       found.delete(`process ${known.name}`)
       index('process', { name, formerly }, processKeys(formerly).in)
       actionFields.forget(formerly)
+      known.notices.codeChanged()
       loadedVersions = { ...loadedVersions, [formerly]: versionOf(hosted.definition) }
       return 'known'
     }
@@ -243,7 +245,11 @@ export function createHostedReactions(init: {
     const definition = Object.create(hosted.definition, { name: { value: formerly } }) as AnyProcess
     const notices = createTimerNotices(formerly, environment)
     processes.set(formerly, { ...hosted, definition, name, codeHash, notices })
-    const watched = watchActionFields(definition, fields => actionFields.add(formerly, fields))
+    const watched = watchActionFields(
+      definition,
+      fields => actionFields.add(formerly, fields),
+      init.isDevelopment ? notices.noteActions : undefined,
+    )
     const aggregate = processAggregate(watched, {
       level: environment.level,
       activeVersion: () => activeVersions.of(formerly),

@@ -52,6 +52,8 @@ export interface ReactionsInit {
   readonly processes: readonly HostedProcess[]
   readonly activeVersions: ActiveVersions
   readonly readProgress: ReadProgress
+  /** Whether the node runs as `dev`, which points out more mistakes. */
+  readonly isDevelopment: boolean
   /** Starts the thread of a handler file. Defaults to a worker thread. */
   readonly startThread?: StartThread | undefined
   /** Returns the processes that have steps in a local log. Defaults to none. */
@@ -109,7 +111,10 @@ export interface Reactions
   serveReads(read: Read): void
   /** Decrypts the step of an activity. */
   openStep(step: ActivityStep): ActivityStep
-  /** Waits up to the timeout until the running calls of activities are recorded, even in partitions that others lead now. */
+  /**
+   * Waits up to the timeout until the running calls are recorded: those of handlers in the partitions that this node still
+   * leads, and those of activities in any partition.
+   */
   finishCalls(timeoutMs: number): Promise<void>
   /** Starts no new work, waits a limited time for current work and writes checkpoints. */
   drain(): Promise<void>
@@ -144,6 +149,8 @@ export interface Reactions
 
 /** A stopping node keeps its leaderships this long for running calls, because the next leader would repeat them. */
 const callsFinishMs = 2500
+/** If a handler's call does not end, this much time is left to store the progress of the others. */
+const lastCheckpointMs = 250
 
 /** Throws INVALID_ARGUMENT for an invalid definition in code or a duplicate name. */
 export function createReactions(init: ReactionsInit): Reactions {
@@ -170,6 +177,10 @@ export function createReactions(init: ReactionsInit): Reactions {
       startLoadedSoon()
     },
   })
+  const { calls, handlerCalls } = hosted.runtime
+  const runningCalls = (): number => calls.size + handlerCalls.running
+  /** Whether a handler was being called when the node began to stop. */
+  let hadHandlerCalls = false
   const leaderships = createLeaderships({
     clock,
     isNeeded: init.handlers.length + init.processes.length > 0,
@@ -279,11 +290,14 @@ export function createReactions(init: ReactionsInit): Reactions {
       throw new GlynError('UNAVAILABLE', `the handlers of partition ${partition} do not run on this node`)
     },
     async finishCalls(timeoutMs) {
-      const { calls } = hosted.runtime
-      if (calls.size > 0) await within(clock, timeoutMs, Promise.allSettled(calls.values()))
-      if (calls.size === 0) return
-      const text = `reactions: ${calls.size} calls of activities have no recorded result yet; the next leader repeats them`
-      environment.log.warn({ calls: calls.size }, text)
+      const recorded: Promise<unknown>[] = [...calls.values()]
+      // A call may also have ended during the handover, after the checkpoint was written.
+      if (hadHandlerCalls) recorded.push(leaderships.drain(Math.max(0, timeoutMs - lastCheckpointMs)))
+      if (recorded.length > 0) await within(clock, timeoutMs, Promise.allSettled(recorded))
+      const left = runningCalls()
+      if (left === 0) return
+      const text = `reactions: ${left} calls of handlers or activities have no recorded result yet; the next leader repeats them`
+      environment.log.warn({ calls: left }, text)
     },
     start: hosted.start,
     lead: leaderships.lead,
@@ -380,7 +394,10 @@ export function createReactions(init: ReactionsInit): Reactions {
     setUnloadedProcesses(files) {
       unloadedProcesses = files
     },
-    drain: () => leaderships.drain(hosted.runtime.calls.size > 0 ? callsFinishMs : undefined),
+    async drain() {
+      hadHandlerCalls = handlerCalls.running > 0
+      await leaderships.drain(runningCalls() > 0 ? callsFinishMs : undefined)
+    },
     async close() {
       leaderships.close()
       await hosted.close()
