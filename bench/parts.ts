@@ -75,6 +75,7 @@ export const parts: readonly Part[] = [
   { name: 'streams', summary: 'replays and followers of the event stream' },
   { name: 'stalled-watchers', summary: 'memory with stalled watchers and large answers' },
   { name: 'timers', summary: 'start time and memory with many timers' },
+  { name: 'timer-firing', summary: 'rate and delay of timers on three loaded nodes (takes --against)' },
   { name: 'joining', summary: 'latency and memory while two nodes join' },
   { name: 'restore-points', summary: 'latency while restore points are made' },
   { name: 'cluster-size', summary: 'CPU time per node with three and six nodes, each query on two' },

@@ -36,6 +36,7 @@ export const tableHeadings = {
   streams: 'sequential commands',
   followers: 'followers of the event stream',
   timers: 'waiting timers in a partition',
+  'timer-firing': 'timers on three loaded nodes',
   joining: 'two nodes join a third',
   'restore-points': 'restore points',
   'cluster-size': 'CPU time per command and node',
