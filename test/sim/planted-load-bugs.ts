@@ -1,7 +1,7 @@
 // Planted bugs in the loads of aggregates that wait for a slow disk.
 import type { PlantedBug } from './planted-bugs.ts'
 
-const common = { seedsMax: 60, inWorld: 'loads' } as const
+const common = { seedsMax: 20, inWorld: 'loads' } as const
 const file = 'src/aggregates/aggregate-actors.ts'
 
 export const loadBugs: readonly PlantedBug[] = [
@@ -14,13 +14,12 @@ export const loadBugs: readonly PlantedBug[] = [
   {
     ...common,
     name: 'load-outlasts-its-leader',
-    what: 'a command is decided on a load that began in an earlier leadership',
+    what: 'the callers of a load that ends after its leadership are not sent to the new leader',
     changes: [
-      { file, find: 'actor === undefined || !isCurrent(leadership)', replace: 'actor === undefined' },
       {
-        file: 'src/aggregates/raft-journal.ts',
-        find: 'isWanted: () => isLeading',
-        replace: 'isWanted: () => true',
+        file,
+        find: 'if (actor === undefined || !isCurrent(leadership)) throw notLeader(partition)',
+        replace: '',
       },
     ],
   },
