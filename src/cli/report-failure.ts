@@ -92,10 +92,16 @@ export async function reportFailure(
 
 const runsNode = (command: string | undefined): boolean => command === 'start' || command === 'dev'
 
+const detailsOf = (error: GlynError): { readonly commandId?: unknown; readonly wasSilent?: unknown } =>
+  Object(error.details)
+
 function nextStepOf(error: unknown, command: string | undefined): string | undefined {
   // A permanent failure of an archive's location has its own advice, and trying again does not help.
   if (!isGlynError(error) || isPermanentFailure(error)) return undefined
-  const { commandId } = (error.details ?? {}) as { commandId?: unknown }
+  const { commandId, wasSilent } = detailsOf(error)
+  // These messages have their own advice, and that about the data directory would be wrong.
+  const isOfDatabase = error.code.startsWith('STORE_') && /^(key )?store postgres:/.test(error.message)
+  if (isOfDatabase || wasSilent !== undefined) return undefined
   const again = typeof commandId === 'string' ? `--id ${quoted(commandId)} --retry` : 'its --id and --retry'
   return (command === 'send-command' ? nextSteps : nextStepsOfOthers)[error.code]?.replace('<again>', again)
 }
@@ -124,5 +130,7 @@ export const quoted = (text: string): string =>
 
 function exitCodeFor(error: unknown, command: string | undefined): number {
   if (!isGlynError(error)) return 1
+  // No operator has removed this node, and it rejoins when its supervisor restarts it.
+  if (runsNode(command) && detailsOf(error).wasSilent === true) return exitCodeOf('UNAVAILABLE')
   return (runsNode(command) ? exitCodesOfStart[error.code] : undefined) ?? exitCodeOf(error.code)
 }

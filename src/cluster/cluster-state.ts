@@ -81,6 +81,8 @@ export interface ClusterNode {
   readonly isMissing?: boolean
   /** The peer id of a member with the same name, which this node replaces if that member is missing. */
   readonly replaces?: string
+  /** Set if the cluster has removed the node only because its heartbeats had stopped. It may then start again. */
+  readonly wasSilent?: boolean
 }
 
 /** Returns undefined for a type that was never declared as grouped. */
@@ -116,7 +118,12 @@ export type ControllerCommand =
   | { readonly type: 'form'; readonly settings: ClusterSettings }
   | { readonly type: 'put-node'; readonly node: ClusterNode }
   /** With `isLeaving`, the node is removed only if it is still leaving, since its departure may have been cancelled. */
-  | { readonly type: 'remove-node'; readonly peerId: string; readonly isLeaving?: boolean }
+  | {
+      readonly type: 'remove-node'
+      readonly peerId: string
+      readonly isLeaving?: boolean
+      readonly wasSilent?: boolean
+    }
   /** Drains a node: its replicas move away, and it gets no new ones. `isDraining: false` cancels that. */
   | { readonly type: 'drain-node'; readonly peerId: string; readonly isDraining: boolean }
   | { readonly type: 'place'; readonly wanted: Readonly<Record<string, Placement>> }
@@ -304,7 +311,8 @@ export function applyControllerCommand(state: ClusterState, command: ControllerC
     case 'remove-node': {
       const node = state.nodes.get(command.peerId)
       if (node === undefined || (command.isLeaving === true && !isLeaving(state, node))) return state
-      const removed = { ...node, state: 'removed' } as const
+      const wasSilent = command.wasSilent === true && node.state !== 'removed'
+      const removed = { ...node, state: 'removed', ...(wasSilent && { wasSilent }) } as const
       return state.settings?.engine === 'database'
         ? withLatestRemoved(state, removed)
         : withNode(state, removed)

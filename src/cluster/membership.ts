@@ -19,7 +19,7 @@ import { createOtherClusters, otherCluster, type Replaced, type SecondCluster } 
 import { createOutdatedPeers } from './outdated-peers.ts'
 import { createPeerClocks } from './peer-clocks.ts'
 import { isSameCode } from './process-versions.ts'
-import { createRemovedPeers, removedError } from './removed-peers.ts'
+import { createRemovedPeers, type Removal, removedError } from './removed-peers.ts'
 import { createUndialablePeers, type UndialablePeers } from './undialable-peers.ts'
 
 const helloMethod = 'cluster.hello'
@@ -99,8 +99,8 @@ export function createMembership(init: MembershipInit): Membership {
     controller,
     clusterId: () => init.settings()?.clusterId,
     onNotified: () => syncGate(),
-    onSelfRemoved: from => {
-      if (known.maySpeak(from)) becomeRemoved()
+    onSelfRemoved: (from, removal) => {
+      if (known.maySpeak(from)) becomeRemoved(removal)
     },
   })
   const outdated = createOutdatedPeers({ mesh, clock, log, controller, onChange: () => syncGate() })
@@ -132,10 +132,13 @@ export function createMembership(init: MembershipInit): Membership {
   let isPuttingSelf = false
   let isRemoved = false
 
-  function becomeRemoved(): void {
+  const removalOf = (peerId: string, { wasSilent }: Removal): GlynError =>
+    removedError(peerId, init.settings()?.clusterId ?? '', { engine: init.settings()?.engine, wasSilent })
+
+  function becomeRemoved(removal: Removal): void {
     if (isRemoved || isStopped) return
     isRemoved = true
-    init.onRemoved(removedError(mesh.peerId, init.settings()?.clusterId ?? '', init.settings()?.engine))
+    init.onRemoved(removalOf(mesh.peerId, removal))
   }
 
   const isMember = (peerId: string): boolean => {
@@ -222,7 +225,8 @@ export function createMembership(init: MembershipInit): Membership {
       known.record(node)
       outdated.record({ ...node, peerId })
     } catch (error) {
-      if (hasCode(error, 'MEMBER_REMOVED') && known.maySpeak(peerId)) becomeRemoved()
+      if (hasCode(error, 'MEMBER_REMOVED') && known.maySpeak(peerId))
+        becomeRemoved((error.details ?? {}) as Removal)
       else if (hasCode(error, 'STORE_FORMAT') && known.maySpeak(peerId)) init.onOutdated(error)
       else if (isTransientClusterError(error)) {
         log.debug({ peer: peerId, error: String(error) }, 'cluster: a hello went unanswered')
@@ -240,7 +244,8 @@ export function createMembership(init: MembershipInit): Membership {
     if (settings === undefined) throw new GlynError('UNAVAILABLE', 'this node is joining a cluster itself')
     if (clusterId !== settings.clusterId)
       throw otherClusters.onHello({ clusterId, node: { ...node, peerId: from }, replaced })
-    if (controller.state().nodes.get(from)?.state === 'removed') throw removedError(from, settings.clusterId)
+    const listed = controller.state().nodes.get(from)
+    if (listed?.state === 'removed') throw removalOf(from, listed)
     known.record({ ...node, peerId: from })
     outdated.record({ ...node, peerId: from })
     outdated.check({ ...node, peerId: from })
@@ -273,7 +278,8 @@ export function createMembership(init: MembershipInit): Membership {
       const sync = (): void => {
         syncMembers()
         maybePutSelf()
-        if (controller.state().nodes.get(mesh.peerId)?.state === 'removed') becomeRemoved()
+        const listed = controller.state().nodes.get(mesh.peerId)
+        if (listed?.state === 'removed') becomeRemoved(listed)
       }
       controller.onChange(sync)
       mesh.onPeerChange((peerId, connected) => {

@@ -13,6 +13,11 @@ const notifyTimeoutMs = 1000
 /** How long a notified node is refused before it may connect and be notified again. */
 const notifyIntervalMs = 2000
 
+/** Why a node was removed. Releases up to 0.6.0 do not say. */
+export interface Removal {
+  readonly wasSilent?: boolean | undefined
+}
+
 export interface RemovedPeers {
   /** False for a removed node that was notified recently. */
   mayConnect(peerId: string): boolean
@@ -30,7 +35,7 @@ export function createRemovedPeers(init: {
   /** Called after a node was notified. `mayConnect` is now false for it, and it must be disconnected. */
   readonly onNotified: () => void
   /** Called when a peer of this cluster says that this node was removed. */
-  readonly onSelfRemoved: (from: string) => void
+  readonly onSelfRemoved: (from: string, removal: Removal) => void
 }): RemovedPeers {
   const { mesh, rpc, clock, log, controller } = init
   const notifiedAt = new Map<string, number>()
@@ -43,7 +48,8 @@ export function createRemovedPeers(init: {
 
   function notify(peerId: string): void {
     notifying.add(peerId)
-    const body = encodeJson({ clusterId: init.clusterId() })
+    const wasSilent = controller.state().nodes.get(peerId)?.wasSilent
+    const body = encodeJson({ clusterId: init.clusterId(), wasSilent })
     rpc
       .request(peerId, removedMethod, body, { timeoutMs: notifyTimeoutMs })
       .catch((error: unknown) => {
@@ -57,8 +63,8 @@ export function createRemovedPeers(init: {
   }
 
   rpc.serve(removedMethod, (from, body) => {
-    const { clusterId } = decodeJson<{ readonly clusterId?: string }>(body)
-    if (clusterId !== undefined && clusterId === init.clusterId()) init.onSelfRemoved(from)
+    const { clusterId, wasSilent } = decodeJson<Removal & { readonly clusterId?: string }>(body)
+    if (clusterId !== undefined && clusterId === init.clusterId()) init.onSelfRemoved(from, { wasSilent })
     return new Uint8Array()
   })
 
@@ -72,11 +78,15 @@ export function createRemovedPeers(init: {
   }
 }
 
-export const removedError = (peerId: string, clusterId: string, engine?: 'database'): GlynError =>
+export const removedError = (
+  peerId: string,
+  clusterId: string,
+  { engine, wasSilent }: Removal & { readonly engine?: 'database' | undefined } = {},
+): GlynError =>
   new GlynError(
     'MEMBER_REMOVED',
     engine === 'database'
-      ? `node ${peerId} was removed from cluster ${clusterId}. Start it again: it joins as a new member, and keeps its cache`
+      ? `node ${peerId} was removed from cluster ${clusterId}${wasSilent ? ', because its heartbeats had stopped' : ''}. Start it again: it joins as a new member, and keeps its cache`
       : `node ${peerId} was permanently removed from cluster ${clusterId}; start it with an empty data directory`,
-    { details: { clusterId } },
+    { details: { clusterId, ...(engine === 'database' && { wasSilent: wasSilent === true }) } },
   )

@@ -56,7 +56,7 @@ export function createMemberMirror(
       // The last placeable node stays listed while all others are leaving.
       if (!isGone(id) || lastNodeObstacle(init.controller().state(), node.peerId) !== null) continue
       const hasStopped = liveness.nodes().get(id)?.report.phase === 'stopped'
-      if (!(await submit({ type: 'remove-node', peerId: node.peerId }))) return
+      if (!(await submit({ type: 'remove-node', peerId: node.peerId, wasSilent: true }))) return
       const fields = { peer: node.peerId, name: node.name }
       if (hasStopped) log.info(fields, `cluster: removed ${node.name}, which has stopped`)
       else log.warn(fields, `cluster: removed ${node.name}, whose heartbeats have stopped`)

@@ -85,6 +85,23 @@ await t.test('a key that no synchronous standby has is neither acknowledged nor 
   t.same((await database.changes('ours', everything)).keys, [key])
 })
 
+await t.test('after a reset of the sequence, polling nodes miss neither an erasure nor a key', async t => {
+  const database = await open('moved')
+  t.teardown(() => database.close())
+  await database.create(owner)
+  await database.join('ours', { keys: ['ann', 'bob', 'cat'].map(name => keyOf(name)), forgotten: [] })
+  for (const firstWrite of [
+    { keys: [], forgotten: [keyOf('ann').subject] },
+    { keys: [keyOf('dan')], forgotten: [] },
+  ]) {
+    const { revision: after } = await database.changes('ours', everything)
+    server.sql('alter sequence moved.key_revisions restart')
+    await database.join('ours', firstWrite)
+    const { keys, forgotten } = await database.changes('ours', { after, limit: 10 })
+    t.same({ keys, forgotten }, firstWrite)
+  }
+})
+
 await t.test('the epoch changes when the server restarts', async t => {
   const database = await open('restarted')
   t.teardown(() => database.close())

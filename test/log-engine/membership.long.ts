@@ -1,5 +1,7 @@
 // Forming, joining and removal through the database.
+import { PassThrough } from 'node:stream'
 import t from 'tap'
+import { reportFailure } from '../../src/cli/report-failure.ts'
 import type { ControllerCommand } from '../../src/cluster/cluster-state.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { defineQuery } from '../../src/index.ts'
@@ -162,11 +164,28 @@ t.test(
     const exit = exitOf(world, required(frozen))
     world.processOf('node-2').resume()
     await t.rejects(required(frozen).query('q', 'one', {}), { code: 'UNAVAILABLE' })
-    t.match(await exit, { code: 'MEMBER_REMOVED', message: /Start it again/ })
+    t.match(await exit, { code: 'MEMBER_REMOVED', message: /Start it again/, details: { wasSilent: true } })
     await world.advance(3000)
     t.same(leadersIn(world), ['node-1', 'node-1', 'node-1'])
   }),
 )
+
+for (const wasSilent of [true, false])
+  t.test(
+    `a node without the database learns from a member that it was removed ${wasSilent ? 'for its silence' : 'by an operator'}`,
+    onDatabase(async (t, world) => {
+      const [first, second] = await startCluster(world, 2)
+      world.database.intercept(({ node }) => (node === 'node-2' ? 'fail' : undefined))
+      await world.advance(50_000)
+      const exit = exitOf(world, required(second))
+      if (!wasSilent) await required(first).removeMember('node-2')
+      const error = await exit
+      t.match(error, { code: 'MEMBER_REMOVED', details: { wasSilent } })
+      const io = { stderr: new PassThrough() }
+      const code = await world.outside(() => reportFailure(io, error, { isJson: true, command: 'start' }))
+      t.equal(code, wasSilent ? 4 : 7)
+    }),
+  )
 
 t.test(
   'a node leaves after it has transferred its partitions, but not the last one',

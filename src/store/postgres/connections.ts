@@ -155,9 +155,10 @@ export function createConnections(settings: PostgresSettings): Connections {
         if (settings.needsPrimary && rows[0]?.isStandby === true) throw standbyError(location)
         return rows as Row[]
       } catch (error) {
-        // The server is read-only by configuration, not by demotion, so another connection would not help.
-        if (isReadOnly(error) && serverInfo?.isReadOnly === true) throw toStoreError(error, location)
         isGood &&= isUnconfirmed || leavesConnectionGood(error)
+        // The server is read-only by configuration, not by demotion, so a retry would not help now. The connection is
+        // closed all the same, because a session keeps that setting after its role or database has lost it.
+        if (isReadOnly(error) && serverInfo?.isReadOnly === true) throw toStoreError(error, location)
         throw isRefusal(error) ? error : toUnknownOutcome(error, location)
       } finally {
         client.off('notice', onNotice)

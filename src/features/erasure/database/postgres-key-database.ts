@@ -72,6 +72,16 @@ export function createPostgresKeyDatabase(options: PostgresOptions): KeyDatabase
     }
   }
 
+  /**
+   * Logical replication copies rows, but not sequences. A revision below the newest would collide with a row, or be
+   * skipped by the nodes that poll. The sequence is moved instead of replaced, because release 0.6.0 uses it too.
+   */
+  const advanceRevisionsText = `
+    select case when nextval('${schema}.key_revisions') < newest then setval('${schema}.key_revisions', newest) end
+    from greatest(
+      (select max(revision) from ${schema}.subject_keys), (select max(revision) from ${schema}.forgotten_subjects)
+    ) as newest`
+
   async function forget(session: Session, subjects: readonly string[]): Promise<number> {
     const added = await session.query(
       `with destroyed as (
@@ -109,6 +119,7 @@ export function createPostgresKeyDatabase(options: PostgresOptions): KeyDatabase
       `update ${schema}.key_store set id = 1 where id = 1 returning cluster_id as "clusterId"`,
     )
     checkOwner(owner, clusterId)
+    await session.query(advanceRevisionsText)
     const erased = subjectsToForget(known)
     const addedErasures = erased.length === 0 ? 0 : await forget(session, erased)
     const rows = await session.query<{ subject: string }>(
