@@ -11,6 +11,8 @@ export const clusterCheckIntervalMs = 30_000
 
 /** One violation that a health check found. */
 export interface Finding {
+  /** Replaces the grace period of the health check. */
+  readonly gracePeriodMs?: number
   /**
    * Identifies the subject, such as a member, query or partition. The id stays the same when the text changes, and is
    * the same on every node; the id of a node-local finding starts with the peer id. This lets a problem keep its start

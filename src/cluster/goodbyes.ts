@@ -9,6 +9,9 @@ const goodbyeTimeoutMs = 500
 /** The maximum size of a shutdown reason. */
 const reasonBytesMax = 500
 
+/** The shutdown reason of a node that has not failed. */
+export const gracefulStopReason = 'it was stopped'
+
 export interface Goodbyes {
   /**
    * Notifies every connected member that this node is about to stop. Resolves when they have answered, or after half a
@@ -39,7 +42,7 @@ export function createGoodbyes(init: {
     if (!isMember(from)) return new Uint8Array()
     stopping.add(from)
     const text = new TextDecoder().decode(body.subarray(0, reasonBytesMax))
-    shutdownReasons.set(from, text === '' ? 'it was stopped' : text)
+    shutdownReasons.set(from, text === '' ? gracefulStopReason : text)
     return new Uint8Array()
   })
 

@@ -50,7 +50,8 @@ export function createProblemWatch(init: {
       const start = before.get(key) ?? now
       next.set(key, start)
       const sinceMs = problem.sinceMs ?? start.wallMs
-      const isReported = tone !== undefined || now.atMs - start.atMs >= (promise.gracePeriodMs ?? 0)
+      const isReported =
+        tone !== undefined || now.atMs - start.atMs >= (problem.gracePeriodMs ?? promise.gracePeriodMs ?? 0)
       if (isReported) return [{ ...problem, sinceMs }]
       return promise.gracePeriodAdvice === undefined
         ? []

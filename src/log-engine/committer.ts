@@ -20,6 +20,8 @@ export interface Committer {
   add(group: LogGroup): void
   /** Starts a statement unless one is in flight. */
   flush(): void
+  /** Like `flush`, but sends an empty statement if nothing waits. It needs the same connection, privileges and table locks. */
+  probe(): void
   /** Whether the statement in flight concerns this group. */
   isCommitting(group: LogGroup): boolean
   isIdle(): boolean
@@ -37,10 +39,11 @@ export function createCommitter(
   context: EngineContext,
   init: { readonly cache: CacheWriter; readonly onCommitted: (group: LogGroup) => void },
 ): Committer {
-  const { self, database, clock, health } = context
+  const { self, database, clock, health, watch } = context
   /** In the order of their arrival, so that a busy partition cannot starve another. */
   const waiting = new Set<LogGroup>()
-  let inFlight: readonly Part[] = []
+  /** Null while no statement is in flight, and empty during a probe. */
+  let inFlight: readonly Part[] | null = null
 
   function takeParts(): readonly Part[] {
     const parts: Part[] = []
@@ -69,14 +72,18 @@ export function createCommitter(
   }
 
   function flush(): void {
-    if (inFlight.length > 0) return
+    if (inFlight !== null) return
     const parts = takeParts()
-    if (parts.length === 0) return
+    if (parts.length > 0) send(parts)
+  }
+
+  function send(parts: readonly Part[]): void {
     inFlight = parts
     const appends = parts.map(({ append }) => append)
     context.settle(
       database.commit(self, appends),
       advanced => {
+        watch.succeeded('commit')
         for (const part of parts) {
           if (advanced.has(part.append.partition)) committed(part)
           else stepDown(part, 'the database refused its commit')
@@ -85,7 +92,9 @@ export function createCommitter(
       },
       error => {
         health.failed(error)
+        watch.failed('commit', error)
         for (const part of parts) {
+          watch.failed(part.group, error)
           if (part.group.phase === 'starting' && !isTransient(error)) repeatNoop(part)
           else stepDown(part, `its commit failed: ${messageOf(error)}`)
         }
@@ -95,8 +104,8 @@ export function createCommitter(
   }
 
   function finish(): void {
-    for (const { group } of inFlight) if (group.phase !== 'serving') context.schedule(group)
-    inFlight = []
+    for (const { group } of inFlight ?? []) if (group.phase !== 'serving') context.schedule(group)
+    inFlight = null
     init.cache.flush()
     flush()
   }
@@ -135,7 +144,10 @@ export function createCommitter(
   return {
     add: group => void waiting.add(group),
     flush,
-    isCommitting: group => inFlight.some(part => part.group === group),
-    isIdle: () => inFlight.length === 0,
+    probe() {
+      if (inFlight === null) send(takeParts())
+    },
+    isCommitting: group => inFlight?.some(part => part.group === group) === true,
+    isIdle: () => inFlight === null,
   }
 }

@@ -1,12 +1,18 @@
 // Records what this node knows about the state of the database, and logs the changes.
-import type { Clock } from '../core/clock.ts'
+import type { Cancel, Clock } from '../core/clock.ts'
 import { messageOf } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import type { DatabaseHealth, DatabaseProblem } from '../replication/partition-engine.ts'
-import { type ConfirmedView, isTransient } from './log-store.ts'
+import { repeat } from '../time/waiting.ts'
+import type { CommitWatch } from './commit-watch.ts'
+import { type ConfirmedView, isTransient, type LogStore } from './log-store.ts'
 
 /** A refused statement is repeated well within this time, so a refusal that does not recur has been fixed. */
 const refusalMsMax = 5000
+/** While the node cannot commit, it asks the server this often what its statements wait for. */
+const obstacleIntervalMs = 1000
+/** An obstacle is not visible between two attempts of a statement, so it is remembered this long. */
+const obstacleMsMax = 5000
 
 export interface HealthRecord {
   /** Records a successful heartbeat. */
@@ -15,25 +21,36 @@ export interface HealthRecord {
   failed(error: unknown): void
   /** Records that no heartbeat has succeeded for too long. */
   lost(): void
-  /** False from `lost` until the next successful heartbeat, and while the cluster is halted. */
+  /** False from `lost` until the next successful heartbeat, while the node is blocked, and while the cluster is halted. */
   mayTakeOver(): boolean
   /** The permanent error of this node's recent statements, if any. */
   refusal(): string | undefined
   read(): DatabaseHealth
+  stop(): void
 }
 
 export function createHealthRecord(init: {
-  readonly location: string
+  readonly database: Pick<LogStore, 'location' | 'findObstacle'>
+  readonly watch: Pick<CommitWatch, 'isBlocked' | 'problem'>
   readonly clock: Clock
   readonly log: Log
 }): HealthRecord {
-  const { location, clock, log } = init
+  const { database, watch, clock, log } = init
+  const { location } = database
   let halted: DatabaseProblem | null = null
   let unreachable: DatabaseProblem | null = null
   let refused: { readonly problem: DatabaseProblem; readonly lastAt: number } | null = null
   /** Why a statement has failed since the last successful heartbeat. */
   let lastFailure: string | null = null
-  let oldestSnapshotMs: number | null = null
+  /** Heartbeats succeed, but commits do not. */
+  let blocked: DatabaseProblem | null = null
+  let obstacle: { readonly text: string; readonly seenAt: number } | null = null
+  /** Non-null exactly while `unreachable` or `blocked` is. */
+  let stopSearch: Cancel | null = null
+  let lastView: ConfirmedView | undefined
+
+  const hasStopped = (peerId: string): boolean =>
+    lastView?.nodes.some(({ report }) => report.node.peerId === peerId && report.phase === 'stopped') === true
 
   const problemOf = (
     kind: DatabaseProblem['kind'],
@@ -44,15 +61,47 @@ export function createHealthRecord(init: {
   const currentRefusal = (): DatabaseProblem | null =>
     refused !== null && clock.now() - refused.lastAt < refusalMsMax ? refused.problem : null
 
+  async function findObstacle(): Promise<void> {
+    try {
+      const text = await database.findObstacle()
+      if (text !== null) obstacle = { text, seenAt: clock.now() }
+    } catch (error) {
+      log.debug({ error: messageOf(error) }, 'store: could not find out what the statements wait for')
+    }
+  }
+
+  function setSearching(isSearching: boolean): void {
+    if (isSearching) stopSearch ??= repeat(clock, obstacleIntervalMs, findObstacle)
+    else {
+      stopSearch?.()
+      stopSearch = null
+    }
+  }
+
+  const withObstacle = (problem: DatabaseProblem | null): DatabaseProblem | null =>
+    problem === null || obstacle === null || clock.now() - obstacle.seenAt >= obstacleMsMax
+      ? problem
+      : { ...problem, message: `${problem.message}. ${obstacle.text}` }
+
+  function reviewCommits(): void {
+    const error = watch.problem()
+    if (error !== null && blocked === null) log.warn({ error }, 'store: this node cannot commit')
+    if (error === null && blocked !== null) log.info({ store: location }, 'store: this node can commit again')
+    blocked = error === null ? null : problemOf('unreachable', error, blocked)
+    setSearching(blocked !== null)
+  }
+
   return {
-    confirmed({ halt, oldestSnapshotMs: age }) {
+    confirmed(view) {
+      const { halt } = view
       if (unreachable !== null) log.info({ store: location }, 'store: the database is available again')
       if (halt !== null && halted === null)
         log.error({ store: location }, `store: the cluster is halted: ${halt}`)
       halted = halt === null ? null : problemOf('halted', halt, halted)
       unreachable = null
       lastFailure = null
-      oldestSnapshotMs = age
+      lastView = view
+      reviewCommits()
     },
     failed(error) {
       const message = messageOf(error)
@@ -74,9 +123,16 @@ export function createHealthRecord(init: {
         'store: the database is unavailable, so this node leads nothing until it is back',
       )
       unreachable = problemOf('unreachable', message, unreachable)
+      setSearching(true)
     },
-    mayTakeOver: () => halted === null && unreachable === null,
+    mayTakeOver: () => halted === null && unreachable === null && !watch.isBlocked(),
     refusal: () => currentRefusal()?.message,
-    read: () => ({ location, problem: halted ?? currentRefusal() ?? unreachable, oldestSnapshotMs }),
+    read: () => ({
+      location,
+      problem: halted ?? currentRefusal() ?? withObstacle(unreachable ?? blocked),
+      oldestSnapshotMs: lastView?.oldestSnapshotMs ?? null,
+      hasStopped,
+    }),
+    stop: () => setSearching(false),
   }
 }

@@ -2,6 +2,7 @@
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
+import type { CommitWatch } from './commit-watch.ts'
 import type { HealthRecord } from './database-health.ts'
 import type { LogGroup } from './log-group.ts'
 import type { LogStore } from './log-store.ts'
@@ -15,6 +16,7 @@ export interface EngineContext {
   readonly log: Log
   readonly timing: LogTiming
   readonly health: HealthRecord
+  readonly watch: CommitWatch
   /** The groups by partition. The set never changes once the engine has started. */
   readonly groups: ReadonlyMap<number, LogGroup>
   /** Lets the next turn look at a group that may have work. */

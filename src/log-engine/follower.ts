@@ -15,7 +15,7 @@ export interface Follower {
 }
 
 export function createFollower(context: EngineContext, init: { readonly cache: CacheWriter }): Follower {
-  const { database, clock, health, timing } = context
+  const { database, clock, health, watch, timing } = context
   const waiting = new Set<LogGroup>()
   let state: 'idle' | 'reading' | 'pausing' = 'idle'
 
@@ -36,6 +36,7 @@ export function createFollower(context: EngineContext, init: { readonly cache: C
     context.settle(
       readPages(database, requests),
       pages => {
+        watch.succeeded('read')
         for (const [position, request] of requests.entries()) {
           const { group, after } = request
           const page = pages[position] ?? null
@@ -48,6 +49,7 @@ export function createFollower(context: EngineContext, init: { readonly cache: C
       error => {
         if (error instanceof CacheMismatch) throw error
         health.failed(error)
+        watch.failed('read', error)
         resume(groups, isTransient(error) ? timing.heartbeatMs : refusedRetryMs)
       },
     )

@@ -91,7 +91,7 @@ export function viewOf(group: LogGroup, init: GroupViewInit): PartitionGroup {
     },
     transferLeadership(to) {
       const isReady = to !== self && liveness.mayLead(to) && progressOf(to, true).caughtUp
-      if (group.phase !== 'serving' || !isReady) return false
+      if (group.phase !== 'serving' || !isReady || !liveness.canCommit(to)) return false
       group.transfer(to)
       return true
     },

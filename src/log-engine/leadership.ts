@@ -11,7 +11,7 @@ import type { LogGroup } from './log-group.ts'
 import { isTransient, type PartitionRow } from './log-store.ts'
 import { refusedRetryMs } from './log-timing.ts'
 
-/** More would only wait for a connection, ahead of the commits. */
+/** More would only wait for a connection, ahead of the reads. */
 const statementsMax = 4
 
 export interface Leadership {
@@ -41,7 +41,7 @@ export function createLeadership(
     readonly onAssigned: (row: PartitionRow) => void
   },
 ): Leadership {
-  const { self, clusterId, database, clock, health, groups } = context
+  const { self, clusterId, database, clock, health, watch, groups } = context
   const { liveness } = init
   const waiting = new Map<LogGroup, Change>()
   const inFlight = new Set<LogGroup>()
@@ -120,6 +120,7 @@ export function createLeadership(
       },
       error => {
         health.failed(error)
+        watch.failed(group, error)
         if (!isTransient(error)) refusedAt = clock.now()
         finish(`the transfer failed: ${messageOf(error)}`)
       },

@@ -20,6 +20,8 @@ export interface Liveness {
   isAlive(id: ReplicaId): boolean
   /** Whether the node is alive, is not stopping, and need not yield to nodes that other members can reach. */
   mayLead(id: ReplicaId): boolean
+  /** Whether the node may lead and is not blocked. A blocked node keeps its partitions until it yields, but gets no more. */
+  canCommit(id: ReplicaId): boolean
 }
 
 export function createLiveness(self: ReplicaId, { deadBeats }: LogTiming): Liveness {
@@ -50,6 +52,7 @@ export function createLiveness(self: ReplicaId, { deadBeats }: LogTiming): Liven
       return node !== undefined && isLive(node)
     },
     mayLead: id => leaders.has(id),
+    canCommit: id => leaders.has(id) && nodes.get(id)?.report.isBlocked !== true,
   }
 }
 

@@ -19,6 +19,7 @@ import { oncePerTurn, pause } from '../time/waiting.ts'
 import { createAnnouncements } from './announcements.ts'
 import { CacheMismatch, resolveMismatch } from './cache-mismatch.ts'
 import { createCacheWriter } from './cache-writer.ts'
+import { createCommitWatch } from './commit-watch.ts'
 import { createCommitter } from './committer.ts'
 import { createCurrency } from './currency.ts'
 import { createHealthRecord } from './database-health.ts'
@@ -87,7 +88,8 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
 
   const scheduleTurn = oncePerTurn(clock, () => guard(turn))
   const history = createRoleHistory({ clock, log, nameOf: init.nameOf, source: 'cluster' })
-  const health = createHealthRecord({ location: database.location, clock, log })
+  const watch = createCommitWatch({ location: database.location, timing, commits: init.role === 'full' })
+  const health = createHealthRecord({ database, watch, clock, log })
   const liveness = createLiveness(self, timing)
   const configurationOf = createPlacements(() => controller().state())
   const context: EngineContext = {
@@ -98,6 +100,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     log,
     timing,
     health,
+    watch,
     groups,
     guard,
     schedule(group) {
@@ -209,13 +212,14 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     for (const { partition, confirmed, cached } of groups.values())
       if (confirmed.index > cached.index) lag[partition] = confirmed.index - cached.index
     const refusal = health.refusal()
-    const isStalled = cache.waitedMs() >= timing.deadBeats * timing.heartbeatMs
+    const isStalled = cache.waitedMs() >= timing.deadBeats * timing.heartbeatMs || watch.mustYield()
     return {
       node: init.record(),
       phase: state !== 'running' ? 'stopping' : isStalled ? 'stalled' : 'running',
       lag,
       isCutOff: announcements.isCutOff(),
       ...(refusal === undefined ? {} : { refusal }),
+      ...(watch.isBlocked() && { isBlocked: true }),
     }
   }
 
@@ -223,6 +227,8 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     serverCheck.observe(view)
     currency.confirmed(view, startedAt)
     liveness.observe(view, own)
+    watch.beat(view.nodes.some(({ id }) => id !== self && liveness.canCommit(id)))
+    if (watch.isProbeDue()) committer.probe()
     if (view.halt !== null) leadership.stepDown('the cluster is halted')
     for (const row of view.partitions) {
       const group = groups.get(row.partition)
@@ -279,6 +285,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     }
     state = 'stopped'
     history.stop()
+    health.stop()
   }
 
   return {

@@ -31,8 +31,8 @@ export interface PartitionRow {
 export interface NodeReport {
   readonly node: ClusterNode
   /**
-   * Only a `running` node gets partitions. A `stalled` node has waited for its disk for seconds, and a `stopped` node has
-   * sent its last heartbeat.
+   * Only a `running` node gets partitions. A `stalled` node has waited for its disk for seconds, or cannot commit
+   * although others can. A `stopped` node has sent its last heartbeat.
    */
   readonly phase: 'running' | 'stalled' | 'stopping' | 'stopped'
   /** The number of confirmed entries that the node's cache lacks, for each partition that lacks any. */
@@ -41,6 +41,8 @@ export interface NodeReport {
   readonly isCutOff: boolean
   /** The permanent error with which the database currently refuses this node's statements. */
   readonly refusal?: string
+  /** Set if the node's commits or reads have not succeeded for seconds. Release 0.6.0 does not report it. */
+  readonly isBlocked?: boolean
 }
 
 export interface NodeRow {
@@ -139,7 +141,8 @@ export interface LogStore {
   /**
    * Commits one turn of a leader, with at most one append for each partition. An append takes effect only if its
    * {@link Fence} holds and the row ends with `after`. Returns the partitions whose appends took effect. An append
-   * without entries must write its row too, because a replaced primary can still answer reads.
+   * without entries must write its row too, because a replaced primary can still answer reads. A call without appends
+   * writes nothing, and shows whether a commit could run. No other call may take the connection that this one needs.
    */
   commit(leader: ReplicaId, appends: readonly Append[]): Promise<ReadonlySet<number>>
   /**
@@ -169,6 +172,8 @@ export interface LogStore {
   confirmServer(server: string): Promise<void>
   /** Records the id of the key store unless the cluster has one, and returns the recorded id. */
   bindKeyStore(id: string): Promise<string>
+  /** Says in a sentence what the nodes' statements wait for on the server, such as a lock. Returns null if nothing is visible. */
+  findObstacle(): Promise<string | null>
   /** Rejects the pending calls, and closes the connections. It is idempotent. */
   close(): Promise<void>
 }

@@ -23,7 +23,7 @@ export type PartitionGroup = Pick<
 
 export interface DatabaseProblem {
   /**
-   * - `unreachable`: no heartbeat has succeeded for so long that this node leads nothing. It resumes automatically.
+   * - `unreachable`: this node's heartbeats or commits have not succeeded for seconds. It resumes automatically.
    * - `refused`: statements fail until an operator acts, for example because a privilege is missing.
    * - `halted`: a node has found that the database lost confirmed entries.
    */
@@ -39,6 +39,8 @@ export interface DatabaseHealth {
   readonly problem: DatabaseProblem | null
   /** The age of the oldest snapshot that any session holds, or null if it is unknown. A long one slows commits. */
   readonly oldestSnapshotMs: number | null
+  /** Whether the last heartbeat of this member said that it has stopped. */
+  hasStopped(peerId: string): boolean
 }
 
 /** One string for each partition, kept outside its log. Both methods throw UNAVAILABLE. */

@@ -133,7 +133,7 @@ t.test('a changed server and an unreadable key store are reported with advice', 
   const database = { location: 'db', problem: null, oldestSnapshotMs: null }
   t.match(problemsOf(sources({ database, isServerUnconfirmed: true, keyStoreProblem: 'no route' })), [
     { text: /handlers and activities wait.*store confirm-failover.*store adopt/ },
-    { text: /cannot read the key store.*no route.*--keys-store/ },
+    { text: /cannot use the key store.*no route.*--keys-store/ },
   ])
 })
 

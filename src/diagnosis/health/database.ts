@@ -13,8 +13,8 @@ const snapshotMsMax = 5 * 60_000
 
 const descriptions: Readonly<Record<Problem['kind'], { what(location: string): string; todo: string }>> = {
   unreachable: {
-    what: location => `this node cannot commit to the database ${location}, and leads no partition`,
-    todo: `check the server, its synchronous standbys and the network. The node resumes automatically. See ${runbook}#the-database-is-unreachable`,
+    what: location => `this node cannot commit to the database ${location}`,
+    todo: `check the server, its locks, its free connections, its synchronous standbys and the network. The node resumes automatically. See ${runbook}#the-database-is-unreachable`,
   },
   refused: {
     what: location => `the database ${location} refuses the statements of this node`,
@@ -85,7 +85,7 @@ function checkKeyStore({ self, keyStoreProblem }: StatusSources): Finding[] {
   return [
     {
       id: `${self} keys`,
-      what: 'this node cannot read the key store, so commands that need a new key and erasures fail',
+      what: 'this node cannot use the key store, so commands that need a new key and erasures fail',
       because: keyStoreProblem,
       todo: `check the server that --keys-store names. The node resumes automatically. See ${runbook}#the-key-store-is-unreachable`,
     },

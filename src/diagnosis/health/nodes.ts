@@ -1,6 +1,7 @@
 // Health checks for nodes: each is reachable, has a correct clock, and runs a release that can read what the others
 // write.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { gracefulStopReason } from '../../cluster/goodbyes.ts'
 import { hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
 import { majorityOf } from '../../raft/quorum.ts'
@@ -31,6 +32,12 @@ function checkThisNode(sources: StatusSources): Finding[] {
   return found
 }
 
+/** If a database holds the log, a stopped node takes nothing with it. A member that started later has missed its goodbye. */
+function isScaledDown({ database, shutdownReasonOf }: StatusSources, peerId: string): boolean {
+  const reason = shutdownReasonOf(peerId)
+  return database !== null && (reason === null ? database.hasStopped(peerId) : reason === gracefulStopReason)
+}
+
 /** Reports unreachable members whose absence stops no partition. The quorum check reports the others. */
 function checkUnreachableMembers(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
@@ -42,6 +49,10 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
       if (state === 'removed' || reachable || without.some(({ condition }) => condition === 'stopped'))
         return []
       if (sources.only !== undefined && without.length === 0) return []
+      if (isScaledDown(sources, peerId)) {
+        const what = `node ${name} has stopped, and the cluster is about to remove it`
+        return [{ id: peerId, what, todo: null, tone: 'note' }]
+      }
       const replicas = isMissing
         ? '. Other nodes have taken over its replicas'
         : without.length > 0

@@ -53,6 +53,9 @@ function leaderAdvice({ database }: StatusSources): string {
     : 'fix the problem of the database; the partitions then get leaders automatically'
 }
 
+/** A planned transfer through a database leaves its partition without a leader for a few statements. */
+const transferMsMax = 2000
+
 function checkPartitionLeaders(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
   const electing = partitions.filter(({ condition }) => condition === 'electing')
@@ -62,11 +65,14 @@ function checkPartitionLeaders(sources: StatusSources): Finding[] {
       id: 'leader',
       what: `no leader is known for ${formatPartitions(electing, { all: partitions, inWords: 'any partition' })}`,
       todo: leaderAdvice(sources),
+      ...(sources.database?.problem === null && { gracePeriodMs: transferMsMax }),
     },
   ]
 }
 
 function checkPendingMoves(sources: StatusSources): Finding[] {
+  // Every full node caches every partition of a database, so nothing has to be copied.
+  if (sources.database !== null) return []
   const moving = new Set(movesOf(sources).map(({ partition }) => partition))
   if (moving.size === 0) return []
   return [

@@ -162,6 +162,7 @@ export function createMemoryLogStore(tables: MemoryLogTables): LogStore {
       tables.cluster = { ...cluster(), keyStore }
       return keyStore
     },
+    findObstacle: async () => null,
     async close() {
       isClosed = true
     },

@@ -29,6 +29,9 @@ export interface DurableStatements {
  */
 export const confirmsWhatItRead = `pg_logical_emit_message(true, 'glyn-node', '') as confirmation`
 
+/** Identifies our statements in `pg_stat_activity`, so that no other session is ever terminated. */
+export const statementMarker = (schemaName: string): string => `/* glyn-node: log in ${schemaName} */`
+
 /** After waiting this long for a row, a statement is rolled back, and the node looks for a frozen holder. */
 const lockTimeoutMs = 250
 /** A statement that has run this long and now waits for its client belongs to a frozen or unreachable node. */
@@ -42,8 +45,7 @@ export function createDurableStatements(
 ): DurableStatements {
   const { location } = connections
   const confirmations = createConfirmations(connections)
-  /** Identifies our statements in `pg_stat_activity`, so that no other session is ever terminated. */
-  const marker = `/* glyn-node: log in ${schemaName} */`
+  const marker = statementMarker(schemaName)
   const texts = new WeakMap<StatementParts, string>()
 
   async function evictFrozen(session: Session): Promise<void> {
@@ -52,19 +54,31 @@ export function createDurableStatements(
       log.warn({ pid }, 'store: terminated the database session of a frozen node, because it held locks')
   }
 
-  async function runUnblocked<Row>(session: Session, text: string, values: readonly unknown[]): Promise<Row> {
-    const deadline = performance.now() + lockedMsMax
+  /** Returns undefined after a lock timeout. That rolls the statement back, so repeating it cannot write twice. */
+  async function attempt<Row>(
+    session: Session,
+    text: string,
+    values: readonly unknown[],
+  ): Promise<Row | undefined> {
+    try {
+      const [row] = await session.query<Row>(text, values)
+      invariant(row !== undefined, 'a durable statement returns one row')
+      return row
+    } catch (error) {
+      if (codeOf(error) !== '55P03') throw error
+      await evictFrozen(session)
+      return undefined
+    }
+  }
+
+  /** Other statements can use the connection between the attempts. */
+  async function runUnblocked<Row>(text: string, values: readonly unknown[]): Promise<Row> {
+    let deadline: number | undefined
     for (;;) {
-      try {
-        const [row] = await session.query<Row>(text, values)
-        invariant(row !== undefined, 'a durable statement returns one row')
-        return row
-      } catch (error) {
-        // A lock timeout rolls the statement back, so repeating it cannot write twice.
-        if (codeOf(error) !== '55P03') throw error
-        if (performance.now() > deadline) throw lockedError(location)
-        await evictFrozen(session)
-      }
+      const row = await connections.run(session => attempt<Row>(session, text, values))
+      if (row !== undefined) return row
+      deadline ??= performance.now() + lockedMsMax - lockTimeoutMs
+      if (performance.now() > deadline) throw lockedError(location)
     }
   }
 
@@ -79,9 +93,7 @@ export function createDurableStatements(
     write<Row>(parts: StatementParts, values: readonly unknown[]) {
       const text = texts.get(parts) ?? textOf(parts)
       texts.set(parts, text)
-      return confirmations
-        .watch(connections.run(session => runUnblocked<Row>(session, text, values)))
-        .catch(rethrowAsTransient)
+      return confirmations.watch(runUnblocked<Row>(text, values)).catch(rethrowAsTransient)
     },
   }
 }

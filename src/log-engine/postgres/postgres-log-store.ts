@@ -4,9 +4,11 @@ import type { Log } from '../../core/log.ts'
 import { createConnections } from '../../store/postgres/connections.ts'
 import { isUniqueViolation } from '../../store/postgres/postgres-errors.ts'
 import { type PostgresSettings, quoteSchema } from '../../store/postgres/postgres-options.ts'
+import { shareOfPool } from '../../store/postgres/share-of-pool.ts'
 import type { ClusterRow, ConfirmedView, LogStore, NodeReport, PartitionRow } from '../log-store.ts'
-import { createDurableStatements } from './durable-statements.ts'
+import { createDurableStatements, type DurableStatements, statementMarker } from './durable-statements.ts'
 import { decodePage, entryValues, numberArray, readPagesSql } from './entry-rows.ts'
+import { findObstacle } from './find-obstacle.ts'
 import { checkLogSchema, openLogSchema } from './log-schema.ts'
 import { logStatements, type PartitionJson, type StatementName, type ViewColumns } from './log-statements.ts'
 import { createSnapshotAge, serverIdentitySql } from './server-facts.ts'
@@ -18,7 +20,12 @@ const heartbeatTimeoutMsMax = 5000
 export function createPostgresLogStore(settings: PostgresSettings, log: Log): LogStore {
   const { location, schema: schemaName } = settings
   const schema = quoteSchema(schemaName)
-  const connections = createConnections(settings)
+  const { poolSize, connectTimeoutMs: waitMsMax } = settings
+  const pool = createConnections(settings)
+  // A node has one commit in flight, and the other statements leave it a connection.
+  const connections = shareOfPool(pool, { size: poolSize - 1, waitMsMax })
+  // All partitions may save their notes at once, which must not delay reads and takeovers.
+  const noteConnections = shareOfPool(connections, { size: poolSize - 2, waitMsMax })
   // Heartbeats have a connection of their own, so that they never wait behind commits and reads.
   const heartbeatConnection = createConnections({
     ...settings,
@@ -26,7 +33,11 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
     statementTimeoutMs: Math.min(settings.statementTimeoutMs, heartbeatTimeoutMsMax),
   })
   const statements = createDurableStatements(connections, { schemaName, log })
-  const heartbeats = createDurableStatements(heartbeatConnection, { schemaName, log })
+  const separate: Partial<Record<StatementName, DurableStatements>> = {
+    heartbeat: createDurableStatements(heartbeatConnection, { schemaName, log }),
+    commit: createDurableStatements(pool, { schemaName, log }),
+    saveNote: createDurableStatements(noteConnections, { schemaName, log }),
+  }
   const readPages = readPagesSql(schema)
   const snapshotAge = createSnapshotAge()
   /** Undefined until the first write, because the statements depend on the role's privileges. */
@@ -34,7 +45,7 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
 
   async function write<Row>(name: StatementName, values: readonly unknown[]): Promise<Row> {
     sql ??= logStatements(schema, await connections.run(serverIdentitySql, { isRepeatable: true }))
-    return await (name === 'heartbeat' ? heartbeats : statements).write<Row>(sql[name], values)
+    return await (separate[name] ?? statements).write<Row>(sql[name], values)
   }
 
   const select = <Row>(text: string, values: readonly unknown[] = []): Promise<readonly Row[]> =>
@@ -152,8 +163,9 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
       if (keyStore === null) throw noClusterError(location)
       return keyStore
     },
+    findObstacle: () => connections.run(session => findObstacle(session, statementMarker(schemaName))),
     async close() {
-      await Promise.all([connections.abandon(), heartbeatConnection.abandon()])
+      await Promise.all([pool.abandon(), heartbeatConnection.abandon()])
     },
   }
 }

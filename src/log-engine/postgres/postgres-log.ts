@@ -8,6 +8,9 @@ import {
 } from '../../store/postgres/postgres-options.ts'
 import type { LogStoreChoice } from '../log-choice.ts'
 
+/** One connection commits, one reads, and one saves notes. */
+const defaults = { poolSize: 3 }
+
 /**
  * Makes PostgreSQL commit the log and decide who leads, so that a node's data directory is only a cache. Nodes with the
  * same database, schema and cluster secret form one cluster, without `bootstrap`. Each node opens up to `poolSize`
@@ -20,7 +23,7 @@ import type { LogStoreChoice } from '../log-choice.ts'
  * ```
  */
 export function postgresLog(options: PostgresOptions): LogStoreChoice {
-  const settings = checkPostgresOptions(options)
+  const settings = checkPostgresOptions(options, defaults)
   if (!settings.needsPrimary) {
     throw new GlynError(
       'INVALID_CONFIGURATION',

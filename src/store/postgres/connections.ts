@@ -63,6 +63,15 @@ const waitingMax = 10_000
  */
 const probeIntervalMs = 3000
 
+/** Throws OVERLOADED if no further call may wait for a connection. */
+export function checkWaiting(count: number, location: string): void {
+  if (count < waitingMax) return
+  throw new GlynError(
+    'OVERLOADED',
+    `store ${location}: ${waitingMax} calls are already waiting for a connection`,
+  )
+}
+
 export function createConnections(settings: PostgresSettings): Connections {
   const { location, connectTimeoutMs, statementTimeoutMs } = settings
   let opening: Promise<ServerPool> | null = null
@@ -125,12 +134,7 @@ export function createConnections(settings: PostgresSettings): Connections {
   async function attempt<T>(action: (session: Session) => Promise<T>, sent: () => void): Promise<T> {
     opening ??= openPool(settings)
     const server = await opening
-    if (server.pool.waitingCount >= waitingMax) {
-      throw new GlynError(
-        'OVERLOADED',
-        `store ${location}: ${waitingMax} calls are already waiting for a connection`,
-      )
-    }
+    checkWaiting(server.pool.waitingCount, location)
     const client = await connect(server)
     const made = generations.get(client) ?? generation
     const serverInfo = server.infoOf(client)

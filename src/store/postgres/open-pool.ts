@@ -3,10 +3,12 @@
 import type { ClientBase, ClientConfig, Pool, PoolClient } from 'pg'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import { durableCommitSettings } from './durable-commit.ts'
+import { loadDriver } from './load-driver.ts'
 import { codeOf, isRefusal, standbyError, toStoreError, toUnknownOutcome } from './postgres-errors.ts'
 import type { PostgresHost } from './postgres-hosts.ts'
 import type { PostgresSettings } from './postgres-options.ts'
 import { connectionConfig } from './tls-settings.ts'
+import { warnOfIgnoredParameters } from './url-parameters.ts'
 
 /** Information about the server behind a connection. */
 export interface ServerInfo {
@@ -44,10 +46,10 @@ const keepAliveMs = 10_000
 /** A live server acknowledges a close well within this time. */
 const closeTimeoutMs = 1000
 
-/** Creates the pool without connecting. The driver is imported lazily, so that other stores never load it. */
+/** Creates the pool without connecting. */
 export async function openPool(settings: PostgresSettings): Promise<ServerPool> {
   const { hosts, needsPrimary, location, poolSize, connectTimeoutMs, statementTimeoutMs } = settings
-  const { Client, Pool, types } = await import('pg')
+  const { Client, Pool } = await loadDriver()
   const warnings = new Set<string>()
   const warn = (message: string): void => {
     if (!warnings.has(message)) process.emitWarning(message)
@@ -121,11 +123,6 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     keepAlive: true,
     keepAliveInitialDelayMillis: keepAliveMs,
     idleTimeoutMillis: 60_000,
-    types: {
-      // All 8-byte integers are indexes, sequences or times, which fit in 53 bits.
-      getTypeParser: (oid: number, format?: 'text' | 'binary') =>
-        oid === types.builtins.INT8 ? Number : types.getTypeParser(oid, format as 'text'),
-    },
     onConnect: handshake as (client: ClientBase) => void,
   })
   // The pool drops a lost idle connection, and the next call opens a new one.
@@ -136,6 +133,8 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     // If the connection is in use, its statement fails and reports the error.
     client.on('error', () => {})
   })
+  // Before a login has succeeded, a parameter might be the rest of a password with an unescaped &.
+  pool.once('connect', () => warnOfIgnoredParameters(primary, location))
   pool.on('remove', client => clients.delete(client))
 
   return {

@@ -125,7 +125,7 @@ const explanations: readonly Explanation[] = [
   [
     /^timeout exceeded when trying to connect/,
     'UNAVAILABLE',
-    'no connection of the pool became free in time; increase poolSize, or check the load of the database',
+    'no connection of the pool became free in time; increase poolSize in the URL, or check the load of the database',
   ],
   [/^Query read timeout/, 'UNAVAILABLE', 'a statement timed out; an append may have been written'],
   [
@@ -171,7 +171,11 @@ const explanations: readonly Explanation[] = [
     'STORE_READ_ONLY',
     'the user lacks a privilege; let the owner of the database open the store once, or grant create on the database, and all on the schema and its tables',
   ],
-  [/^53300$/, 'UNAVAILABLE', 'it has no connection left; raise max_connections there, or lower poolSize'],
+  [
+    /^53300$/,
+    'UNAVAILABLE',
+    'it has no connection left; raise max_connections there, or lower poolSize in the URLs of the nodes',
+  ],
   [/^53/, 'UNAVAILABLE', 'it lacks memory or another resource'],
   [/^57014$/, 'UNAVAILABLE', 'a statement timed out'],
   [/^57P03$/, 'UNAVAILABLE', 'it is starting up or shutting down'],

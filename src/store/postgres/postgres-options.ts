@@ -2,6 +2,7 @@
 import { GlynError } from '../../core/errors.ts'
 import type { FieldNames } from '../../core/unknown-fields.ts'
 import { decoded, hostsOf, type PostgresHost } from './postgres-hosts.ts'
+import { numbersInUrl } from './url-parameters.ts'
 
 /** The connection options of a PostgreSQL store. */
 export interface PostgresOptions {
@@ -9,12 +10,13 @@ export interface PostgresOptions {
    * For example, `postgres://user:password@host:5432/database?sslmode=verify-full`. Omitted parts come from the
    * environment (PGHOST, PGUSER, PGPASSWORD and others) and from ~/.pgpass. `?host=/var/run/postgresql` selects a Unix
    * socket. With several hosts (`@db-1,db-2:5433/`), the current primary is used. A standby is refused unless
-   * `target_session_attrs=any` allows reading from it.
+   * `target_session_attrs=any` allows reading from it. The three numbers below can also be parameters of the URL, as in
+   * `?poolSize=5`. An option takes precedence.
    */
   readonly connectionString: string
   /** The schema for the tables, one per scope. It is created if missing. Defaults to `glyn`. */
   readonly schema?: string
-  /** The maximum number of connections per node. Defaults to 10. */
+  /** The maximum number of connections per node. Defaults to 10, and to 3 for a log, which has one more for heartbeats. */
   readonly poolSize?: number
   /** How long a call waits for a connection before it fails with UNAVAILABLE. Defaults to 5,000. */
   readonly connectTimeoutMs?: number
@@ -52,12 +54,18 @@ const schemaName = /^[a-z_][a-z0-9_]{0,62}$/
 export const quoteSchema = (name: string): string => `"${name}"`
 
 /** Throws INVALID_CONFIGURATION. The message never contains the password. */
-export function checkPostgresOptions(options: PostgresOptions): PostgresSettings {
+export function checkPostgresOptions(
+  options: PostgresOptions,
+  defaults: Pick<PostgresOptions, 'poolSize' | 'statementTimeoutMs'> = {},
+): PostgresSettings {
+  const { connectionString } = options
+  const hosts = checkHosts(connectionString)
+  const inUrl = numbersInUrl(connectionString)
   const {
     schema = defaultSchema,
-    poolSize = 10,
-    connectTimeoutMs = 5000,
-    statementTimeoutMs = 30_000,
+    poolSize = inUrl.poolSize ?? defaults.poolSize ?? 10,
+    connectTimeoutMs = inUrl.connectTimeoutMs ?? 5000,
+    statementTimeoutMs = inUrl.statementTimeoutMs ?? defaults.statementTimeoutMs ?? 30_000,
   } = options
   if (typeof schema !== 'string' || !schemaName.test(schema) || schema.startsWith('pg_')) {
     throw new GlynError(
@@ -68,8 +76,6 @@ export function checkPostgresOptions(options: PostgresOptions): PostgresSettings
   checkNumber('poolSize', poolSize, 500)
   checkNumber('connectTimeoutMs', connectTimeoutMs, 600_000)
   checkNumber('statementTimeoutMs', statementTimeoutMs, 3_600_000)
-  const { connectionString } = options
-  const hosts = checkHosts(connectionString)
   const needsPrimary = !/[?&]target_session_attrs=any(&|$)/.test(connectionString)
   const location = locationOf(hosts, schema)
   return { hosts, needsPrimary, location, schema, poolSize, connectTimeoutMs, statementTimeoutMs }

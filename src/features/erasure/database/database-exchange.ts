@@ -11,6 +11,8 @@ import type { KeySync } from './key-sync.ts'
 
 /** `forget` notifies the members, and a reader fetches a key that it lacks, so neither waits for a poll. */
 const pollIntervalMs = 1000
+/** Polls do not show whether writes work. A failed write is reported this long, unless another one succeeds. */
+const failedWriteMsMax = 15_000
 
 /** The keys of a node whose data directory is only a cache. `sync` is null without `--keys-store`. */
 export interface ExternalKeys {
@@ -27,12 +29,15 @@ export function createDatabaseExchange(init: DatabaseExchangeInit, { sync }: Ext
   const { store, clock, log } = init
   const merge = (known: KnownKeys): Promise<void> => mergeKeys(init, known)
   let problem: string | null = null
+  let failedWrite: { readonly message: string; readonly atMs: number } | null = null
   let cancel: Cancel = () => {}
   let isStopped = false
 
   async function catchUp(): Promise<void> {
     try {
       await sync?.catchUp(merge)
+      // If the polls have failed too, the cause was the same.
+      if (problem !== null || clock.now() - (failedWrite?.atMs ?? 0) >= failedWriteMsMax) failedWrite = null
       if (problem !== null) log.info({}, 'keys: the key store answers again')
       problem = null
     } catch (error) {
@@ -56,7 +61,9 @@ export function createDatabaseExchange(init: DatabaseExchangeInit, { sync }: Ext
       if (sync === null) throw keysStoreMissing('this node cannot store keys or erasures')
       try {
         await sync.write(known, merge)
+        failedWrite = null
       } catch (error) {
+        failedWrite = { message: messageOf(error), atMs: clock.now() }
         // A command that waited for this key was not proposed, so its sender may retry whatever the cause.
         if (!isGlynError(error) || error.retryable) throw error
         throw new GlynError('UNAVAILABLE', error.message, { cause: error })
@@ -79,7 +86,7 @@ export function createDatabaseExchange(init: DatabaseExchangeInit, { sync }: Ext
     whenReady: async () => {},
     // A running member writes back what the database lacks.
     hasAgreedSince: peerId => init.isConnected(peerId),
-    problem: () => problem,
+    problem: () => problem ?? failedWrite?.message ?? null,
     remainingCopies: () =>
       sync === null
         ? []

@@ -13,8 +13,8 @@ import { realTimers, repeat } from '../../../time/waiting.ts'
 import { type JoinedKeys, type KeyChanges, type KeyDatabase, ownedByOther } from './key-database.ts'
 import { createTables, readOwner } from './postgres-key-schema.ts'
 
-/** One connection each writes, polls, confirms and ends frozen sessions. */
-const defaults = { poolSize: 4, statementTimeoutMs: 10_000 }
+/** One connection writes, and the other polls and ends frozen sessions. */
+const defaults = { poolSize: 2, statementTimeoutMs: 10_000 }
 
 interface ChangeRow {
   readonly clusterId: string
@@ -31,10 +31,13 @@ interface ChangeRow {
 
 /** Connects at the first call. Throws INVALID_CONFIGURATION for an invalid option. */
 export function createPostgresKeyDatabase(options: PostgresOptions): KeyDatabase {
-  const settings = checkPostgresOptions({ ...defaults, ...options })
+  const settings = checkPostgresOptions(options, defaults)
   const { location } = settings
   const schema = quoteSchema(settings.schema)
-  const connections = createConnections(settings)
+  const connections = createConnections({
+    ...settings,
+    poolSize: Math.max(settings.poolSize, defaults.poolSize),
+  })
   const confirmations = createConfirmations(connections)
   const repeatable = { isRepeatable: true }
 

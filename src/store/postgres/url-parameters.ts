@@ -1,0 +1,48 @@
+// The parameters of a connection string: the numbers that glyn-node reads, and those that nothing reads.
+import { showValue } from '../../core/format.ts'
+
+const numberNames = ['poolSize', 'connectTimeoutMs', 'statementTimeoutMs'] as const
+
+/** The server's timeouts are missing here, because each session or statement replaces them. */
+const readNames: ReadonlySet<string> = new Set([
+  ...numberNames,
+  ...['host', 'port', 'user', 'password', 'options', 'target_session_attrs', 'client_encoding'],
+  ...['application_name', 'lock_timeout', 'query_timeout'],
+  ...['ssl', 'sslmode', 'sslrootcert', 'sslcert', 'sslkey', 'sslnegotiation', 'uselibpqcompat'],
+])
+
+/** The command line takes `schema` and `mode` out of the URL, so only a program can pass them on. */
+const remedies: readonly (readonly [name: RegExp, remedy: string])[] = [
+  [/^schema$/, 'Pass the option schema'],
+  [/^mode$/, 'In a program, postgresLog() selects the log, and postgresStore() the shared store'],
+  [/statement.?timeout/i, 'Use statementTimeoutMs'],
+  [/(connect|pool).*timeout/i, 'Use connectTimeoutMs'],
+  [/^max$|pool|connection.?limit/i, 'Use poolSize'],
+]
+
+const parametersOf = (connectionString: string): URLSearchParams =>
+  new URLSearchParams(/\?([^#]*)/.exec(connectionString)?.[1] ?? '')
+
+/** A value that is not a number becomes NaN. */
+export function numbersInUrl(
+  connectionString: string,
+): Partial<Record<(typeof numberNames)[number], number>> {
+  const parameters = parametersOf(connectionString)
+  return Object.fromEntries(
+    numberNames.filter(name => parameters.has(name)).map(name => [name, Number(parameters.get(name))]),
+  )
+}
+
+/** A node has several pools for one URL. */
+const warned = new Set<string>()
+
+/** It only warns, because providers put parameters for other drivers into the URLs that they hand out. */
+export function warnOfIgnoredParameters(connectionString: string, location: string): void {
+  for (const name of parametersOf(connectionString).keys()) {
+    if (readNames.has(name)) continue
+    const remedy = remedies.find(([pattern]) => pattern.test(name))?.[1] ?? 'Correct its name, or remove it'
+    const text = `store ${location}: the parameter ${showValue(name, 60)} of the URL is ignored. ${remedy}`
+    if (!warned.has(text)) process.emitWarning(text)
+    warned.add(text)
+  }
+}
