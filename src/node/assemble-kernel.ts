@@ -22,6 +22,7 @@ import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { createRaftEngine } from '../replication/raft-engine.ts'
 import type { GroupListener } from '../replication/raft-groups.ts'
 import type { Kernel, NodePartsInit } from './node-parts.ts'
+import { guardRpc } from './read-guard.ts'
 
 /** The parts that are assembled after the kernel. It calls them only once the node has started. */
 export interface LaterParts {
@@ -46,7 +47,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
   }
   const state = (): ClusterState => later().cluster.controller.state()
 
-  const rpc = createDetours({
+  const detours = createDetours({
     rpc: init.rpc,
     mesh,
     clock,
@@ -54,6 +55,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     ways: peerId => memberContacts.reachedBy(peerId),
     onChange: peerId => memberContacts.changed(peerId),
   })
+  const rpc = guardRpc(detours, () => engine)
   const memberContacts = createMemberContacts({
     mesh,
     rpc: init.rpc,

@@ -49,6 +49,7 @@ import type { LocalStore } from '../store/store.ts'
 import type { ApplicationCode } from './application-code.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeTuning } from './node-tuning.ts'
+import { guardFeed } from './read-guard.ts'
 
 /** What features can ask for. Each declares the subset that it uses. */
 export interface NodeContext extends NodeParts {
@@ -113,7 +114,8 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
 
   const commands = createAggregateApi({ ...node, counts })
   const copies = createRunningCopies(node)
-  const subscriptions = createSubscriptionsApi({ ...node, followed, copies, history })
+  const feed = guardFeed(node.feed, node.engine)
+  const subscriptions = createSubscriptionsApi({ ...node, feed, followed, copies, history })
   const backup = createBackupApi({ ...node, copies })
   const consumers = startConsumers({ ...node, commands, heads: backup.heads })
   // The view covers consumers, so it exists only for the features that start after them.

@@ -56,6 +56,7 @@ import type { NodeParts } from './node-parts.ts'
 import { type NodePorts, systemPorts } from './node-ports.ts'
 import { createNodeShutdown, finishWork, type NodeShutdown, storeCommitIndexes } from './node-shutdown.ts'
 import type { NodeTuning } from './node-tuning.ts'
+import { guardApi } from './read-guard.ts'
 import { type BaseContext, startFeatures } from './start-features.ts'
 import { refuseCache, type StartedLog, startLog } from './start-log.ts'
 import { startUnsentBytes } from './start-unsent-bytes.ts'
@@ -141,7 +142,10 @@ async function attemptStart(
     const { settings, unknownHeads } = await enterCluster(start, storage, parts)
     const context = await createContext(start, storage, { mesh, parts, settings })
     const { api, finish, retryProcess } = serve(start, storage, context, unknownHeads)
-    if (wrapper !== undefined) shutdown.onClose(attachStore(wrapper, { ...context, append: api.append }))
+    if (wrapper !== undefined)
+      shutdown.onClose(
+        attachStore(wrapper, { ...context, append: api.append }, store => guardApi(store, parts.engine)),
+      )
     shutdown.started(finish)
     clients.attach(api)
     ports.onStarted?.({ parts, queries: context.queries })
@@ -455,7 +459,7 @@ function serve(
     shutdown.onClose(releaseMemoryWhenIdle({ log, written }))
   }
   return {
-    api: { ...api, unsentBytes: () => start.unsent, close: () => shutdown.close() },
+    api: { ...guardApi(api, context.engine), unsentBytes: () => start.unsent, close: () => shutdown.close() },
     async finish() {
       const deadline = clock.now() + finishMsMax
       await finishWork({ ...context, waitingQuestions: queries.waiting }, deadline)

@@ -15,7 +15,7 @@ import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
-import { attachNode, type GlynStore } from './glyn-store.ts'
+import { attachNode, type GlynStore, type StoreOfNode } from './glyn-store.ts'
 import { replicatedStoreOfNode, sharedStoreOfNode } from './store-of-node.ts'
 
 export { type GlynStore, isGlynStore } from './glyn-store.ts'
@@ -41,13 +41,16 @@ export interface GlynStoreNeeds {
 }
 
 /** Routes the methods of the store through this node, until the returned function is called. Throws ALREADY_RUNNING if another node runs on it. */
-export function attachStore(wrapper: GlynStore, needs: GlynStoreNeeds): () => void {
+export function attachStore(
+  wrapper: GlynStore,
+  needs: GlynStoreNeeds,
+  guard: (store: StoreOfNode) => StoreOfNode,
+): () => void {
   const { gate, sharedFeed, aggregates } = needs
   const { cipher } = needs.erasure
   const { clusterId, partitions } = needs.settings
   const common = { ...needs, clusterId, partitions, scope: wrapper.scope }
-  return attachNode(
-    wrapper,
+  const store =
     gate !== undefined && sharedFeed !== undefined
       ? sharedStoreOfNode({ ...common, store: gate.store, feed: sharedFeed })
       : replicatedStoreOfNode({
@@ -55,6 +58,6 @@ export function attachStore(wrapper: GlynStore, needs: GlynStoreNeeds): () => vo
           feed: decryptingFeed(needs.feed, cipher),
           cipher,
           hasSubjects: type => aggregates.get(type)?.definition.subject !== undefined,
-        }),
-  )
+        })
+  return attachNode(wrapper, guard(store))
 }

@@ -42,7 +42,14 @@ type WatchArguments = Parameters<WatchJsonApi['watchJson']>
 
 export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonApi {
   const { clock, closed } = needs
-  const { host } = needs.queries
+  const host: LiveQueriesNeeds['queries']['host'] = {
+    ...needs.queries.host,
+    // An open watch asks again without passing the guard of the node's API.
+    async askJson(...question) {
+      needs.engine.checkCurrent()
+      return await needs.queries.host.askJson(...question)
+    },
+  }
   const byQuery = new Map<string, QueryWatches>()
   const kept = { characters: 0 }
   const watchers = new Set<Watcher>()
@@ -78,7 +85,6 @@ export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonA
   /** Validates a new watch, and waits until the read model is complete. Returns the positions that `after` stands for. */
   async function prepare(name: string, options: NonNullable<WatchArguments[3]>, timeoutMs: number) {
     const { signal, failover } = options
-    needs.engine.checkCurrent()
     const { after, leftMs } = await needs.resolveAfter(options.after ?? '', { timeoutMs, signal })
     closed.throwIfAborted()
     if (host.mayBeIncomplete(name))

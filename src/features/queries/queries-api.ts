@@ -7,14 +7,12 @@ import type { SqlApi } from '../../api/queries-api.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { decodeJson } from '../../core/json.ts'
 import { createTimings, type Timings } from '../../core/timings.ts'
-import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { createResolveAfter, type ResolveAfter, type ResolveAfterNeeds } from './resolve-after.ts'
 import { createSqlApi } from './sql-api.ts'
 import type { NodeQueries } from './start-queries.ts'
 import { createSubscribers, type SubscribersNeeds, subscribersTimeoutMs } from './subscribers.ts'
 
 export interface QueriesApiNeeds extends SubscribersNeeds, ResolveAfterNeeds {
-  readonly engine: Pick<PartitionEngine, 'checkCurrent'>
   readonly queries: NodeQueries
   /** Counts a question and how it ends. */
   readonly counts: { question<Answer>(asked: Promise<Answer>): Promise<Answer> }
@@ -47,7 +45,6 @@ export function createQueriesApi(needs: QueriesApiNeeds): RunningQueriesApi {
   }
 
   const ask: NodeApi['queryJson'] = async (name, question, parameters, { after, ...options } = {}) => {
-    needs.engine.checkCurrent()
     if (after === undefined) return await queries.ask(name, question, parameters, options)
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
     const resolved = await resolveAfter(after, { timeoutMs, signal: options.signal })
@@ -68,7 +65,7 @@ export function createQueriesApi(needs: QueriesApiNeeds): RunningQueriesApi {
         return await subscribers.list({ timeoutMs: checkPositive('timeoutMs', timeoutMs) })
       },
     },
-    control: { ...queries.api, ...createSqlApi(queries, resolveAfter, needs.engine) },
+    control: { ...queries.api, ...createSqlApi(queries, resolveAfter) },
     timings: questions,
     resolveAfter,
   }

@@ -7,7 +7,6 @@ import { decodeJson, encodeJson } from '../../core/json.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
 import { createSqlRunner } from '../../readers/query/sql/run-sql.ts'
 import { type SqlAnswer, sqlLimits } from '../../readers/query/sql/sql-limits.ts'
-import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { CopyCall, PlacedQueries } from '../placed-queries/index.ts'
 import type { ResolveAfter } from './resolve-after.ts'
 
@@ -28,7 +27,6 @@ export function createSqlApi(
     readonly placed: Pick<PlacedQueries, 'method' | 'isPlaced'>
   },
   resolveAfter: ResolveAfter,
-  engine: Pick<PartitionEngine, 'checkCurrent'>,
 ): SqlApi {
   const run = createSqlRunner()
 
@@ -71,7 +69,6 @@ export function createSqlApi(
       const statement = { text, parameters, rows, after, partial: checkPartial(options.partial) }
       if (typeof text !== 'string')
         throw new GlynError('INVALID_ARGUMENT', 'sql: the statement is not a string')
-      engine.checkCurrent()
       if (!placed.isPlaced(name)) return await runHere(name, statement, call)
       return decodeJson(await runOnCopy(name, statement, call))
     },

@@ -16,7 +16,6 @@ import { createLiveTail, type LiveTail } from '../../pubsub/live-tail.ts'
 import { createTurns } from '../../pubsub/turns.ts'
 import { decryptingFeed } from '../../readers/decrypt-events.ts'
 import { type EventUpcaster, upcastingFeed } from '../../readers/upcast-events.ts'
-import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
 import type { OrderSource } from '../ordering/index.ts'
 import type { Paging } from './catch-up-reader.ts'
@@ -25,7 +24,6 @@ import { subscribeToFeed } from './subscription.ts'
 
 export interface SubscriptionsNeeds extends ExportGuardNeeds {
   readonly clock: Clock
-  readonly engine: Pick<PartitionEngine, 'checkCurrent'>
   readonly feed: Feed
   readonly host: Pick<AggregateHost, 'pendingCount'>
   readonly erasure: { readonly cipher: SubjectCipher; onForgotten(listener: () => void): void }
@@ -100,7 +98,6 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
 
   return {
     subscribe({ upcast = false, order, ...options }, paging) {
-      needs.engine.checkCurrent()
       const { feed, options: shared, ordered } = upcast ? current : stored
       return subscribeToFeed(feed, {
         ...options,

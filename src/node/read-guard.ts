@@ -1,0 +1,93 @@
+// A node that is out of touch with its database may have missed an erasure, so it must not answer from its own copies.
+// Requests enter a node through its API or as calls of members. Both refuse whatever this file does not exempt.
+import type { NodeApi } from '../api/node-api.ts'
+import type { Rpc } from '../mesh/rpc.ts'
+import type { Feed } from '../pubsub/feed.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
+
+type Engine = Pick<PartitionEngine, 'isCurrent' | 'checkCurrent'>
+type Call = (...input: unknown[]) => unknown
+
+/** The calls and groups of the API that return no application data from this node's copies. */
+const openCalls: ReadonlySet<string> = new Set([
+  // A leader answers these, after the database has confirmed that it leads.
+  ...(['execute', 'executeNext', 'append', 'loadAggregate', 'loadEvents', 'heads'] as const),
+  // These loops outlast an outage. Their events come from the leaders, or through `guardFeed`.
+  ...(['consume', 'project'] as const),
+  // Diagnosis.
+  ...([
+    'status',
+    'readiness',
+    'placement',
+    'explain',
+    'activity',
+    'speed',
+    'flow',
+    'timings',
+    'systemStats',
+  ] as const),
+  ...([
+    'addresses',
+    'definitions',
+    'subscribers',
+    'queries.list',
+    'handlers.list',
+    'processes.list',
+  ] as const),
+  // Administration.
+  ...(['accessTokens', 'learnAccessTokens', 'tokens', 'archive', 'publish', 'consumers.list'] as const),
+  ...(['forget', 'forgetStatus', 'deleteAggregate', 'removeMember', 'leave', 'cancelLeave'] as const),
+] satisfies readonly (keyof NodeApi | `${keyof NodeApi}.${string}`)[])
+
+/** The same for the calls of members. A node that does not lead must still redirect those that are meant for a leader. */
+const openMethods: readonly RegExp[] = [
+  /^(cluster|controller|node|subject|removals|reactions|order)\./,
+  /^aggregate\.(execute|append|delete|load|events|sequence|command)/,
+  /^queries\.(copies|survey|status|probe|cancel)$/,
+  /^(log\.rows|log\.head|feed\.heads)$/,
+]
+
+/** A refusal has the form of the call's other errors: `subscribe` throws, a stream fails when read, and the rest rejects. */
+export function guardApi<Api extends object>(api: Api, engine: Engine, group = ''): Api {
+  function guard(name: string, call: Call): Call {
+    const checked: Call = (...input) => {
+      engine.checkCurrent()
+      return call(...input)
+    }
+    if (name === 'subscribe') return checked
+    const deferred: Call = ['watch', 'watchJson', 'backup'].includes(name)
+      ? async function* (...input) {
+          yield* checked(...input) as AsyncIterable<unknown>
+        }
+      : async (...input) => await checked(...input)
+    return (...input) => (engine.isCurrent() ? call(...input) : deferred(...input))
+  }
+  const guarded = Object.entries(api).flatMap(([key, value]: [string, unknown]) => {
+    const name = `${group}${key}`
+    if (openCalls.has(name)) return []
+    if (typeof value === 'function') return [[key, guard(name, value as Call)]]
+    return typeof value === 'object' && value !== null ? [[key, guardApi(value, engine, `${name}.`)]] : []
+  })
+  return { ...api, ...Object.fromEntries(guarded) }
+}
+
+/** `engine` is a function, because the engine is built on this channel. */
+export const guardRpc = <Channel extends Rpc>(rpc: Channel, engine: () => Engine): Channel => ({
+  ...rpc,
+  serve(...[method, handle]: Parameters<Rpc['serve']>) {
+    const isOpen = openMethods.some(pattern => pattern.test(method))
+    rpc.serve(method, (...request) => {
+      if (!isOpen) engine().checkCurrent()
+      return handle(...request)
+    })
+  },
+})
+
+/** For streams that were opened earlier. They repeat a refused read, and so resume when the node has caught up. */
+export const guardFeed = (feed: Feed, engine: Engine): Feed => ({
+  ...feed,
+  async read(...input) {
+    engine.checkCurrent()
+    return await feed.read(...input)
+  },
+})
