@@ -107,7 +107,7 @@ export const optionTable = {
         group: 'Node',
         flag: [
           '--store <store>',
-          'where events are stored: sqlite, memory (lost when the node stops), or a postgres:// URL that all nodes share; with ?mode=log, the database holds everything and the data directory is only a cache; set a URL with a password in GLYN_STORE (default: sqlite)',
+          'where events are stored: sqlite, memory (lost when the node stops), or a postgres:// URL that all nodes share; with ?mode=log, the database holds everything and the data directory is only a cache; without it, you get the frozen shared store, which lacks erasure, unique values, groups, retention, the global order and backups; the URL also takes poolSize, connectTimeoutMs and statementTimeoutMs; set a URL with a password in GLYN_STORE (default: sqlite)',
         ],
         value: ({ z }) => ({
           schema: z

@@ -38,6 +38,11 @@ export interface SharedStart {
 const headsMsMax = 60_000
 const retryDelayMs = 200
 
+/** A URL that merely lacks `mode=log` selects this store, and changing it later needs an export. */
+const frozenStoreWarning =
+  'store: this new cluster uses the frozen shared store, which lacks erasure, unique values, groups, retention, the global order, archives and backups. ' +
+  'To get them, add mode=log to the URL (in a program, use postgresLog), and start again with an empty schema and data directory. See docs/operate/stores.md#shared-stores'
+
 export function startShared(init: {
   readonly shared: SharedStore | undefined
   /** This node's local store. */
@@ -94,6 +99,7 @@ export function startShared(init: {
         onProgress: reportProgress,
         check: checkUnclaimed(shared, clusterId),
       })
+      if (shared.location.startsWith('postgres://')) log.warn({ store: shared.location }, frozenStoreWarning)
       return clusterId
     },
     async awaitHeads(feed) {
