@@ -75,7 +75,10 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
 }
 
 /** Reports each broken link once, grouped by node, starting with the node that has the most. */
-function checkMemberLinks({ self, state, lostLinks, only }: StatusSources): Finding[] {
+function checkMemberLinks(sources: StatusSources): Finding[] {
+  const { self, state, only } = sources
+  // A stopping node closes its connections one after the other.
+  const lostLinks = sources.lostLinks.filter(link => !link.some(peerId => isScaledDown(sources, peerId)))
   if (only !== undefined && !lostLinks.some(link => link.includes(self))) return []
   const found: Finding[] = []
   const nameOf = (peerId: string): string =>
