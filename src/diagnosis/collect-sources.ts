@@ -56,7 +56,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
     PartitionEngine,
     'status' | 'leaderships' | 'quorumOf' | 'database' | 'isServerUnconfirmed'
   >
-  readonly erasure: Pick<Erasure, 'problem'>
+  readonly erasure: Pick<Erasure, 'problem' | 'exposure'>
   readonly contacts: Contacts
   readonly memberContacts: Pick<MemberContacts, 'lostLinks'>
   readonly membership: Pick<
@@ -143,6 +143,7 @@ export function createSourceCollector(
     database: engine.database(),
     isServerUnconfirmed: engine.isServerUnconfirmed(),
     keyStoreProblem: needs.erasure.problem(),
+    keyExposure: needs.erasure.exposure(),
     stalledMoves: needs.reconciler.stalled(),
     contacts: needs.contacts,
     shutdownReasonOf: peerId => needs.membership.shutdownReasonOf(peerId),

@@ -61,6 +61,8 @@ export interface StatusSources
   readonly isServerUnconfirmed: boolean
   /** Why the key database cannot be read, or null. */
   readonly keyStoreProblem: string | null
+  /** Why keys can reach the log of the key store's server, if they can. */
+  readonly keyExposure: string | undefined
   /** Stalled replica moves in the partitions that this node leads. */
   readonly stalledMoves: readonly StalledMove[]
   readonly disk: NodeStatus['disk']

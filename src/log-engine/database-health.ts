@@ -131,6 +131,7 @@ export function createHealthRecord(init: {
       location,
       problem: halted ?? currentRefusal() ?? withObstacle(unreachable ?? blocked),
       oldestSnapshotMs: lastView?.oldestSnapshotMs ?? null,
+      isServerUnknown: lastView?.server.current === null,
       hasStopped,
     }),
     stop: () => setSearching(false),

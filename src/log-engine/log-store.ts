@@ -61,7 +61,7 @@ export interface ConfirmedView {
   readonly halt: string | null
   /**
    * The server's system identifier and timeline: as recorded at formation or by `confirmServer`, and as they are now.
-   * Null if the role may not read them.
+   * Null if the server refuses to reveal them.
    */
   readonly server: { readonly recorded: string | null; readonly current: string | null }
   /** The age of the oldest snapshot that any session holds, or null if there is none or it is unknown. */

@@ -39,6 +39,8 @@ export interface DatabaseHealth {
   readonly problem: DatabaseProblem | null
   /** The age of the oldest snapshot that any session holds, or null if it is unknown. A long one slows commits. */
   readonly oldestSnapshotMs: number | null
+  /** True if the server refuses to reveal its identity, so that only a cache can show a restore. */
+  readonly isServerUnknown: boolean
   /** Whether the last heartbeat of this member said that it has stopped. */
   hasStopped(peerId: string): boolean
 }

@@ -92,6 +92,23 @@ function checkKeyStore({ self, keyStoreProblem }: StatusSources): Finding[] {
   ]
 }
 
+/** Managed services may allow no fix for these limits, so they are only notes. */
+function checkServerLimits({ database, keyExposure }: StatusSources): Finding[] {
+  const found: Finding[] = []
+  if (database?.isServerUnknown === true)
+    found.push({
+      id: 'identity',
+      what: `the database ${database.location} does not reveal its identity, so empty nodes would not notice a restore`,
+      todo: 'after any restore, run glyn-node store adopt before you start a node. See docs/operate/stores.md#managed-services',
+      tone: 'note',
+    })
+  if (keyExposure !== undefined) {
+    const what = `encryption keys can reach the key store's server log, where forget cannot remove them: ${keyExposure}`
+    found.push({ id: 'logged keys', what, todo: null, tone: 'note' })
+  }
+  return found
+}
+
 function checkSnapshots({ database }: StatusSources): Finding[] {
   const found = database && describeLongSnapshot(database)
   return found === null ? [] : [{ id: 'snapshot', ...found }]
@@ -104,7 +121,8 @@ export const databaseCheck: HealthCheck<StatusSources> = {
   kind: 'store',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
-  find: sources => [...checkDatabase(sources), ...checkServer(sources), ...checkKeyStore(sources)],
+  find: sources =>
+    [checkDatabase, checkServer, checkKeyStore, checkServerLimits].flatMap(check => check(sources)),
 }
 
 export const databaseSnapshotsCheck: HealthCheck<StatusSources> = {

@@ -44,7 +44,7 @@ export interface ErasureInit extends MemberMethodNeeds {
   readonly pendingErasures: () => PendingErasures | null
 }
 
-export interface Erasure extends Forgetting, Pick<KeyExchange, 'problem' | 'remainingCopies'> {
+export interface Erasure extends Forgetting, Pick<KeyExchange, 'problem' | 'exposure' | 'remainingCopies'> {
   readonly lostKeys: LostKeySearch
   readonly cipher: SubjectCipher
   /** Returns the aggregates for which the subject with this reference has, or had, keys. */
@@ -107,6 +107,7 @@ export function createErasure(init: ErasureInit): Erasure {
     recoveryGate,
     join: exchange.join,
     problem: exchange.problem,
+    exposure: exchange.exposure,
     remainingCopies: exchange.remainingCopies,
     haveAllAgreedSince: sinceMs =>
       init.listMembers().filter(({ peerId }) => peerId !== self && !exchange.hasAgreedSince(peerId, sinceMs))

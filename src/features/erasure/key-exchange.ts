@@ -39,8 +39,10 @@ export interface KeyExchange
    * the members instead.
    */
   loadAll(): Promise<boolean>
-  /** Why the location of the keys cannot be read, or null. */
+  /** Why the location of the keys cannot be read or written, or null. */
   problem(): string | null
+  /** Why keys can reach the log of a database server, if they can. */
+  exposure(): string | undefined
   /** Lists where destroyed keys may remain outside the members. */
   remainingCopies(): readonly string[]
   /** Whether this node has asked the other members for missed erasures since it started. */
@@ -109,6 +111,7 @@ export function createKeyExchange(init: KeyExchangeInit): KeyExchange {
     fetch,
     loadAll: async () => false,
     problem: () => null,
+    exposure: () => undefined,
     remainingCopies: () => [],
     isReady,
     whenReady: () => (isReady() ? Promise.resolve() : new Promise(resolve => waiting.push(resolve))),

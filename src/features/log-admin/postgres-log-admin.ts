@@ -24,13 +24,16 @@ export function createPostgresLogAdmin(options: PostgresOptions, log: Log): LogA
   const store = createPostgresLogStore(settings, log)
   const connections = createConnections(settings)
 
-  const inTransaction = (action: (session: Session) => Promise<void>): Promise<void> =>
-    connections.run(session =>
+  /** The action also gets the expression for the server's identity, whose refusal would abort the transaction. */
+  async function inTransaction(action: (session: Session, server: string) => Promise<void>): Promise<void> {
+    const server = await serverIdentitySql(connections)
+    await connections.run(session =>
       session.transaction(async () => {
         await session.query(`set local idle_in_transaction_session_timeout = ${idleMsMax}`)
-        await action(session)
+        await action(session, server)
       }),
     )
+  }
 
   async function append(session: Session, pages: Iterable<LogPage>): Promise<void> {
     for (const page of pages) {
@@ -72,11 +75,11 @@ export function createPostgresLogAdmin(options: PostgresOptions, log: Log): LogA
       ),
     async upload(cluster, pages) {
       await openLogSchema(connections, settings.schema)
-      await inTransaction(async session => {
+      await inTransaction(async (session, server) => {
         // Nobody sees this row before the commit. A node that starts meanwhile waits for it, and forms no cluster.
         const inserted = await session.query(
           `insert into ${schema}.cluster (id, settings, key_store, server)
-           values (1, $1, $2, ${await serverIdentitySql(session)}) on conflict do nothing returning id`,
+           values (1, $1, $2, ${server}) on conflict do nothing returning id`,
           [JSON.stringify(cluster.settings), cluster.keyStore],
         )
         if (inserted.length === 0) throw notEmpty(location)
@@ -84,13 +87,13 @@ export function createPostgresLogAdmin(options: PostgresOptions, log: Log): LogA
       })
     },
     adopt: adoption =>
-      inTransaction(async session => {
+      inTransaction(async (session, server) => {
         await lockAsExpected(session, adoption.expected)
         await session.query(`delete from ${schema}.log where partition = ${controllerPartition}`)
         await session.query(`delete from ${schema}.nodes`)
         await append(session, adoption.pages)
         await session.query(
-          `update ${schema}.cluster set settings = $1, key_store = $2, halt = null, server = ${await serverIdentitySql(session)}
+          `update ${schema}.cluster set settings = $1, key_store = $2, halt = null, server = ${server}
            where id = 1`,
           [JSON.stringify(adoption.settings), adoption.keyStore],
         )

@@ -4,6 +4,7 @@ import type { Connections, Session } from '../../store/postgres/connections.ts'
 import { codeOf, isNameConflict } from '../../store/postgres/postgres-errors.ts'
 import { quoteSchema } from '../../store/postgres/postgres-options.ts'
 import { findStore, occupiedError } from '../../store/postgres/postgres-schema.ts'
+import { confirmsWhatItRead } from './durable-statements.ts'
 
 /** Format 1 is the shared store. Releases up to 0.5.0 read `store.format`, and refuse a higher number. */
 export const logFormat = 2
@@ -96,6 +97,8 @@ export async function checkLogSchema(connections: Connections, schemaName: strin
       )
     }
     await checkWritable(session, location)
+    // This checks the privilege for the function, without calling it.
+    await session.query(`select ${confirmsWhatItRead} limit 0`)
     if (found !== null) await checkPrivileges(session, { schemaName, location })
     return found !== null
   }

@@ -1,7 +1,7 @@
 // The LogStore in PostgreSQL. See README.md in this folder for what each statement relies on.
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import { createConnections } from '../../store/postgres/connections.ts'
+import { type Connections, createConnections } from '../../store/postgres/connections.ts'
 import { isUniqueViolation } from '../../store/postgres/postgres-errors.ts'
 import { type PostgresSettings, quoteSchema } from '../../store/postgres/postgres-options.ts'
 import { shareOfPool } from '../../store/postgres/share-of-pool.ts'
@@ -11,7 +11,7 @@ import { decodePage, entryValues, numberArray, readPagesSql } from './entry-rows
 import { findObstacle } from './find-obstacle.ts'
 import { checkLogSchema, openLogSchema } from './log-schema.ts'
 import { logStatements, type PartitionJson, type StatementName, type ViewColumns } from './log-statements.ts'
-import { createSnapshotAge, serverIdentitySql } from './server-facts.ts'
+import { createSnapshotAge, isFunctionRefused, serverIdentitySql } from './server-facts.ts'
 
 /** A heartbeat that hangs on a dead connection delays the next one, so it gets less time than other statements. */
 const heartbeatTimeoutMsMax = 5000
@@ -44,8 +44,21 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
   let sql: ReturnType<typeof logStatements> | undefined
 
   async function write<Row>(name: StatementName, values: readonly unknown[]): Promise<Row> {
-    sql ??= logStatements(schema, await connections.run(serverIdentitySql, { isRepeatable: true }))
+    sql ??= await prepare(connections)
     return await (separate[name] ?? statements).write<Row>(sql[name], values)
+  }
+
+  const prepare = async (on: Connections): Promise<NonNullable<typeof sql>> =>
+    logStatements(schema, await serverIdentitySql(on))
+
+  async function heartbeat(values: readonly unknown[]): Promise<ConfirmedView> {
+    try {
+      return await view('heartbeat', values)
+    } catch (error) {
+      // The server may have stopped revealing its identity. The next heartbeat then does without it.
+      if (isFunctionRefused(error)) sql = await prepare(heartbeatConnection)
+      throw error
+    }
   }
 
   const select = <Row>(text: string, values: readonly unknown[] = []): Promise<readonly Row[]> =>
@@ -96,7 +109,7 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
       return row
     },
     confirm: () => view('confirm', []),
-    heartbeat: (clusterId, id, report) => view('heartbeat', [clusterId, id, JSON.stringify(report)]),
+    heartbeat: (clusterId, id, report) => heartbeat([clusterId, id, JSON.stringify(report)]),
     async deleteNodes(ids) {
       await write('deleteNodes', [ids])
     },

@@ -1,20 +1,31 @@
 // What a view reports about the server: its identity, and the age of its oldest snapshot.
-import type { Session } from '../../store/postgres/connections.ts'
+
+import { isGlynError } from '../../core/errors.ts'
+import type { Connections } from '../../store/postgres/connections.ts'
+import { codeOf } from '../../store/postgres/postgres-errors.ts'
+
+/** The name of the current WAL file starts with the timeline. The control file has it only after the next checkpoint. */
+const identitySql = `case when not pg_is_in_recovery() then
+  (select system_identifier from pg_control_system()) || '/' ||
+  ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint end`
+
+/** Whether a function may have been forbidden, missing, unsupported or, as on Aurora, ruled out by the server's settings. */
+export const isFunctionRefused = (error: unknown): boolean =>
+  isGlynError(error) && !error.retryable && ['42501', '42883', '0A000', '55000'].includes(codeOf(error.cause))
 
 /**
- * Returns an SQL expression for the system identifier and the timeline, which is null if the role may not read them.
- * The privileges are checked beforehand, because a forbidden function fails a statement even in an unused branch.
+ * Returns an SQL expression for the system identifier and the timeline, which is null if the server refuses to reveal
+ * them. Any other error is thrown, because a passing fault must not switch the detection of restores off.
  */
-export async function serverIdentitySql(session: Session): Promise<string> {
-  const [row] = await session.query<{ mayRead: boolean }>(
-    `select bool_and(has_function_privilege(name, 'execute')) as "mayRead"
-     from unnest(array['pg_control_system()', 'pg_current_wal_lsn()', 'pg_walfile_name(pg_lsn)']) as name`,
-  )
-  if (row?.mayRead !== true) return 'null::text'
-  // The name of the current WAL file starts with the timeline. The control file has it only after the next checkpoint.
-  return `case when not pg_is_in_recovery() then
-    (select system_identifier from pg_control_system()) || '/' ||
-    ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint end`
+export async function serverIdentitySql(connections: Connections): Promise<string> {
+  try {
+    const text = `select ${identitySql}, pg_is_in_recovery() as "isStandby"`
+    await connections.run(session => session.query(text), { isRepeatable: true })
+    return identitySql
+  } catch (error) {
+    if (isFunctionRefused(error)) return 'null::text'
+    throw error
+  }
 }
 
 /** The oldest transaction id that a session still needs, and the age of that session's transaction if it is visible. */

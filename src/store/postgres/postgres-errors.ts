@@ -78,7 +78,9 @@ export function toStoreError(error: unknown, location: string): Error {
   const message = messageOf(cause)
   const code = codeOf(cause)
   const [, ours, explanation] =
-    explanations.find(([pattern]) => pattern.test(code === '' ? message : code)) ?? unexplained
+    explainDeniedFunction(code, message) ??
+    explanations.find(([pattern]) => pattern.test(code === '' ? message : code)) ??
+    unexplained
   const shown = code === '' || message.includes(code) ? message : `${code}: ${message}`
   return new GlynError(ours, `store ${location}: ${explanation} (${shown})`, {
     cause: error,
@@ -87,6 +89,23 @@ export function toStoreError(error: unknown, location: string): Error {
 }
 
 type Explanation = readonly [pattern: RegExp, code: ErrorCode, explanation: string]
+
+/** The function's name is the same in every language of the server. A grant needs its parameters only if it is overloaded. */
+function explainDeniedFunction(code: string, message: string): Explanation | undefined {
+  const functions =
+    /\b(pg_(logical_emit_message|terminate_backend|postmaster_start_time|is_in_recovery)|set_config)\b/
+  const name = code === '42501' ? functions.exec(message)?.[0] : undefined
+  if (name === undefined) return undefined
+  const grant =
+    name === 'pg_logical_emit_message'
+      ? `${name}(boolean, text, text) to <role>. From PostgreSQL 17 on, add a fourth parameter, boolean`
+      : `${name} to <role>`
+  return [
+    functions,
+    'STORE_READ_ONLY',
+    `the role may not call a required function. Let an administrator run in this database: grant execute on function ${grant}`,
+  ]
+}
 
 const unexplained: Explanation = [/^/, 'EVENT_STORE_ERROR', 'PostgreSQL returned an error']
 

@@ -87,12 +87,16 @@ export function createDatabaseExchange(init: DatabaseExchangeInit, { sync }: Ext
     // A running member writes back what the database lacks.
     hasAgreedSince: peerId => init.isConnected(peerId),
     problem: () => problem ?? failedWrite?.message ?? null,
+    exposure: () => sync?.exposure(),
     remainingCopies: () =>
       sync === null
         ? []
         : [
             `the key store ${sync.location}: no row holds the keys, but its files, WAL and backups do until they are overwritten or expire. Restoring such a backup brings the keys back`,
             'the disks of nodes that have stopped and were removed may hold the keys: delete their data directories',
+            ...(sync.exposure() === undefined
+              ? []
+              : [`the key store's server log may hold the keys: ${sync.exposure()}`]),
           ],
     start() {
       if (sync !== null) cancel = repeat(clock, pollIntervalMs, tryCatchUp)

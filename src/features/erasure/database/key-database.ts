@@ -15,6 +15,8 @@ export interface KeyChanges extends KnownKeys {
   readonly hasMore: boolean
   /** Changes whenever the database may have lost rows: after a restart, a failover or a restore. Revisions may then repeat. */
   readonly epoch: string
+  /** Set if keys can reach the server's log. It says why, and how to prevent it. */
+  readonly exposure?: string | undefined
 }
 
 export interface JoinedKeys {

@@ -22,6 +22,8 @@ export interface KeySync {
   write(known: KnownKeys, merge: MergeKeys): Promise<void>
   /** Merges everything that the database had committed before the call. */
   catchUp(merge: MergeKeys): Promise<void>
+  /** As in the last {@link KeyChanges}. */
+  exposure(): string | undefined
 }
 
 interface Batch {
@@ -41,6 +43,7 @@ export function createKeySync(init: {
   let position: Pick<KeyChanges, 'epoch' | 'revision'> | undefined
   /** The writes that wait for the running transaction. */
   let batch: Batch | undefined
+  let exposure: string | undefined
   /** Held from a write's commit until the store has it, so that a comparison misses no write to a lost server. */
   const writing = createOneAtATime()
 
@@ -65,6 +68,7 @@ export function createKeySync(init: {
   async function readFrom(start: typeof position, merge: MergeKeys): Promise<typeof position> {
     for (let reached = start; ; ) {
       const page = await database.changes(clusterId, { after: reached?.revision ?? 0, limit: changesMax })
+      exposure = page.exposure
       if (reached !== undefined && page.epoch !== reached.epoch) return undefined
       if (page.keys.length + page.forgotten.length > 0) await merge(page)
       reached = { epoch: page.epoch, revision: page.revision }
@@ -98,6 +102,7 @@ export function createKeySync(init: {
 
   return {
     location,
+    exposure: () => exposure,
     async write(known, merge) {
       batch ??= openBatch(merge)
       if (batch.writes.length >= queueMax)

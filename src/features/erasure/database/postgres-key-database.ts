@@ -11,6 +11,7 @@ import {
 } from '../../../store/postgres/postgres-options.ts'
 import { realTimers, repeat } from '../../../time/waiting.ts'
 import { type JoinedKeys, type KeyChanges, type KeyDatabase, ownedByOther } from './key-database.ts'
+import { createParameterLogging } from './parameter-logging.ts'
 import { createTables, readOwner } from './postgres-key-schema.ts'
 
 /** One connection writes, and the other polls and ends frozen sessions. */
@@ -39,6 +40,7 @@ export function createPostgresKeyDatabase(options: PostgresOptions): KeyDatabase
     poolSize: Math.max(settings.poolSize, defaults.poolSize),
   })
   const confirmations = createConfirmations(connections)
+  const logging = createParameterLogging()
   const repeatable = { isRepeatable: true }
 
   function checkOwner<Row extends { readonly clusterId: string }>(
@@ -68,7 +70,10 @@ export function createPostgresKeyDatabase(options: PostgresOptions): KeyDatabase
     // If this fails, the blocked write reports its own timeout.
     const stop = repeat(realTimers, idleInTransactionMs / 2, () => endFrozenWriters().catch(() => {}))
     try {
-      const written = connections.run(session => session.transaction(() => action(session)), repeatable)
+      const written = connections.run(async session => {
+        await logging.refresh(session)
+        return await session.transaction(() => logging.hide(session).then(() => action(session)))
+      }, repeatable)
       return await confirmations.watch(written)
     } finally {
       stop()
@@ -153,7 +158,7 @@ export function createPostgresKeyDatabase(options: PostgresOptions): KeyDatabase
 
   async function changes(clusterId: string, after: number, limit: number): Promise<KeyChanges> {
     const found = await connections.run(
-      session => session.query<ChangeRow>(changesText, [after, limit]),
+      session => logging.refresh(session).then(() => session.query<ChangeRow>(changesText, [after, limit])),
       repeatable,
     )
     const { epoch } = checkOwner(found[0], clusterId)
@@ -170,6 +175,7 @@ export function createPostgresKeyDatabase(options: PostgresOptions): KeyDatabase
       revision: rows.at(-1)?.revision ?? after,
       hasMore: rows.length === limit,
       epoch,
+      exposure: logging.exposure(),
     }
   }
 
