@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { GlynError } from '../core/errors.ts'
 import { clusterDefaults, limits } from '../core/limits.ts'
 import { silentLog } from '../core/log.ts'
+import { pageOriginOf } from '../core/page-origin.ts'
 import type { NodeOptions } from './node-options.ts'
 import type { SettingValue, ValueKinds } from './setting-values.ts'
 
@@ -397,8 +398,8 @@ export const optionTable = {
           '--http-ticket-origin <url>',
           'an origin whose pages may use restricted tickets (CORS), such as https://shop.example.org; repeatable',
         ],
-        value: ({ z, httpUrl }) => ({
-          schema: z.array(httpUrl).default([]),
+        value: ({ z }) => ({
+          schema: z.array(z.string().refine(address => pageOriginOf(address) !== undefined)).default([]),
           allowed: 'the exact origin of a page, such as https://shop.example.org',
           isList: true,
         }),

@@ -3,6 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { UserLimits } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
+import { pageOriginOf } from '../../core/page-origin.ts'
 import type { FieldNames } from '../../core/unknown-fields.ts'
 import type { Allow, Grants } from './grants.ts'
 
@@ -95,8 +96,7 @@ export function checkUsers(value: unknown): UsersDefinition {
   if (claims !== undefined && typeof (claims as StandardSchemaV1)?.['~standard']?.validate !== 'function')
     refuse('claims', claims, 'a schema, such as z.object({ org: z.string() })')
   if (typeof may !== 'function') refuse('may', may, 'a function: (user, allow) => [allow.query(…), …]')
-  const isOrigin = (origin: unknown): boolean =>
-    isText(origin) && /^https?:[^*]+$/.test(origin) && URL.parse(origin)?.origin === origin
+  const isOrigin = (origin: unknown): boolean => isText(origin) && pageOriginOf(origin) === origin
   if (!Array.isArray(origins) || !origins.every(isOrigin))
     refuse('origins', origins, 'a list of exact origins without a path, such as https://app.example.org')
   for (const [name, limit] of Object.entries(fieldsOf('limits', limits, defaultLimits)))

@@ -18,8 +18,7 @@ import {
 const preflightHeaders = {
   'access-control-allow-methods': 'GET, POST',
   'access-control-allow-headers':
-    'authorization, content-type, glyn-after, glyn-failover, glyn-partial, if-match, if-none-match, last-event-id, prefer, traceparent, tracestate, x-request-id',
-  'access-control-max-age': '600',
+    'authorization, baggage, content-type, glyn-after, glyn-failover, glyn-partial, if-match, if-none-match, last-event-id, prefer, sentry-trace, traceparent, tracestate, x-request-id',
 }
 
 /** A preflight request has no route of its own, so its method and path are compared with a pattern. */
@@ -65,7 +64,10 @@ export function applyCors(
     (preflight === undefined
       ? isLikeJwt(bearerOf(request)) || routeOf(request).url === signInRoute
       : userPattern.test(preflight))
-  if (!(isForTicket && ticketOrigins.includes(origin)) && !(isForUser && users.allowsOrigin(origin))) {
+  const isListed =
+    (isForTicket && ticketOrigins.includes(origin)) || (isForUser && users.allowsOrigin(origin))
+  // A starting node does not know the origins yet. It refuses every JWT with 503, and any page may read that.
+  if (!isListed && !(isForUser && users.isStarting())) {
     if (preflight !== undefined && isForUser) throw unlistedUserOrigin(origin)
     if (preflight !== undefined && isForTicket) throw unlistedOrigin(origin)
     return false
@@ -73,6 +75,10 @@ export function applyCors(
   reply.header('access-control-allow-origin', origin)
   reply.header('access-control-expose-headers', 'etag, preference-applied, retry-after, x-request-id')
   reply.header('vary', 'origin')
-  if (preflight !== undefined) void reply.code(204).headers(preflightHeaders).send()
+  if (preflight !== undefined)
+    void reply
+      .code(204)
+      .headers({ ...preflightHeaders, 'access-control-max-age': isListed ? 600 : 0 })
+      .send()
   return preflight !== undefined
 }

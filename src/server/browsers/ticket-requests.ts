@@ -2,6 +2,7 @@
 import type { FastifyRequest } from 'fastify'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
+import { pageOriginOf } from '../../core/page-origin.ts'
 import { routeOf } from '../request-route.ts'
 import { ticketPrefix } from './restricted-tickets.ts'
 
@@ -47,12 +48,7 @@ export function parseTicketOrigins(addresses: readonly string[]): readonly strin
     )
   }
   if (!Array.isArray(addresses)) refuse(addresses)
-  return addresses.map(address => {
-    const url = URL.parse(address)
-    return url !== null && /^https?:$/.test(url.protocol) && !url.host.includes('*')
-      ? url.origin
-      : refuse(address)
-  })
+  return addresses.map(address => pageOriginOf(address) ?? refuse(address))
 }
 
 export const unlistedOrigin = (origin: string | undefined): GlynError =>

@@ -10,6 +10,7 @@ export type UsersMode = 'production' | 'development'
 export interface ServerUsers {
   /** Throws UNAVAILABLE while the node is starting. */
   ofNode(): SignedInUsers
+  isStarting(): boolean
   allowsOrigin(origin: string): boolean
   /** Undefined except under `dev`. */
   readonly signIn: SignIn | undefined
@@ -30,6 +31,7 @@ export function createServerUsers(
 
   return {
     ofNode: () => find(context.node()),
+    isStarting: () => context.attached() === null,
     allowsOrigin(origin) {
       if (isDevelopment && isLoopbackHost(origin.replace(/^https?:\/\//, ''))) return true
       const node = context.attached()
