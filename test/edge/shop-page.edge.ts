@@ -175,7 +175,7 @@ t.test('a page follows one aggregate with an events ticket, but only from a list
   t.same(await read(bob), ['ShowScheduled', 'ShowScheduled'])
   await t.rejects(
     read(await openPage(`http://localhost:${port}/api/cards`)),
-    /--http-ticket-origin|did not answer/,
+    /the connection to \S+ failed|did not answer/,
   )
   const flag = `--http-ticket-origin http://localhost:${port}`
   await eventually(async () => voter.log().includes(flag), 'the node logs the flag to add')

@@ -19,21 +19,22 @@ import { createTicketCalls, type TicketCalls } from '../ticket-calls.ts'
 import { type Credential, createTicketCredentials, type GetTicket } from './credentials.ts'
 import { createFetchNodes, type Fetch } from './fetch-transport.ts'
 import { connectAlone, connectShared, createFetchWatch, type FetchWatchOptions } from './fetch-watch.ts'
+import { type HookLink, linkField, senderOption } from './hook-link.ts'
 import { createSharedWatches } from './shared-watches.ts'
-import { createUserSession, type GetJwt } from './user-session.ts'
+import { createUserSession, type GetOptionalJwt } from './user-session.ts'
 import { reconnectOnUserChange } from './user-stream.ts'
 import { clock, createCommandId } from './web-platform.ts'
 
 /** Options of {@link createClient}. */
 export interface FetchClientOptions {
-  /** The HTTP address of a node, or the addresses of several nodes of one cluster for failover. */
+  /** The HTTP address of a node, or the addresses of several nodes of one cluster for failover. In a page, it may be a path such as `/glyn`. */
   readonly url: string | readonly string[]
   /** An access token, for servers and edge functions. Never put one in a page. */
   readonly token?: string | undefined
   /** For pages, instead of `token`. The client calls it again when a ticket has expired. */
   readonly ticket?: GetTicket
   /** For pages with signed-in users, instead of `token` or `ticket`. All watches of the client then share one request. */
-  readonly jwt?: GetJwt
+  readonly jwt?: GetOptionalJwt
   /** How long a watch or subscription tries to reconnect before it throws. Defaults to 60,000, and may be `Infinity`. */
   readonly reconnectMsMax?: number
   /** Defaults to the global `fetch`. */
@@ -73,6 +74,7 @@ export function createClient(options: FetchClientOptions): FetchClient {
 
   const session = jwt && createUserSession(jwt)
   const shared = session && createSharedWatches(nodes, session)
+  const link: HookLink = { session }
   const watch = createFetchWatch(nodes, reconnectMsMax)
 
   /** Returns the credential for one call. Calls without a scope are those that no ticket allows. */
@@ -105,9 +107,15 @@ export function createClient(options: FetchClientOptions): FetchClient {
       hooks,
     )
 
-  async function execute(aggregate: Aggregate, id: string, command: Command, own: ExecuteOptions = {}) {
+  async function execute(
+    aggregate: Aggregate,
+    id: string,
+    command: Command,
+    { [senderOption]: sender, ...own }: ExecuteOptions & { readonly [senderOption]?: Credential } = {},
+  ) {
     // All attempts have one credential, and therefore one user.
-    const calls = transport()
+    const calls = nodes.with(sender ?? credentialFor())
+    link.onExecute?.(typeOf(aggregate), id, own.commandId)
     let last: ExecuteOptions = {}
     const attempt: NodeApi['execute'] = (type, _id, _command, sent = {}) => {
       last = sent
@@ -131,7 +139,8 @@ export function createClient(options: FetchClientOptions): FetchClient {
     }
   }
 
-  const client: Record<keyof FetchClient, unknown> = {
+  const client: Record<keyof FetchClient | typeof linkField, unknown> = {
+    [linkField]: link,
     execute,
 
     loadAggregate: async (aggregate: Aggregate, id: string, own: LoadOptions = {}) =>

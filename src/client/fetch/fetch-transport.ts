@@ -12,7 +12,7 @@ import {
   toCallError,
 } from '../http-protocol.ts'
 import type { Credential } from './credentials.ts'
-import { clock } from './web-platform.ts'
+import { clock, warn } from './web-platform.ts'
 
 /** The part of `fetch` that the client uses. */
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>
@@ -29,16 +29,18 @@ export interface FetchNodes {
 
 type Request = Pick<HttpCall, 'method' | 'path' | 'headers' | 'body'>
 
-/** Browsers do not say why a request failed, and a refusal by CORS looks like any other failure. */
-const unreachable = (name: string, cause: unknown): GlynError =>
-  new GlynError(
-    'UNAVAILABLE',
-    `the connection to ${name} failed (${messageOf(cause)}). Check that the node is running and, for a page of another origin, that --http-ticket-origin or config/users.ts lists it`,
-    { cause },
-  )
+const pageUrl = (): string | undefined => (globalThis as { location?: { href: string } }).location?.href
+
+/** Server rendering creates the page's client too, so a path without a page fails only at the first request. */
+function toEndpoint(url: string): Endpoint {
+  if (!/^\.{0,2}\//.test(url)) return parseUrl(url)
+  return pageUrl() ? parseUrl(new URL(url, pageUrl()).href) : { name: url, origin: '', prefix: '' }
+}
 
 export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNodes {
-  const endpoints = urls.map(parseUrl)
+  const endpoints = urls.map(toEndpoint)
+  /** The origins that have responded, or for which the console already has advice. */
+  const known = new Set<string>()
   let turn = 0
   let turnedMs = 0
   const current = (): Endpoint => endpoints[turn % endpoints.length] as Endpoint
@@ -65,8 +67,23 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
 
   const overNetwork = <Result>({ name }: Endpoint, promise: Promise<Result>): Promise<Result> =>
     promise.catch((cause: unknown) => {
-      throw unreachable(name, cause)
+      throw new GlynError('UNAVAILABLE', `the connection to ${name} failed (${messageOf(cause)})`, { cause })
     })
+
+  /** Browsers do not say why a request failed, and a refusal by CORS looks like any other failure. */
+  async function fetchFrom({ origin, prefix }: Endpoint, path: string, init: RequestInit): Promise<Response> {
+    try {
+      return await fetch(origin + prefix + path, init)
+    } catch (error) {
+      if (pageUrl() && !known.has(origin) && !init.signal?.aborted)
+        warn(
+          `cannot reach ${origin}. Check that the node is running and, for a page of another origin, that --http-ticket-origin or config/users.ts lists it`,
+        )
+      throw error
+    } finally {
+      if (!init.signal?.aborted) known.add(origin)
+    }
+  }
 
   async function send(
     endpoint: Endpoint,
@@ -76,6 +93,11 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
     isRenewed = false,
   ): Promise<Response> {
     const { method, path, body } = request
+    if (endpoint.origin === '')
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `the URL ${endpoint.name} works only in a page; use http://host:port`,
+      )
     // `fetch` would resolve such a segment, and so request another route.
     if (/^[^?]*\/\.\.?(\/|\?|$)/.test(path))
       throw new GlynError('INVALID_ARGUMENT', 'fetch cannot send the names "." and ".."; use another name')
@@ -86,7 +108,7 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
       ...(body !== undefined && { 'content-type': 'application/json' }),
     }
     const init = { method, headers, body: body === undefined ? null : JSON.stringify(body), signal }
-    const response = await overNetwork(endpoint, fetch(endpoint.origin + endpoint.prefix + path, init))
+    const response = await overNetwork(endpoint, fetchFrom(endpoint, path, init))
     if (response.status !== 401 || credential.discard === undefined) return response
     credential.discard()
     if (isRenewed) return response

@@ -20,4 +20,4 @@ export {
 export type { GetTicket } from './credentials.ts'
 export type { Fetch } from './fetch-transport.ts'
 export type { FetchWatchOptions } from './fetch-watch.ts'
-export type { GetJwt } from './user-session.ts'
+export type { GetJwt, GetOptionalJwt } from './user-session.ts'

@@ -1,8 +1,11 @@
-// The clock and the command ids of `glyn-node/client`, from web standards alone.
+// The clock, the console and the command ids of `glyn-node/client`, from web standards alone.
 import { startTimer } from '../../time/waiting.ts'
 import type { ClientPlatform } from '../retry-policy.ts'
 
 export const clock: ClientPlatform['clock'] = { now: () => performance.now(), after: startTimer }
+
+// biome-ignore lint/suspicious/noConsole: A page has no other log.
+export const warn = (text: string): void => console.warn(`glyn-node: ${text}`)
 
 /** Returns a UUIDv7 (RFC 9562). `crypto.randomUUID` gives version 4, and is missing on pages without HTTPS. */
 export function createCommandId(): string {

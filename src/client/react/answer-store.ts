@@ -1,22 +1,31 @@
 // The live answers that the hooks of one client show. Identical questions share one watch. This file does not know React.
 import type { WatchOptions } from '../../api/watch-api.ts'
-import { GlynError, hasCode, isGlynError, messageOf } from '../../core/errors.ts'
+import type { Cancel } from '../../core/clock.ts'
+import { GlynError, hasCode, messageOf } from '../../core/errors.ts'
 import { coversToken } from '../../core/token.ts'
 import { backoffMs, pause, realTimers, within } from '../../time/waiting.ts'
 import type { FetchClient } from '../fetch/create-client.ts'
+import { linkOf } from '../fetch/hook-link.ts'
+import type { JwtFailure } from '../fetch/user-session.ts'
+import { perClient } from './per-client.ts'
+import { toGlynError, toShownError } from './shown-error.ts'
 
 /** What {@link useAnswer} returns. */
 export interface AnswerState<Answer> {
   /** The newest answer. It is undefined before the first one, and while the user may not see it. */
   readonly answer: Answer | undefined
-  /** Why there is no current answer. The hook keeps retrying, and clears the error with the next answer. */
+  /** Why there is no current answer, in words for end users. The hook keeps retrying, and clears the error with the next answer. */
   readonly error: GlynError | undefined
   /** True if `answer` may be out of date, because the connection is lost or the question fails. */
   readonly isStale: boolean
+  /** True if `answer` belongs to earlier parameters. Only the option `keepPrevious` causes that. */
+  readonly isPrevious?: boolean
 }
 
 export interface AnswerStore {
   stateOf(key: string): AnswerState<unknown>
+  /** Counts how often all answers were discarded, because the user changed or the sign-in ended. */
+  clearings(): number
   /** The first listener of a key starts its watch, and the last one ends it. */
   subscribe(key: string, listener: () => void): () => void
   /** Resolves when every watched answer includes the position token, or has failed, or after `includeMsMax`. */
@@ -44,21 +53,22 @@ export const keyOf = (name: string, question: string, parameters: object): strin
     Object.fromEntries(Object.entries(parameters).sort(([a], [b]) => (a < b ? -1 : 1))),
   ])
 
-export const toGlynError = (cause: unknown): GlynError =>
-  isGlynError(cause) ? cause : new GlynError('INTERNAL', messageOf(cause), { cause })
+export const parseKey = (
+  key: string,
+): [name: string, question: string, parameters: Record<string, unknown>] => JSON.parse(key)
 
-const stores = new WeakMap<FetchClient, AnswerStore>()
+export const isRefusal = (error: unknown): boolean => hasCode(error, 'UNAUTHORIZED', 'FORBIDDEN')
 
-export function answerStoreOf(client: FetchClient): AnswerStore {
-  const store = stores.get(client) ?? createAnswerStore(client)
-  stores.set(client, store)
-  return store
-}
+export const answerStoreOf = perClient(createAnswerStore)
 
 function createAnswerStore(client: FetchClient): AnswerStore {
   const entries = new Map<string, Entry>()
   /** The checks of the commands that wait in `untilIncluded`. */
   const waiting = new Set<() => void>()
+  let clearings = 0
+  /** Set while the last JWT has expired and the function `jwt` fails. */
+  let lapse: GlynError | undefined
+  let cancelExpiry: Cancel | undefined
 
   function update(entry: Entry, { answer, error, isStale }: AnswerState<unknown>): void {
     const { state } = entry
@@ -70,7 +80,7 @@ function createAnswerStore(client: FetchClient): AnswerStore {
   }
 
   async function follow(key: string, entry: Entry): Promise<void> {
-    const [name, question, parameters] = JSON.parse(key) as [string, string, Record<string, unknown>]
+    const [name, question, parameters] = parseKey(key)
     const { signal } = entry.stop
     const onStale = (isStale: boolean): void => {
       if (!signal.aborted) update(entry, { ...entry.state, isStale })
@@ -84,23 +94,49 @@ function createAnswerStore(client: FetchClient): AnswerStore {
           entry.position = { after: token, history }
           update(entry, { answer, error: undefined, isStale: false })
         }
-      } catch (error) {
+      } catch (thrown) {
         if (signal.aborted) return
-        const answer = hasCode(error, 'UNAUTHORIZED', 'FORBIDDEN') ? undefined : entry.state.answer
-        update(entry, { answer, error: toGlynError(error), isStale: answer !== undefined })
+        const cause = toGlynError(thrown)
+        // A failure that repeats is logged once.
+        const repeated = entry.state.error?.code === cause.code ? entry.state.error : undefined
+        const error = lapse ?? repeated ?? toShownError(`${name}.${question}`, cause)
+        const answer = isRefusal(error) ? undefined : entry.state.answer
+        update(entry, { answer, error, isStale: answer !== undefined })
       }
       await pause(realTimers, backoffMs(failures, backoff), signal)
     }
   }
 
-  client.onUserChange(() => {
+  /** Discards all answers, and starts their watches again. */
+  function clear(error: GlynError | undefined): void {
+    cancelExpiry?.()
+    lapse = error
+    clearings += 1
     for (const [key, entry] of entries) {
       entry.stop.abort()
       entry.stop = new AbortController()
-      update(entry, loading)
+      entry.state = { ...loading, error }
       void follow(key, entry)
     }
-  })
+    // A component whose entry was loading anyway may show a previous answer, so all are notified.
+    for (const { listeners } of entries.values()) for (const listener of listeners) listener()
+    for (const check of waiting) check()
+  }
+
+  /** Without a connection, no node reports the expiry, so it needs a timer. */
+  function onJwt(failure: JwtFailure | undefined): void {
+    cancelExpiry?.()
+    if (failure === undefined) lapse = undefined
+    else if (lapse === undefined && entries.size > 0)
+      cancelExpiry = realTimers.after(failure.expiresAtMs - Date.now(), () => {
+        const error = new GlynError('UNAUTHORIZED', messageOf(failure.cause), { cause: failure.cause })
+        const text = 'Your sign-in has expired. Please check your connection, or sign in again.'
+        clear(toShownError('the renewal of the JWT', error, text))
+      })
+  }
+
+  client.onUserChange(() => clear(undefined))
+  linkOf(client).session?.onJwt(onJwt)
 
   function add(key: string): Entry {
     const entry: Entry = { state: loading, position: {}, listeners: new Set(), stop: new AbortController() }
@@ -114,11 +150,13 @@ function createAnswerStore(client: FetchClient): AnswerStore {
     if (entry?.listeners.size !== 0) return
     entry.stop.abort()
     entries.delete(key)
+    if (entries.size === 0) cancelExpiry?.()
     for (const check of waiting) check()
   }
 
   return {
     stateOf: key => entries.get(key)?.state ?? loading,
+    clearings: () => clearings,
     subscribe(key, listener) {
       const { listeners } = entries.get(key) ?? add(key)
       listeners.add(listener)

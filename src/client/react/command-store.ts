@@ -1,10 +1,18 @@
 // The state of the commands that one `useCommand` sends. This file does not know React.
+import { checkRetry } from '../../api/check-arguments.ts'
 import type { ExecuteOptions } from '../../api/node-api.ts'
-import type { Command } from '../../core/command.ts'
-import type { GlynError } from '../../core/errors.ts'
+import { callTimeoutMs } from '../../api/timeouts.ts'
+import { type Command, toJsonCommand } from '../../core/command.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Outcome, Rejected } from '../../core/outcome.ts'
+import { realTimers, withHardDeadline } from '../../time/waiting.ts'
 import type { FetchClient } from '../fetch/create-client.ts'
-import { answerStoreOf, toGlynError } from './answer-store.ts'
+import { linkOf } from '../fetch/hook-link.ts'
+import type { UserCredential } from '../fetch/user-session.ts'
+import { createCommandId } from '../fetch/web-platform.ts'
+import { answerStoreOf } from './answer-store.ts'
+import { aggregateKey, commandQueueOf, type Delivery, type SendResult } from './command-queue.ts'
+import { toGlynError, toShownError } from './shown-error.ts'
 
 /** The state of {@link useCommand}. `rejection` and `error` belong to the command that was sent last. */
 export interface CommandState<Rejection = Rejected> {
@@ -12,65 +20,221 @@ export interface CommandState<Rejection = Rejected> {
   readonly isPending: boolean
   /** The outcome, if the aggregate has rejected the command. */
   readonly rejection: Rejection | undefined
-  /** Why the command has no outcome. If `error.retryable` is true, the command may still have taken effect. */
+  /** Why the command has no outcome. The message is for end users, and `error.cause` is for developers. */
   readonly error: GlynError | undefined
 }
 
-export interface CommandStore {
-  state(): CommandState
-  subscribe(listener: () => void): () => void
-  send(command: Command, options?: ExecuteOptions): Promise<Outcome | undefined>
+/** Makes {@link useCommand} choose the id of a new aggregate. */
+export interface NewAggregate {
+  /** The id is this prefix, such as `'acme/'` or `''`, followed by a UUID. */
+  readonly idPrefix: string
 }
 
-export const idle: CommandState<never> = { isPending: false, rejection: undefined, error: undefined }
+type State = CommandState & { readonly isOutcomeUnknown: boolean }
 
-export function createCommandStore(client: FetchClient, type: string, id: string): CommandStore {
+export interface CommandStore {
+  state(): State
+  subscribe(listener: () => void): () => void
+  send(command: Command, options?: ExecuteOptions): Promise<Outcome | undefined>
+  retry(): Promise<Outcome | undefined>
+  reset(): void
+}
+
+/** What the hook remembers. A change of user and `reset` replace it, so that older calls no longer affect the state. */
+interface Memory {
+  readonly userChanges: number
+  /** The aggregate that the next command goes to. */
+  id: string
+  readonly pending: Set<Call>
+  last?: Call
+  /** The command that may or may not have taken effect. It stays while its retry is pending. */
+  unknown?: Delivery | undefined
+  /** The error of a different command that was dropped behind `unknown`. A retry does not send it, so the error stays. */
+  dropped?: GlynError | undefined
+  state: State
+}
+
+/** One call of `send` or `retry`. */
+interface Call {
+  readonly memory: Memory
+  /** It is replaced at the call's turn, if the call counts as a retry. */
+  delivery: Delivery
+  /** An earlier, identical command, which this call retries unless another command comes in between. */
+  readonly repeats?: Pick<Call, 'delivery'> | undefined
+}
+
+export const idle: State = {
+  isPending: false,
+  isOutcomeUnknown: false,
+  rejection: undefined,
+  error: undefined,
+}
+
+const sortFields = (_key: string, value: unknown): unknown =>
+  value?.constructor === Object
+    ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
+    : value
+
+const isIdentical = (one: Command, other: Command): boolean =>
+  JSON.stringify(one, sortFields) === JSON.stringify(other, sortFields)
+
+const toRetry = (earlier: Delivery, options: ExecuteOptions): Delivery => ({
+  ...earlier,
+  options: { ...options, commandId: earlier.options.commandId, retry: true },
+})
+
+const wasNotSent = (error: GlynError | undefined): boolean => Object(error?.details).isSent === false
+
+function errorOf(result: SendResult, { type, id, command }: Delivery): GlynError | undefined {
+  if (result.type === 'decided') return undefined
+  const call = `${command.type} to ${type}/${id}`
+  if (result.type === 'unknown')
+    return toShownError(call, result.error, 'Your change could not be confirmed. Please try again.')
+  if (!wasNotSent(result.error)) return toShownError(call, result.error)
+  return toShownError(call, result.error, 'Your latest change was not sent. Please try again.')
+}
+
+/** Binds the credential to the user who is signed in now. Returns the reason if there is none. */
+async function identify(sender: UserCredential | undefined): Promise<GlynError | undefined> {
+  const late = (): GlynError => new GlynError('TIMEOUT', 'the function `jwt` did not return')
+  try {
+    if (sender) await withHardDeadline(realTimers, callTimeoutMs, sender.get, { late })
+    return undefined
+  } catch (cause) {
+    // After a temporary failure the command belongs to the last known user, and `execute` asks for the JWT again.
+    const error = toGlynError(cause)
+    return error.retryable ? undefined : error
+  }
+}
+
+export function createCommandStore(
+  client: FetchClient,
+  type: string,
+  target: string | NewAggregate,
+): CommandStore {
   const listeners = new Set<() => void>()
-  /** A change of user empties this set, so that the previous user's commands no longer affect the state. */
-  const pending = new Set<symbol>()
-  let last: symbol | undefined
-  let state: CommandState = idle
+  const queue = commandQueueOf(client)
+  const { session } = linkOf(client)
+  const isCreating = typeof target === 'object' && target !== null
+  const nextId = (): string => (isCreating ? target.idPrefix + createCommandId() : target)
+  // No other hook knows the id of a new aggregate before its first outcome.
+  const queueKey = isCreating ? Symbol() : aggregateKey(type, target)
+  let stored: Memory | undefined
 
-  function update(next: CommandState): void {
-    state = next
+  const userChanges = (): number => session?.changes ?? 0
+  /** A hidden component has no subscription, so every access checks the user. */
+  const current = (): Memory | undefined => (stored?.userChanges === userChanges() ? stored : undefined)
+
+  function notify(): void {
     for (const listener of listeners) listener()
   }
 
-  function forgetUser(): void {
-    pending.clear()
-    update(idle)
+  function update(memory: Memory, change: Partial<CommandState>): void {
+    const flags = { isPending: memory.pending.size > 0, isOutcomeUnknown: memory.unknown !== undefined }
+    memory.state = { ...memory.state, ...change, ...flags }
+    notify()
   }
 
-  async function execute(command: Command, options: ExecuteOptions | undefined) {
-    try {
-      const outcome = await client.execute(type, id, command, options)
-      if (outcome.type === 'accepted') await answerStoreOf(client).untilIncluded(outcome.token)
-      return { outcome }
-    } catch (error) {
-      return { error: toGlynError(error) }
-    }
+  function begin(call: Call): Call {
+    call.memory.last = call
+    call.memory.pending.add(call)
+    update(call.memory, { rejection: undefined, error: call.memory.dropped })
+    return call
+  }
+
+  function beginSend(command: Command, options: ExecuteOptions, sender: UserCredential | undefined): Call {
+    stored = current() ?? { userChanges: userChanges(), id: nextId(), pending: new Set(), state: idle }
+    const { id, unknown, last, pending } = stored
+    // A double click on a form that creates an aggregate is one command, even on a good network.
+    const creating = isCreating && last?.delivery.id === id && pending.has(last) ? last : undefined
+    const earlier = unknown ? { delivery: unknown } : creating
+    const isRepeated =
+      earlier && options.commandId === undefined && isIdentical(earlier.delivery.command, command)
+    stored.dropped = undefined
+    if (!isRepeated) stored.unknown = undefined
+    const commandId = options.commandId ?? createCommandId()
+    const delivery = { type, id, command, options: { ...options, commandId }, sender }
+    return begin({ memory: stored, delivery, repeats: isRepeated ? earlier : undefined })
+  }
+
+  function prepare(call: Call): Delivery {
+    if (call.repeats && queue.isLatest(call.repeats.delivery))
+      call.delivery = toRetry(call.repeats.delivery, call.delivery.options)
+    return call.delivery
+  }
+
+  async function finish(call: Call, result: SendResult): Promise<Outcome | undefined> {
+    const { memory, delivery } = call
+    if (result.type === 'unknown') memory.unknown = delivery
+    const resolved = result.type === 'decided' || result.type === 'failed' ? memory.unknown : undefined
+    const outcome = result.type === 'decided' ? result.outcome : undefined
+    const error = errorOf(result, delivery)
+    if (
+      call === memory.last &&
+      wasNotSent(error) &&
+      memory.unknown &&
+      !isIdentical(memory.unknown.command, delivery.command)
+    )
+      memory.dropped = error
+    if (outcome?.type === 'accepted') await answerStoreOf(client).untilIncluded(outcome.token)
+    // Until now the page has not shown the outcome, so another click was still a retry.
+    if (memory.unknown === resolved) memory.unknown = undefined
+    const isIdUsed = outcome || hasCode(error, 'SEQUENCE_CONFLICT', 'AGGREGATE_ENDED', 'OUTCOME_REMOVED')
+    if (isIdUsed && memory.id === delivery.id) memory.id = nextId()
+    memory.pending.delete(call)
+    const rejection = outcome?.type === 'rejected' ? outcome : undefined
+    update(memory, call === memory.last ? { rejection, error: memory.dropped ?? error } : {})
+    return outcome
   }
 
   return {
-    state: () => state,
+    state: () => current()?.state ?? idle,
     subscribe(listener) {
       listeners.add(listener)
-      const stopListening = client.onUserChange(forgetUser)
+      const stopListening = client.onUserChange(listener)
       return () => {
         listeners.delete(listener)
         stopListening()
       }
     },
-    async send(command, options) {
-      const own = Symbol()
-      last = own
-      pending.add(own)
-      update({ ...idle, isPending: true })
-      const { outcome, error } = await execute(command, options)
-      const rejection = outcome?.type === 'rejected' ? outcome : undefined
-      if (pending.delete(own))
-        update({ ...(own === last ? { rejection, error } : state), isPending: pending.size > 0 })
-      return outcome
+    send(supplied, options = {}) {
+      const sender = session?.credential()
+      let command: Command
+      try {
+        checkRetry(options)
+        // The page may change its object while the command waits.
+        command = toJsonCommand(supplied)
+      } catch (cause) {
+        const invalid = beginSend({ type: supplied?.type, data: undefined }, {}, sender)
+        return finish(invalid, { type: 'unsent', error: toGlynError(cause) })
+      }
+      let call = beginSend(command, options, sender)
+      const ready = identify(sender).then(error => {
+        // The JWT has revealed a new user, so nothing that the previous user left may apply to this call.
+        const isOfNewUser = call.memory.userChanges !== userChanges() && sender?.isCurrent()
+        if (isOfNewUser && call.memory.pending.has(call)) call = beginSend(command, options, sender)
+        return error
+      })
+      return new Promise(resolve => {
+        const settle = (result: SendResult): void => resolve(finish(call, result))
+        queue.add(queueKey, { sender, signal: options.signal, ready, prepare: () => prepare(call), settle })
+      })
+    },
+    async retry() {
+      const memory = current()
+      if (memory?.unknown === undefined) return undefined
+      const { unknown } = memory
+      const { signal: _, ...options } = unknown.options
+      const delivery = toRetry(unknown, options)
+      const call = begin({ memory, delivery })
+      return await new Promise(resolve => {
+        const settle = (result: SendResult): void => resolve(finish(call, result))
+        queue.add(queueKey, { sender: delivery.sender, prepare: () => delivery, settle })
+      })
+    },
+    reset() {
+      stored = undefined
+      notify()
     },
   }
 }

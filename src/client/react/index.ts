@@ -3,20 +3,48 @@
  *
  * @module react
  */
-import { useCallback, useMemo, useSyncExternalStore } from 'react'
+import { useCallback, useEffect, useLayoutEffect, useMemo, useReducer, useSyncExternalStore } from 'react'
 import type { ExecuteOptions } from '../../api/node-api.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { CommandOf, OutcomeOf } from '../../core/aggregate-types.ts'
+import type { CommandNamed, CommandOf, OutcomeOf } from '../../core/aggregate-types.ts'
 import type { Command } from '../../core/command.ts'
+import { GlynError } from '../../core/errors.ts'
 import type { Outcome, Rejected } from '../../core/outcome.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import type { AnswerOf, ParametersOf, QuestionOf } from '../../readers/query/query-types.ts'
-import { nameOf, typeOf } from '../call-arguments.ts'
+import { checkNames, nameOf, typeOf } from '../call-arguments.ts'
 import type { FetchClient } from '../fetch/create-client.ts'
 import { type AnswerState, answerStoreOf, keyOf, loading } from './answer-store.ts'
-import { type CommandState, createCommandStore, idle } from './command-store.ts'
+import { createAnswerView } from './answer-view.ts'
+import { type CommandState, createCommandStore, idle, type NewAggregate } from './command-store.ts'
 
-export type { AnswerState, CommandState }
+export type { AnswerState, CommandState, NewAggregate }
+
+/** Options of {@link useAnswer}. */
+export interface AnswerOptions {
+  /**
+   * Keeps the previous answer while new parameters load, and marks it with `isPrevious`. A refusal, a change of user and
+   * `null` as parameters drop it. Defaults to false.
+   */
+  readonly keepPrevious?: boolean
+}
+
+/** React 18 warns about layout effects during server rendering. */
+const useBeforePaint = 'window' in globalThis ? useLayoutEffect : useEffect
+
+/** A hidden component misses the updates of its store. When React shows it again, it must not paint its old state. */
+function useStore<State>(
+  subscribe: (listener: () => void) => () => void,
+  read: () => State,
+  onServer: State,
+): State {
+  const state = useSyncExternalStore(subscribe, read, () => onServer)
+  const [, renderAgain] = useReducer((renders: number) => renders + 1, 0)
+  useBeforePaint(() => {
+    if (read() !== state) renderAgain()
+  })
+  return state
+}
 
 /**
  * Returns the live answer to a question, and renders again when it changes. With `null` as parameters, and during server
@@ -27,6 +55,7 @@ export function useAnswer<Definition extends AnyQuery, Question extends Question
   query: Definition,
   question: Question,
   parameters: ParametersOf<Definition, Question> | null,
+  options?: AnswerOptions,
 ): AnswerState<AnswerOf<Definition, Question>>
 /** The same, by the name of the query. */
 export function useAnswer(
@@ -34,27 +63,31 @@ export function useAnswer(
   query: string,
   question: string,
   parameters: Readonly<Record<string, unknown>> | null,
+  options?: AnswerOptions,
 ): AnswerState<unknown>
 export function useAnswer(
   client: FetchClient,
   query: AnyQuery | string,
   question: string,
   parameters: object | null,
+  options: AnswerOptions = {},
 ): AnswerState<unknown> {
+  checkNames('useAnswer', options, 'keepPrevious')
+  const { keepPrevious = false } = options
+  const name = nameOf(query)
   const store = answerStoreOf(client)
-  const key = parameters === null ? null : keyOf(nameOf(query), question, parameters)
+  const view = useMemo(() => createAnswerView(store, `${name}.${question}`), [store, name, question])
+  const key = parameters === null ? null : keyOf(name, question, parameters)
   const subscribe = useCallback(
     (listener: () => void) => (key === null ? () => {} : store.subscribe(key, listener)),
     [store, key],
   )
-  return useSyncExternalStore(
-    subscribe,
-    () => (key === null ? loading : store.stateOf(key)),
-    () => loading,
-  )
+  const read = useMemo(() => view.reader(key, keepPrevious), [view, key, keepPrevious])
+  useBeforePaint(() => view.rendered(key, read()))
+  return useStore(subscribe, read, loading)
 }
 
-/** What {@link useCommand} returns. */
+/** The state of {@link useCommand}, and its `send`. */
 export interface CommandSender<Sent = Command, Result extends Outcome = Outcome>
   extends CommandState<Extract<Result, Rejected>> {
   /**
@@ -64,16 +97,51 @@ export interface CommandSender<Sent = Command, Result extends Outcome = Outcome>
   readonly send: (command: Sent, options?: ExecuteOptions) => Promise<Result | undefined>
 }
 
-/** Sends commands to one aggregate. The state starts afresh for another aggregate, client or user. */
+/** What {@link useCommand} returns. */
+export interface RetryingSender<Sent = Command, Result extends Outcome = Outcome>
+  extends CommandSender<Sent, Result> {
+  /**
+   * True if a command may or may not have taken effect. Sending the identical command then counts as `retry`, unless the client
+   * has sent another command to the aggregate in between.
+   */
+  readonly isOutcomeUnknown: boolean
+  /** Sends that command again under its first id, so that it takes effect once. Without one, it resolves with undefined. */
+  readonly retry: () => Promise<Result | undefined>
+  /** Clears the state, so that the next `send` is a new command. It cancels no command. */
+  readonly reset: () => void
+}
+
+/**
+ * Sends commands to one aggregate, in the order of the calls. With `{ idPrefix }` as the id, each outcome is followed by a new
+ * aggregate. The state starts afresh for another aggregate, client or user.
+ */
 export function useCommand<Definition extends AnyAggregate>(
   client: FetchClient,
   aggregate: Definition,
-  id: string,
-): CommandSender<CommandOf<Definition>, OutcomeOf<Definition>>
+  id: string | NewAggregate,
+): RetryingSender<CommandOf<Definition> | CommandNamed<Definition, string>, OutcomeOf<Definition>>
 /** The same, by the name of the aggregate type. */
-export function useCommand(client: FetchClient, type: string, id: string): CommandSender
-export function useCommand(client: FetchClient, aggregate: AnyAggregate | string, id: string): CommandSender {
+export function useCommand(
+  client: FetchClient,
+  type: string,
+  id: string | NewAggregate,
+): RetryingSender<{ readonly type: string; readonly data?: unknown }>
+export function useCommand(
+  client: FetchClient,
+  aggregate: AnyAggregate | string,
+  id: string | NewAggregate,
+): RetryingSender<never> {
   const type = typeOf(aggregate)
-  const store = useMemo(() => createCommandStore(client, type, id), [client, type, id])
-  return { ...useSyncExternalStore(store.subscribe, store.state, () => idle), send: store.send }
+  const isNew = typeof id === 'object' && id !== null
+  const text = isNew ? id.idPrefix : id
+  if (isNew && typeof text !== 'string')
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      "useCommand needs an id, or a prefix for new ids, such as { idPrefix: 'acme/' }",
+    )
+  const { subscribe, state, send, retry, reset } = useMemo(
+    () => createCommandStore(client, type, isNew ? { idPrefix: text } : text),
+    [client, type, isNew, text],
+  )
+  return { ...useStore(subscribe, state, idle), send, retry, reset }
 }

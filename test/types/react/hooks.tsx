@@ -1,6 +1,8 @@
 // The hooks of `glyn-node/react` take their types from definitions. `types.system.ts` compiles this file and the example's page.
+
+import type { CommandOf, OutcomeOf } from 'glyn-node'
 import { aggregateNamed, createClient, type GlynError, queryNamed } from 'glyn-node/client'
-import { useAnswer, useCommand } from 'glyn-node/react'
+import { type AnswerState, type CommandSender, useAnswer, useCommand } from 'glyn-node/react'
 import type subscriptionAggregate from '../../../examples/subscriptions/config/aggregates/subscription.ts'
 import type invoicesQuery from '../../../examples/subscriptions/config/queries/invoices.ts'
 import type { Invoice } from '../../../examples/subscriptions/config/queries/invoices.ts'
@@ -18,6 +20,7 @@ export function useAnswers(): void {
   same<typeof answer, Invoice[] | undefined>()
   same<typeof error, GlynError | undefined>()
   useAnswer(glyn, invoices, 'list', null)
+  useAnswer(glyn, invoices, 'list', { customer: 'acme' }, { keepPrevious: true })
   // @ts-expect-error: there is no such question
   useAnswer(glyn, invoices, 'nothing', {})
   // @ts-expect-error: the customer is missing
@@ -32,6 +35,9 @@ export async function useCommands(): Promise<void> {
   const outcome = await send({ type: 'ChangePlan', data: { plan: 'pro' } }, { expectedSequence: 1 })
   if (outcome?.type === 'accepted') same<typeof outcome.token, string>()
   await send({ type: 'Cancel', data: {} })
+  await send({ type: 'Cancel' })
+  // @ts-expect-error: this command needs data
+  await send({ type: 'ChangePlan' })
   // @ts-expect-error: there is no such plan
   await send({ type: 'ChangePlan', data: { plan: 'gold' } })
   // @ts-expect-error: there is no such command
@@ -40,4 +46,22 @@ export async function useCommands(): Promise<void> {
   // @ts-expect-error: the aggregate has no such rejection
   if (rejection?.code === 'not_paid') return
   await useCommand(glyn, 'subscription', 'acme').send({ type: 'Anything', data: {} })
+  await useCommand(glyn, 'subscription', 'acme').send({ type: 'Anything' })
+  const retried = await useCommand(glyn, subscription, { idPrefix: '' }).retry()
+  same<typeof retried, typeof outcome>()
 }
+
+// A page may name the types of 0.6.0, and construct their values in its tests.
+export const useSender = (): CommandSender<CommandOf<typeof subscription>, OutcomeOf<typeof subscription>> =>
+  useCommand(glyn, subscription, 'acme')
+export const useSenderByName = (): CommandSender => useCommand(glyn, 'subscription', 'acme')
+export const shown: AnswerState<number> = { answer: 1, error: undefined, isStale: false }
+export const sender: CommandSender = {
+  isPending: false,
+  rejection: undefined,
+  error: undefined,
+  send: async () => undefined,
+}
+
+export const clientFor = (session?: { token: string }) =>
+  createClient({ url: '/glyn', jwt: () => session?.token })
