@@ -230,7 +230,7 @@ export {
   type JwtOptions,
   type UsersDefinition,
 } from './features/users/define-users.ts'
-export type { Allow, Grant, GrantedIds, Grants } from './features/users/grants.ts'
+export type { Allow, Grant, GrantedIds, Grants, IdSelector } from './features/users/grants.ts'
 export type { LogStoreChoice } from './log-engine/log-choice.ts'
 export { postgresLog } from './log-engine/postgres/postgres-log.ts'
 export { createNode } from './node/create-node.ts'
@@ -244,6 +244,7 @@ export {
   type ActivityResult,
   type AnyActivity,
   defineActivity,
+  type FullActivityContext,
   type GiveUpReason,
 } from './readers/activity/define-activity.ts'
 export type { RefusedCommand } from './readers/dead-letters/refused-commands.ts'

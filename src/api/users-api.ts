@@ -1,6 +1,6 @@
 // What the HTTP server needs from a node to serve signed-in users. `src/features/users` implements it. It is not part of
 // the public node API, so it is stored under a symbol.
-import type { Rights } from '../core/rights.ts'
+import type { Rights, UserCall } from '../core/rights.ts'
 import type { User } from '../core/user.ts'
 
 /** The limits that apply to each user on each node. */
@@ -9,6 +9,8 @@ export interface UserLimits {
   readonly requestsPerSecond: number
   /** The number of requests that a user can make at once, after a pause. Defaults to four times the rate. */
   readonly burst: number
+  /** The number of commands, questions and loads that run at the same time. Further ones wait for their turn. Defaults to 20. */
+  readonly concurrentRequests?: number
   /** The number of live answers, event streams and batches that are open at the same time. Defaults to 100. */
   readonly watches: number
   /** The size of a request's body, or of one line of a batch. Defaults to 65,536. */
@@ -23,11 +25,30 @@ export interface UserSession {
   /** The prefix under which the user's command ids are stored. */
   readonly commandIdScope: string
   /** Throws once the JWT has expired or lost its key, or if the rules refuse the user. */
-  current(): { readonly user: User; readonly rights: Rights; readonly limits: UserLimits }
+  current(): {
+    readonly user: User
+    /** The permissions that depend on no aggregate's state. */
+    readonly rights: Rights
+    /** The permissions that the user would have if every condition held. They can only rule a call out. */
+    readonly possibleRights: Rights
+    readonly limits: Required<UserLimits>
+  }
+  /**
+   * Returns the permissions with which to check this call, including those that depend on an aggregate's state. Throws like
+   * `current`, or UNAVAILABLE if that state cannot be loaded. With `isOptional`, a recent state is enough to leave one out.
+   */
+  rightsFor(call: UserCall, options?: { readonly isOptional: boolean }): Rights | Promise<Rights>
+  /** Runs `work` within `concurrentRequests`, and passes it the time that is left. Throws OVERLOADED. */
+  inTurn<Result>(wait: TurnWait, work: (timeoutMs: number) => Promise<Result>): Promise<Result>
   /** Counts a request. Throws OVERLOADED with `details.retryAfterMs`. */
   countRequest(): void
   /** Counts an open stream until the returned function is called. Throws OVERLOADED. */
   countStream(): () => void
+}
+
+export interface TurnWait {
+  readonly timeoutMs: number
+  readonly signal?: AbortSignal | undefined
 }
 
 export interface DevelopmentSignIn {

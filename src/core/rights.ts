@@ -168,6 +168,21 @@ export function choicesFor(
   return choices
 }
 
+/** A call of a user. A question also has its parameters, as they were sent. */
+export interface UserCall {
+  readonly verb: Verb
+  readonly about: About
+  readonly parameters?: unknown
+}
+
+export const coversCall = (rights: Rights, { verb, about, parameters }: UserCall): boolean =>
+  rights.some(
+    right =>
+      right.verb === verb &&
+      covers([right], verb, { about }) &&
+      (right.fixed === undefined || isSentAs(right.fixed, parameters)),
+  )
+
 export const coversEverything = (rights: Rights): boolean => rights.some(({ verb }) => verb === everything)
 
 /** Formats the permission that a call needs. Returns null if that permission would also allow other names. */

@@ -2,7 +2,9 @@
 // uses a packed form: `p:`, the number of partitions, and each index as a delta from the previous one, in base64 VLQ
 // (https://tc39.es/ecma426/#sec-base64-vlq) with the base64url alphabet. A position in the global order ends with the
 // id of that order: `3:17,5:2@1x9k2f`.
+
 import { GlynError } from './errors.ts'
+import { limits } from './limits.ts'
 import type { Position, Positions } from './position.ts'
 
 /** From this cluster level on, all members understand packed tokens. */
@@ -102,6 +104,18 @@ export function parseToken(token: string): Positions {
   return positions
 }
 
+/** Throws INVALID_ARGUMENT for a partition that the cluster does not have, because a wait for it would never end. */
+export function checkPartitions(positions: Positions, partitions: number): Positions {
+  for (const [partition, index] of positions) {
+    if (partition >= 1 && partition <= partitions) continue
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `token ${partition}:${index} names partition ${partition}; allowed: 1 to ${partitions}, the partitions of this cluster`,
+    )
+  }
+  return positions
+}
+
 const noToken = (token: string): GlynError =>
   new GlynError(
     'INVALID_ARGUMENT',
@@ -139,7 +153,7 @@ function readNumbers(text: string): number[] {
 function unpack(packed: string, positions: Map<number, number>, token: string): void {
   const [count, ...distances] = readNumbers(packed)
   // A truncated token must not parse as a different position.
-  if (count !== distances.length) throw noToken(token)
+  if (count !== distances.length || count > limits.partitionsMax) throw noToken(token)
   let index = 0
   for (const [offset, distance] of distances.entries()) {
     index += distance

@@ -14,6 +14,7 @@ import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { cutsAggregate } from '../core/event-order.ts'
 import type { Log } from '../core/log.ts'
+import { checkPartitions } from '../core/token.ts'
 import { secretAggregate } from '../features/claims/index.ts'
 import type { EventOrder } from '../features/ordering/index.ts'
 import { retentionAggregate } from '../features/retention/index.ts'
@@ -72,6 +73,7 @@ export function assembleHost(init: {
   readonly reactions: Pick<Reactions, 'aggregates'>
   readonly claims: ClaimsInit
   readonly pubsub: Pick<NodePubsub, 'sharedFeed' | 'appended'>
+  readonly dataPartitions: () => readonly number[]
   readonly order: () => Pick<EventOrder, 'whenAllReached'> | undefined
 }): AggregateHost {
   const { store, shared, clock, log, engine, cipher, quarantine, pubsub } = init
@@ -104,7 +106,9 @@ export function assembleHost(init: {
       ...hosting,
       journal: createRaftJournal({ engine, store, clock, cipher }),
       claims: init.claims,
-      whenAllReached: positions => init.order()?.whenAllReached(positions),
+      // A libp2p client sends its commands directly to the leader.
+      whenAllReached: positions =>
+        init.order()?.whenAllReached(checkPartitions(positions, init.dataPartitions().length)),
       mayRemove: () => init.level() >= levelForRemovals,
       sealsRejections: () => init.level() >= levelForSealedRejections,
     })

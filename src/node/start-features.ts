@@ -38,7 +38,7 @@ import { startReactionTotals } from '../features/reaction-totals/index.ts'
 import { createRunningCopies, startRetention } from '../features/retention/index.ts'
 import { createResumeReactions, type StoreGate } from '../features/shared-store/index.ts'
 import { createSubscriptionsApi } from '../features/subscriptions/index.ts'
-import { startUsers } from '../features/users/index.ts'
+import { createTenantSource, startUsers } from '../features/users/index.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
@@ -130,10 +130,6 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
   const listConsumers = consumers.api.consumers.list
   const deadLetters = startDeadLetters({ ...context, commands, consumers, queryControl: queries.control })
   const totals = startReactionTotals({ ...context, refusedCounts: deadLetters.refusedCounts })
-  const pauses = startHandlers({
-    ...context,
-    node: { ...commands, ...queries.api, ...backup, queries: deadLetters.api.queries },
-  })
   const archive = startArchiveServices({
     ...context,
     archive: inputs.archive,
@@ -154,6 +150,16 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
     addKeyCopy: archive.addKeyCopy,
     findPlainReasons: keys => findUnencryptedReasons(store, keys, partitions),
   })
+  const pauses = startHandlers({
+    ...context,
+    node: {
+      ...commands,
+      ...queries.api,
+      ...backup,
+      forget: erasure.forget,
+      queries: deadLetters.api.queries,
+    },
+  })
   const retention = startRetention({ ...context, copies, archive: archive.state })
   persistRefusals({ ...context, refusals: context.host.refusals })
   const users =
@@ -165,6 +171,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       closed: node.closed,
       clusterId: node.settings.clusterId,
       loaded: code.users,
+      tenants: createTenantSource(node, node.aggregates, node.erasure.onForgotten),
       directory: options.users === true ? options.configDirectory : null,
     })
   const diagnosis = startDiagnosis({

@@ -1,6 +1,7 @@
 // Authenticates and authorises HTTP calls. A caller needs a token or a JWT or, on a node without either, must be local.
 // Pages of other sites are refused: a browser sends simple requests to any address without a preflight. They are detected by
 // headers that a page cannot forge: `Host`, `Origin` and `Sec-Fetch-Site`.
+
 import { timingSafeEqual } from 'node:crypto'
 import { TLSSocket } from 'node:tls'
 import type { FastifyRequest } from 'fastify'
@@ -26,6 +27,7 @@ import { type Pending, whenReady } from './pending.ts'
 import { operationOf, routeOf } from './request-route.ts'
 import type { Tickets } from './tickets.ts'
 import type { ServerUsers } from './users/server-users.ts'
+import { authorize } from './users/user-caller.ts'
 import { admitUser, isLikeJwt } from './users/user-requests.ts'
 
 export interface Access {
@@ -112,8 +114,17 @@ export function checkRight(request: FastifyRequest, callers: Callers): Pending<v
   const right = operationOf(request)?.right ?? 'any'
   if (right === 'open' || right === 'any') return
   // A user's permissions do not depend on the access tokens, so a refusal must not make the node ask the cluster.
-  if (callerOf(request).session !== undefined) return checkRightNow(request, right)
+  if (callerOf(request).session !== undefined) return checkUserRight(request, right)
   return checkWithRefresh(callers, () => checkRightNow(request, right))
+}
+
+function checkUserRight(request: FastifyRequest, right: Verb | typeof everything): Pending<void> {
+  const caller = callerOf(request)
+  if (right === everything) throw forbidden(caller.name, everything)
+  const about = aboutOf(request, right)
+  // The route checks the items, and the parameters of a question.
+  const isPart = right === 'query' || operationOf(request)?.isCheckedByItem === true
+  return isPart ? caller.check(right, { about, isPart }) : authorize(caller, right, about)
 }
 
 function checkRightNow(request: FastifyRequest, right: Verb | typeof everything): void {
@@ -135,9 +146,10 @@ function typesOf(body: unknown): readonly About[] {
 }
 
 /** Authorises one item of a route that is checked by item. Throws like {@link checkAccess}. */
-export function checkItem(request: FastifyRequest, about: About): void {
+function checkItem(request: FastifyRequest, about: About): Pending<void> {
   const right = operationOf(request)?.right
-  if (right !== undefined && Object.hasOwn(verbs, right)) callerOf(request).check(right as Verb, { about })
+  if (right !== undefined && Object.hasOwn(verbs, right))
+    return authorize(callerOf(request), right as Verb, about)
 }
 
 /**
@@ -155,7 +167,7 @@ export function createItemCheck(
       items += 1
       // The request itself was counted when it arrived.
       if (items > 1) session.countRequest()
-      checkItem(request, about)
+      return checkItem(request, about)
     }
   }
   let learned: Promise<void> | undefined

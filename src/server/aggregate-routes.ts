@@ -4,7 +4,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type parseBatchRequest, parseCommandRequest } from '../api/command-request.ts'
 import { callTimeoutMs } from '../api/glyn-node.ts'
 import { endMark, ndjson, prefers } from '../api/media-types.ts'
-import type { CommandUnderWay, NodeApi } from '../api/node-api.ts'
+import type { CommandUnderWay, ExecuteOptions, NodeApi } from '../api/node-api.ts'
 import { statusOfRejection } from '../api/status-of-error.ts'
 import { type ErrorBody, GlynError, hasCode, toErrorBody } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
@@ -16,9 +16,11 @@ import { createCallSignal } from './call-signal.ts'
 import { type Caller, callerOf, signed } from './callers.ts'
 import type { ClientStream } from './client-stream.ts'
 import { parsePositive } from './parse-parameter.ts'
+import type { Pending } from './pending.ts'
 import { type ReadAhead, readAhead } from './read-ahead.ts'
 import type { ServerContext } from './server-context.ts'
-import { type Execute, executeAsUser } from './users/user-commands.ts'
+import { authorize } from './users/user-caller.ts'
+import { executeAsUser } from './users/user-commands.ts'
 import { createStreamSignal } from './users/user-streams.ts'
 
 /**
@@ -58,7 +60,7 @@ export function addAggregateRoutes(app: FastifyInstance, context: ServerContext)
     const from = parsePositive('from', request.query.from) ?? 1
     const limit = parsePositive('limit', request.query.limit) ?? Number.POSITIVE_INFINITY
     const timeoutMs = parsePositive('timeoutMs', request.query.timeoutMs)
-    const checkAccess = (): void => callerOf(request).check('events', { about: { type, id } })
+    const checkAccess = (): Pending<void> => authorize(callerOf(request), 'events', { type, id })
     const signal = createStreamSignal(reply, checkAccess)
     const node = context.node()
     const pages = readAhead(readPages(node, { type, id, from, limit, timeoutMs, signal }))
@@ -107,18 +109,18 @@ export async function executeCommand(
     asked = node()
     if (command === acceptLossCommand) caller.check('operate', { about: {} })
     const target = asked
-    const execute: Execute = async (sent, previous) => {
+    const { session } = caller
+    const execute = async (sent: ExecuteOptions): Promise<Outcome> => {
       const input = [type, id, { type: command, data }, sent] as const
-      if (previous !== undefined && target.executeNext !== undefined)
-        return await target.executeNext(previous, ...input)
-      if (previous !== undefined) await previous.settled
+      if (before !== undefined && session === undefined && target.executeNext !== undefined)
+        return await target.executeNext(before, ...input)
+      if (before !== undefined) await before.settled
       return await target.execute(...input)
     }
-    const { session } = caller
     const all = traceparent === undefined ? metadata : { traceparent, ...metadata }
     const outcome = await (session === undefined
-      ? execute({ ...options, metadata: signed(all, caller), signal }, before)
-      : executeAsUser({ caller, session }, { ...options, metadata: metadata ?? {}, signal }, before, execute))
+      ? execute({ ...options, metadata: signed(all, caller), signal })
+      : executeAsUser({ caller, session }, { ...options, metadata: metadata ?? {}, signal }, execute))
     metrics.countCommand(outcome.type)
     return outcome
   } catch (error) {

@@ -1,5 +1,6 @@
 // Generates the routes of operations that call a node method. The request becomes the arguments, and the result the
 // response.
+
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { z } from 'zod'
 import { ndjson } from '../api/media-types.ts'
@@ -21,7 +22,9 @@ import { callerOf } from './callers.ts'
 import { parseParameter } from './parse-parameter.ts'
 import { operationOf, routeOf } from './request-route.ts'
 import type { ServerContext } from './server-context.ts'
+import { authorize } from './users/user-caller.ts'
 import { grantQuestion } from './users/user-questions.ts'
+import { readInTurn } from './users/user-requests.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -39,16 +42,21 @@ export function addCallRoutes(app: FastifyInstance, context: ServerContext): voi
         const signal = createCallSignal(reply)
         const input = { args, options: { ...options, signal } }
         const caller = callerOf(request)
-        if (call.jsonMethod !== undefined) {
+        const { jsonMethod } = call
+        if (jsonMethod !== undefined) {
           const [name, question, sent] = args as [string, string, Fields]
-          const { parameters } = grantQuestion(caller, { name, question, parameters: sent })
-          const json = await node[call.jsonMethod](name, question, parameters, input.options)
+          const { parameters } = await grantQuestion(caller, { name, question, parameters: sent })
+          const json = await readInTurn(caller, input.options, limited =>
+            node[jsonMethod](name, question, parameters, limited),
+          )
           return reply.type('application/json').send(json)
         }
         // Past states reveal as much as the events do.
         if (caller.session !== undefined && options['at'] !== undefined)
-          caller.check('events', { about: request.params as About })
-        const found = await callNode(node, call, input)
+          await authorize(caller, 'events', request.params as About)
+        const found = await readInTurn(caller, input.options, limited =>
+          callNode(node, call, { args, options: limited }),
+        )
         const result =
           call.forCaller === undefined
             ? found
@@ -205,9 +213,12 @@ export function addQueryRoute(app: FastifyInstance, context: ServerContext): voi
   app.get<Question>('/v1/queries/:name/:question', async (request, reply) => {
     const { name, question } = request.params
     const asked = { name, question, parameters: parametersOfQuestion(request.query) }
-    const { parameters } = grantQuestion(callerOf(request), asked)
+    const caller = callerOf(request)
+    const { parameters } = await grantQuestion(caller, asked)
     const options = { ...readParameters(request, ownParameters), signal: createCallSignal(reply) }
-    const json = await context.node().queryJson(name, question, parameters, options)
+    const json = await readInTurn(caller, options, limited =>
+      context.node().queryJson(name, question, parameters, limited),
+    )
     reply.type('application/json')
     return json
   })

@@ -1,4 +1,5 @@
 // Streams committed events as resumable server-sent events.
+
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { eventStream, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
@@ -14,8 +15,10 @@ import { beginStream } from './begin-stream.ts'
 import { type Caller, callerOf, historyFor } from './callers.ts'
 import type { ClientStream } from './client-stream.ts'
 import { parseBoolean, parseParameter } from './parse-parameter.ts'
+import type { Pending } from './pending.ts'
 import { type ReadAhead, readAhead } from './read-ahead.ts'
 import type { ServerContext } from './server-context.ts'
+import { authorize } from './users/user-caller.ts'
 import { createStreamSignal } from './users/user-streams.ts'
 
 type Query = Readonly<Record<string, string | readonly string[] | undefined>>
@@ -38,8 +41,9 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
     const { until, filter = {} } = options
     if (until !== undefined && until !== 'now') checkUntil(until)
     const caller = callerOf(request)
-    const maySee = eventsFor(caller, filter)
     const checkUser = caller.session === undefined ? undefined : userCheckOf(caller, options)
+    const maySee = checkUser === undefined ? eventsFor(caller, filter) : 'all'
+    await checkUser?.()
     const from = lastId ?? options.from ?? 'start'
     const isCursor = from !== 'start' && from !== 'now'
     if (isCursor) parseToken(parseCursor(from).token)
@@ -75,8 +79,11 @@ export function addEventRoutes(app: FastifyInstance, context: ServerContext): vo
   })
 }
 
-/** Returns the check of a user's stream, after running it once. Throws FORBIDDEN. */
-function userCheckOf(caller: Caller, { filter = {}, order }: ReturnType<typeof fromSent>): () => void {
+/** Returns the check of a user's stream. Throws FORBIDDEN. */
+function userCheckOf(
+  caller: Caller,
+  { filter = {}, order }: ReturnType<typeof fromSent>,
+): () => Pending<void> {
   const { aggregateTypes: [type, other] = [], aggregateId: id } = filter
   // A wider stream scans the events of all tenants, and the global order makes the cluster write barriers.
   if (type === undefined || other !== undefined || id === undefined || order !== undefined)
@@ -84,9 +91,7 @@ function userCheckOf(caller: Caller, { filter = {}, order }: ReturnType<typeof f
       'FORBIDDEN',
       'a user may follow only one aggregate in a stream. Set aggregateType and aggregateId, and omit order',
     )
-  const check = (): void => caller.check('events', { about: { type, id } })
-  check()
-  return check
+  return () => authorize(caller, 'events', { type, id })
 }
 
 function checkUntil(until: string): void {
@@ -120,7 +125,7 @@ async function stream(
     readonly begin: string
     readonly maySee: MaySee
     /** Undefined unless the caller is a user. */
-    readonly checkUser: (() => void) | undefined
+    readonly checkUser: (() => Pending<void>) | undefined
     readonly ready: object
     readonly isForBrowser: boolean
     readonly signal: AbortSignal
@@ -152,7 +157,7 @@ async function stream(
       const { events, places, form } = maySee === 'all' ? next.value : only(next.value, maySee)
       const last = places.at(-1)
       if (last === undefined) continue
-      checkUser?.()
+      if (checkUser !== undefined) await checkUser()
       sentCursor = last
       // Readers of the same batch share one serialisation, so a thousand cost little more than one.
       response.write(form('server-sent events', () => toMessages({ events, places })))

@@ -125,7 +125,10 @@ async function runLines(
       return { key, error: errorBodyOf(error) }
     }
   }
-  const perKeyMax = call.hasCommands === true && node.executeNext !== undefined ? perLaneMax : 1
+  // A user's lines could otherwise occupy all of that user's turns while their predecessor waits for one.
+  const isPipelined =
+    call.hasCommands === true && node.executeNext !== undefined && caller.session === undefined
+  const perKeyMax = isPipelined ? perLaneMax : 1
   const scheduler = createKeyedScheduler({ runningMax, heldMax, perKeyMax })
   const inTurn = chainByLane(call.isStrict)
   let lineNumber = 0

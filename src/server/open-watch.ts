@@ -32,7 +32,8 @@ export function openWatch(
   const { session } = caller
 
   async function* follow(ended: AbortSignal): AsyncGenerator<JsonUpdate> {
-    const { parameters, check } = grantQuestion(caller, asked)
+    const { parameters, check } = await grantQuestion(caller, asked)
+    ended.throwIfAborted()
     const lost = new AbortController()
     let limited = { ...options, signal: ended }
     if (session !== undefined) {
@@ -42,7 +43,7 @@ export function openWatch(
     }
     let awaited = tokenUpdatesUntil
     for await (const update of context.node().watchJson(asked.name, asked.question, parameters, limited)) {
-      check()
+      await check()
       const isAwaited = awaited !== undefined && coversToken(update.token, awaited)
       if (isAwaited) awaited = undefined
       if (update.isChanged || isAwaited || session === undefined)

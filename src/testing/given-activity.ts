@@ -1,10 +1,12 @@
 // Tests an activity by calling it as a node does: page by page, with retries, giving up and rejected commands.
+
 import { isDeepStrictEqual } from 'node:util'
 import type { Rejection } from '../core/aggregate.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
 import { fullMessage, GlynError } from '../core/errors.ts'
 import type { EventEnvelope } from '../core/event.ts'
 import { passesFilter } from '../core/event-filter.ts'
+import { checkName } from '../core/names.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { type CallResult, invalidResult, type StoredSend } from '../readers/activity/activity-result.ts'
 import { type AnyActivity, type GiveUpReason, isActivity } from '../readers/activity/define-activity.ts'
@@ -41,6 +43,8 @@ export interface GivenActivity {
   thenSent(expected: Send | readonly Send[]): void
   /** Asserts how many commands each result or page of the last `when…` had. */
   thenPages(commandsPerPage: readonly number[]): void
+  /** Asserts the subjects that the last `when…` has passed to `forget`, in order. Nothing is erased. */
+  thenForgot(subjects: readonly string[]): void
 }
 
 /** The progress of an event that has no final result yet. */
@@ -72,9 +76,15 @@ export function givenActivity(
   const { signal } = new AbortController()
   const known = [...events]
   const reads = givenReads('givenActivity', () => known, definitions)
+  let forgotten: string[] = []
+  async function forget(subject: string): Promise<void> {
+    checkName('subject', subject)
+    forgotten.push(subject)
+  }
+  const calls = { ...reads, forget }
   const handler: NormalHandler = {
     ...normal,
-    handle: (event, context) => normal.handle(event, { ...context, ...reads }),
+    handle: (event, context) => normal.handle(event, { ...context, ...calls }),
   }
   const delivered: EventEnvelope[] = []
   const rejectable: { readonly event: EventEnvelope; readonly send: StoredSend }[] = []
@@ -129,6 +139,7 @@ export function givenActivity(
 
   async function finishAll(finish: (one: Unfinished) => Promise<unknown>): Promise<void> {
     pages = []
+    forgotten = []
     for (const one of [...unfinished]) {
       await finish(one)
       unfinished.shift()
@@ -168,12 +179,16 @@ export function givenActivity(
           `whenRejected: ${name} has not sent ${JSON.stringify(shown(command))}; allowed: a command that handle or onGiveUp has returned`,
         )
       pages = []
+      forgotten = []
       const rejection = { ...found.send, code, message, ...(details === undefined ? {} : { details }) }
       await call(begin(found.event), { type: 'rejected', rejection })
     },
     thenSent(expected) {
       const about = { what: `the list of commands that ${name} sends`, from: self.thenSent }
       compare(pages.flat().map(shown), [expected].flat().map(shown), about)
+    },
+    thenForgot(subjects) {
+      compare(forgotten, subjects, { what: `the subjects that ${name} forgets`, from: self.thenForgot })
     },
     thenPages(commandsPerPage) {
       const counts = pages.map(sends => sends.length)

@@ -1,15 +1,31 @@
 // Tests the rules for users without a node, and signs users in to a node without an identity provider.
+
 import { AssertionError } from 'node:assert'
 import { randomUUID } from 'node:crypto'
 import type { AnyAggregate } from '../core/aggregate.ts'
-import type { CommandOf } from '../core/aggregate-types.ts'
+import type { CommandOf, StateOf } from '../core/aggregate-types.ts'
 import { isPromise } from '../core/check-definition.ts'
+import { deepFreeze } from '../core/deep-freeze.ts'
 import { GlynError } from '../core/errors.ts'
 import { hasValues } from '../core/fixed-parameters.ts'
-import { type About, choicesFor, covers, type Verb } from '../core/rights.ts'
+import {
+  type About,
+  choicesFor,
+  covers,
+  coversCall,
+  type Rights,
+  type UserCall,
+  type Verb,
+} from '../core/rights.ts'
 import { schemaIssues } from '../core/schema-issues.ts'
 import type { User } from '../core/user.ts'
-import { applyRules, checkUsers, createLocalIssuer, type UsersDefinition } from '../features/users/index.ts'
+import {
+  applyRules,
+  candidatesFor,
+  checkUsers,
+  createLocalIssuer,
+  type UsersDefinition,
+} from '../features/users/index.ts'
 import type { AnyQuery } from '../readers/query/define-query.ts'
 import type { ParametersOf, QuestionOf } from '../readers/query/query-types.ts'
 
@@ -48,17 +64,39 @@ export interface GivenUser {
   readonly may: CallAssertions
   /** Asserts that a call is refused. */
   readonly mayNot: CallAssertions
+  /** Returns the same user, for whom `allow.idsWhere` finds this state. An aggregate without a state counts as having no events. */
+  withState<Target extends AnyAggregate | string>(
+    aggregate: Target,
+    id: string,
+    state: Target extends AnyAggregate ? StateOf<Target> : unknown,
+  ): GivenUser
 }
 
 /**
  * Applies the rules to a user with these claims, as a node does after verifying the JWT. Throws FORBIDDEN if the claims do
- * not match their schema, and PLUGIN_FAILED if `may` fails.
+ * not match their schema, and PLUGIN_FAILED if `may` fails. An assertion throws PLUGIN_FAILED if a condition fails.
  */
 export function givenUser(users: UsersDefinition, claims: GivenClaims): GivenUser {
-  const { user, rights } = applyRules(checkUsers(users), {
-    ...asJson(checkSubject(claims)),
-    iss: users.jwt.issuer,
-  })
+  const applied = applyRules(checkUsers(users), { ...asJson(checkSubject(claims)), iss: users.jwt.issuer })
+  return withStates(applied, [])
+}
+
+function withStates(
+  applied: ReturnType<typeof applyRules>,
+  states: readonly { readonly type: string; readonly id: string; readonly state: unknown }[],
+): GivenUser {
+  const { user, rights, conditional } = applied
+
+  function rightsFor(call: UserCall): Rights {
+    if (coversCall(rights, call)) return rights
+    const granted = candidatesFor(conditional, call).filter(({ conditions }) =>
+      conditions.every(({ type, id, holds }) => {
+        const found = states.findLast(one => one.type === type && one.id === id)
+        return found !== undefined && holds(found.state)
+      }),
+    )
+    return granted.map(({ permission }) => permission)
+  }
 
   function assertions(expected: boolean): CallAssertions {
     const assert = (actual: boolean, what: string, why = ''): GivenUser => {
@@ -72,8 +110,8 @@ export function givenUser(users: UsersDefinition, claims: GivenClaims): GivenUse
       aggregate: AnyAggregate | string,
       rest: About,
     ): GivenUser => {
-      const type = typeof aggregate === 'string' ? aggregate : aggregate.type
-      return assert(covers(rights, verb, { about: { type, ...rest } }), `${what} ${type}/${rest.id}`)
+      const about = { type: typeOf(aggregate), ...rest }
+      return assert(covers(rightsFor({ verb, about }), verb, { about }), `${what} ${about.type}/${rest.id}`)
     }
     return {
       execute: (aggregate, id, command) =>
@@ -83,7 +121,8 @@ export function givenUser(users: UsersDefinition, claims: GivenClaims): GivenUse
       query(query, question, sent) {
         const parameters = asJson(sent)
         const what = `ask ${query.name} ${question} with ${JSON.stringify(parameters)}`
-        const choices = choicesFor(rights, { name: query.name, question, parameters })
+        const about = { name: query.name, question }
+        const choices = choicesFor(rightsFor({ verb: 'query', about, parameters }), { ...about, parameters })
         if (choices === 'any' || choices.length === 0) return assert(choices === 'any', what)
         const received = receivedBy(query, question, parameters)
         const isAllowed = choices.some(fixed => hasValues(fixed, received))
@@ -96,7 +135,13 @@ export function givenUser(users: UsersDefinition, claims: GivenClaims): GivenUse
     }
   }
 
-  const given: GivenUser = { user, may: assertions(true), mayNot: assertions(false) }
+  const given: GivenUser = {
+    user,
+    may: assertions(true),
+    mayNot: assertions(false),
+    withState: (aggregate, id, state) =>
+      withStates(applied, [...states, deepFreeze(asJson({ type: typeOf(aggregate), id, state }))]),
+  }
   return given
 }
 
@@ -137,7 +182,10 @@ export function withTestProvider<Claims extends object>(
   }
 }
 
-function checkSubject(claims: GivenClaims): GivenClaims {
+export const typeOf = (aggregate: AnyAggregate | string): string =>
+  typeof aggregate === 'string' ? aggregate : aggregate.type
+
+export function checkSubject(claims: GivenClaims): GivenClaims {
   if (typeof claims?.sub === 'string' && claims.sub !== '') return claims
   throw new GlynError('INVALID_ARGUMENT', "the claims have no subject. Add one, such as { sub: 'ann' }")
 }

@@ -7,7 +7,13 @@ export type { AnyHandler } from '../readers/handler/define-handler.ts'
 export type { AnyProcess } from '../readers/process/define-process.ts'
 export type { AnyQuery } from '../readers/query/define-query.ts'
 export { createTestCluster } from './cluster/create-test-cluster.ts'
-export type { TestCluster, TestClusterOptions, TestNodeName, TestRelease } from './cluster/test-cluster.ts'
+export type {
+  TestCluster,
+  TestClusterOptions,
+  TestNodeName,
+  TestRelease,
+  TestUser,
+} from './cluster/test-cluster.ts'
 export {
   type Expected,
   type FormerEvent,

@@ -61,6 +61,14 @@ t.test('examples/subscriptions/README.md', async t => {
   })
 })
 
+t.test('the members of examples/subscriptions', async t => {
+  const project = await createProject(t)
+  project.copy('examples/subscriptions')
+  await check(t, project, 'node --test --test-reporter=tap examples/subscriptions/test/members.test.ts', {
+    output: /^# pass 2$/m,
+  })
+})
+
 t.test('examples/processes', async t => {
   const project = await createProject(t)
   project.copy('examples/processes')

@@ -15,3 +15,9 @@ t.test('docs/connect/users.md', async t => {
     'session=s-1': { poll: true },
   })
 })
+
+t.test('docs/connect/members.md', async t => {
+  await follow(t, await createProject(t), stepsOf('docs/connect/members.md'), {
+    'node --test': { output: /^ℹ pass 2$/m },
+  })
+})

@@ -1,14 +1,20 @@
 // Tests the rules for users, without a node.
+
 import test from 'node:test'
 import { given, givenUser } from 'glyn-node/testing'
+import organisation from '../config/aggregates/organisation.ts'
 import subscription from '../config/aggregates/subscription.ts'
 import ticket from '../config/aggregates/ticket.ts'
 import invoices from '../config/queries/invoices.ts'
 import portal from '../config/queries/portal.ts'
 import users from '../config/users.ts'
 
-const ann = givenUser(users, { sub: 'ann', org: 'acme', role: 'admin' })
-const bob = givenUser(users, { sub: 'bob', org: 'acme', role: 'member' })
+const signIn = (sub: string) =>
+  givenUser(users, { sub })
+    .withState(organisation, 'acme', { members: { ann: 'admin', bob: 'member' } })
+    .withState(organisation, 'globex', { members: { gina: 'admin' } })
+const ann = signIn('ann')
+const bob = signIn('bob')
 
 test('a user reaches only the data of the own organisation', () => {
   ann.may.query(portal, 'overview', { org: 'acme' })
@@ -34,6 +40,7 @@ test('only the author or an administrator closes a ticket', () => {
       { user },
     )
   closing('bob', bob).then([{ type: 'Closed', data: {} }])
-  closing('bob', ann).then([{ type: 'Closed', data: {} }])
   closing('ann', bob).thenRejected('not_the_author')
+  ann.may.execute(ticket, 'acme/1', 'Resolve')
+  bob.mayNot.execute(ticket, 'acme/1', 'Resolve')
 })

@@ -1,8 +1,15 @@
 // Checks that the rules for users load, because a node refuses every user otherwise.
 import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
-import { basename } from 'node:path'
-import { findUsersFiles, levelForUsers, loadUsersFile } from '../../features/users/index.ts'
+import { basename, dirname, relative } from 'node:path'
+import {
+  erasableMembers,
+  findSelectedTypes,
+  findUsersFiles,
+  type LoadedUsers,
+  levelForUsers,
+  loadUsersFile,
+} from '../../features/users/index.ts'
 import { checkFeatures } from './check-level.ts'
 import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding, risk, type Subject } from './finding.ts'
@@ -17,6 +24,9 @@ async function findRules(directory: string | null): Promise<string | undefined> 
   return undefined
 }
 
+const load = (directory: string | null): Promise<LoadedUsers> =>
+  asUserCode(() => loadUsersFile(directory, randomBytes(8).toString('hex')))
+
 export async function checkUserRules(
   context: CheckContext,
   { config, against }: { readonly config: string; readonly against: string | null },
@@ -27,14 +37,34 @@ export async function checkUserRules(
     const text = 'no longer defines users, so nodes with --users would refuse every user'
     return before === undefined ? [] : [risk('removed', subject, text, 'Keep the file, or remove --users.')]
   }
-  const loaded = await asUserCode(() => loadUsersFile(config, randomBytes(8).toString('hex')))
+  const loaded = await load(config)
   if (loaded.type === 'failed') {
     const text = `does not load, so every user would be refused: ${loaded.problem.replace(`${file}: `, '')}`
     const remedy = 'Correct the file. If it needs packages or environment variables, provide them here too.'
     return [finding('failed', 'load', subject, text, remedy)]
   }
+  const selected = await asUserCode(async () => findSelectedTypes(loaded.definition))
+  const erasable = selected.filter(
+    type => context.next.aggregates.get(type)?.definition.subject !== undefined,
+  )
+  const changed = before === undefined ? [] : changedFiles(loaded, await load(against))
+  const review = 'Review who gains or loses access, and test the rules with givenUser.'
   return [
     finding('ok', 'load', subject, 'the rules for users load'),
+    ...changed.map(name =>
+      finding('warning', 'users', subject, `${name} has changed, so users may get other permissions`, review),
+    ),
+    ...erasable
+      .map(erasableMembers)
+      .map(({ what, todo }) => finding('warning', 'users', subject, what, todo)),
     ...checkFeatures(context, subject, [users], before === undefined ? [] : [users]),
   ]
+}
+
+/** Compares the rules' file and its imports, except aggregates and queries, which have checks of their own. */
+function changedFiles({ parts }: LoadedUsers, old: LoadedUsers): readonly string[] {
+  const known = new Set(old.parts.map(({ hash }) => hash))
+  const config = dirname(parts[0]?.file ?? '')
+  const names = parts.filter(({ hash }) => !known.has(hash)).map(({ file }) => relative(config, file))
+  return names.filter(name => !/^(?:aggregates|queries)[\\/][^_]/.test(name))
 }

@@ -31,6 +31,7 @@ export type CheckName =
   | 'query'
   | 'rebuild'
   | 'activation'
+  | 'users'
   | 'accept'
 
 export interface Subject {

@@ -12,6 +12,7 @@ import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { claimCommand } from '../../core/claims.ts'
 import type { Command, CommandEnvelope } from '../../core/command.ts'
 import type { Outcome } from '../../core/outcome.ts'
+import { checkPartitions, formatToken, parseToken } from '../../core/token.ts'
 import { tracedCommand } from '../../platform/tracing.ts'
 import { createAppender } from './appender.ts'
 import { createLoadApi, type LoadNeeds } from './load-aggregate.ts'
@@ -26,6 +27,7 @@ export interface CommandsNeeds extends LoadNeeds {
     command(end: { readonly outcome: Outcome } | { readonly error: unknown }, ms: number): void
   }
   readonly createCommandId: () => string
+  readonly partitions: number
 }
 
 export function createAggregateApi(needs: CommandsNeeds): AggregateApi {
@@ -47,7 +49,10 @@ export function createAggregateApi(needs: CommandsNeeds): AggregateApi {
     options: ExecuteOptions = {},
     before?: CommandUnderWay,
   ): Promise<Outcome> {
-    const envelope = toEnvelope({ type, id }, command, options, createCommandId)
+    const envelope = withCheckedAfter(
+      toEnvelope({ type, id }, command, options, createCommandId),
+      needs.partitions,
+    )
     // An older release would pass this command to the aggregate's own code.
     if (command.type === claimCommand)
       await controller.requireLevel(levelForClaims, claimCommand, 'UNAVAILABLE')
@@ -81,6 +86,12 @@ export function createAggregateApi(needs: CommandsNeeds): AggregateApi {
 
     ...createLoadApi(needs),
   }
+}
+
+/** The leader parses `after` on every attempt, so it gets the shortest form. */
+function withCheckedAfter(envelope: CommandEnvelope, partitions: number): CommandEnvelope {
+  if (envelope.after === undefined) return envelope
+  return { ...envelope, after: formatToken(checkPartitions(parseToken(envelope.after), partitions)) }
 }
 
 /** Sends a command right behind its predecessor. If the leader cannot keep that order, it waits for the predecessor. */

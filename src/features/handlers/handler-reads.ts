@@ -1,4 +1,4 @@
-// Answers `load` and `query` for the code of handlers and activities.
+// Answers `load` and `query` for the code of handlers and activities, and `forget` for activities.
 import { callTimeoutMs } from '../../api/glyn-node.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -16,7 +16,7 @@ export interface HandlerReadsNeeds {
     readonly host: Pick<QueryHost, 'ask'>
     readonly placed: Pick<PlacedQueries, 'method' | 'isPlaced'>
   }
-  readonly node: Pick<NodeApi, 'loadAggregate' | 'query' | 'heads'> & {
+  readonly node: Pick<NodeApi, 'loadAggregate' | 'query' | 'heads' | 'forget'> & {
     readonly queries: Pick<NodeApi['queries'], 'parked'>
   }
 }
@@ -50,7 +50,20 @@ export function createHandlerReads({ clock, node, queries }: HandlerReadsNeeds):
     },
   )
 
+  /** The check for misspelt subjects is skipped, because a person may have stored nothing yet. */
+  async function forget(subject: string): Promise<void> {
+    const { complete, members, keyCopy } = await node.forget(subject, { force: true })
+    if (complete) return
+    const pending = members.filter(({ state, untold }) => state !== 'forgotten' || untold !== 0)
+    const where = pending.map(({ name }) => name).join(', ') || `the key copy in ${keyCopy?.location}`
+    throw new GlynError(
+      'UNAVAILABLE',
+      `the erasure has begun, but is not confirmed by ${where}. See glyn-node status`,
+    )
+  }
+
   return async request => {
+    if (request.type === 'forget') return await forget(request.subject)
     if (request.type === 'load') return await node.loadAggregate(request.aggregate.type, request.aggregate.id)
     const { name, question, parameters = {} } = request
     const after = await heads()

@@ -4,7 +4,7 @@ import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
 import type { Positions } from '../../core/position.ts'
-import { parseToken } from '../../core/token.ts'
+import { checkPartitions, parseToken } from '../../core/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { sharingNext, withHardDeadline } from '../../time/waiting.ts'
 
@@ -42,17 +42,8 @@ export function createResolveAfter({ clock, partitions, heads, feed }: ResolveAf
   }
 }
 
-/** Refuses a token with an unknown partition too, because no query would ever reach it. */
 function parseAfter(token: string, partitions: number): Positions {
   if (typeof token !== 'string')
     throw new GlynError('INVALID_ARGUMENT', `after is ${showValue(token)}; allowed: now, or a position token`)
-  const positions = parseToken(token)
-  for (const partition of positions.keys()) {
-    if (partition >= 1 && partition <= partitions) continue
-    throw new GlynError(
-      'INVALID_ARGUMENT',
-      `token ${token} names partition ${partition}; allowed: 1 to ${partitions}, the partitions of this cluster`,
-    )
-  }
-  return positions
+  return checkPartitions(parseToken(token), partitions)
 }

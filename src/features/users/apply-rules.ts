@@ -2,13 +2,12 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { isPromise } from '../../core/check-definition.ts'
 import { deepFreeze } from '../../core/deep-freeze.ts'
-import { fullMessage, GlynError } from '../../core/errors.ts'
-import type { Rights } from '../../core/rights.ts'
+import { GlynError } from '../../core/errors.ts'
 import { schemaIssues } from '../../core/schema-issues.ts'
-import { errorLocationOf } from '../../core/upcast.ts'
 import type { User } from '../../core/user.ts'
 import type { UsersDefinition } from './define-users.ts'
-import { allow, toRights } from './grants.ts'
+import { createAllow, toRights, type UserRights } from './grants.ts'
+import { runRule } from './run-rule.ts'
 
 export interface JwtClaims {
   readonly iss: string
@@ -20,9 +19,9 @@ export interface JwtClaims {
 export function applyRules(
   definition: UsersDefinition,
   payload: JwtClaims,
-): { readonly user: User; readonly rights: Rights } {
+): UserRights & { readonly user: User } {
   const { iss: issuer, sub: subject } = payload
-  const result = run('claims', () => validate(definition.claims, payload))
+  const result = runRule('claims', () => validate(definition.claims, payload))
   if (result.issues !== undefined) {
     const { issues, text } = schemaIssues(result.issues)
     throw new GlynError(
@@ -34,9 +33,10 @@ export function applyRules(
     )
   }
   // `handle` must see the same claims on this node and on a leader to which the command is forwarded.
-  const claims = run('claims', () => JSON.parse(JSON.stringify({ ...result.value })) as User['claims'])
-  const rights = run('may', () => toRights(definition.may({ ...result.value, sub: subject }, allow)))
-  return { user: deepFreeze({ subject, issuer, claims }), rights }
+  const claims = runRule('claims', () => JSON.parse(JSON.stringify({ ...result.value })) as User['claims'])
+  const allow = createAllow(definition.separator)
+  const rights = runRule('may', () => toRights(definition.may({ ...result.value, sub: subject }, allow)))
+  return { user: deepFreeze({ subject, issuer, claims }), ...rights }
 }
 
 function validate(schema: UsersDefinition['claims'], payload: JwtClaims): StandardSchemaV1.Result<object> {
@@ -44,18 +44,4 @@ function validate(schema: UsersDefinition['claims'], payload: JwtClaims): Standa
   const result = schema['~standard'].validate(structuredClone(payload))
   if (isPromise(result)) throw new Error('the schema threw, or is asynchronous')
   return result as StandardSchemaV1.Result<object>
-}
-
-function run<Result>(field: string, call: () => Result): Result {
-  try {
-    return call()
-  } catch (cause) {
-    throw new GlynError(
-      'PLUGIN_FAILED',
-      `users: ${field} failed: ${fullMessage(cause)}${errorLocationOf(cause)}`,
-      {
-        cause,
-      },
-    )
-  }
 }

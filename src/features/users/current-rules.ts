@@ -1,5 +1,6 @@
 // The rules that are in force, and what is wrong with them. Rules that fail to load replace the previous ones too,
 // because the change may have been meant to withdraw a permission.
+
 import type { UserLimits } from '../../api/users-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
@@ -10,6 +11,7 @@ import { type JwtOptions, limitsOf, type UsersDefinition } from './define-users.
 import type { fetchKeys } from './fetch-keys.ts'
 import type { UsersHealth } from './health-checks.ts'
 import { fetchedKeys, fixedKeys } from './key-set.ts'
+import { erasableMembers } from './members/erasable-members.ts'
 import type { LoadedUsers } from './users-file.ts'
 import type { Verifier } from './verify-jwt.ts'
 
@@ -19,7 +21,7 @@ const failureShownMs = 900_000
 /** One version of the rules. */
 export interface Rules {
   readonly verifier: Verifier
-  readonly limits: UserLimits
+  readonly limits: Required<UserLimits>
   /** See `applyRules`. */
   apply(payload: JwtClaims): ReturnType<typeof applyRules>
 }
@@ -28,6 +30,8 @@ export interface CurrentRules {
   /** Throws UNAVAILABLE while the file does not load. */
   get(): Rules
   set(loaded: LoadedUsers): void
+  /** Shows operators that the application's code has failed for this user. It ignores other errors. */
+  reportFailure(error: unknown, subject: string): void
   /** While the file does not load, these are the last known origins, so that pages can read the error. */
   origins(): readonly string[]
   health(): Omit<UsersHealth, 'isWaitingForLevel'>
@@ -38,6 +42,7 @@ export function createCurrentRules(init: {
   readonly clock: Clock
   readonly log: Log
   readonly fetchKeys: typeof fetchKeys
+  readonly hasSubject: (aggregateType: string) => boolean
 }): CurrentRules {
   const { clock, log } = init
   let current: Rules | { readonly problem: string } | undefined
@@ -45,6 +50,8 @@ export function createCurrentRules(init: {
   let verifier: Verifier | undefined
   let origins: readonly string[] = []
   let failure: { readonly atMs: number; readonly message: string } | null = null
+  /** The aggregate types whose `subject` has caused a warning since the rules were loaded. */
+  const warnedOf = new Set<string>()
   const problem = (): string | null =>
     current !== undefined && 'problem' in current ? current.problem : null
 
@@ -61,19 +68,33 @@ export function createCurrentRules(init: {
     return verifier
   }
 
+  function reportFailure(error: unknown, subject: string): void {
+    if (!hasCode(error, 'PLUGIN_FAILED')) return
+    failure = { atMs: clock.now(), message: error.message }
+    throttledLog(log, clock, 'users: may failed').error({ subject }, error.message)
+  }
+
+  function warnIfErasable(type: string): void {
+    if (warnedOf.has(type) || !init.hasSubject(type)) return
+    warnedOf.add(type)
+    const { what, todo } = erasableMembers(type)
+    log.warn({}, `users: ${what}. ${todo}`)
+  }
+
   function apply(definition: UsersDefinition, payload: JwtClaims): ReturnType<typeof applyRules> {
     try {
-      return applyRules(definition, payload)
+      const applied = applyRules(definition, payload)
+      for (const { selector } of applied.conditional.flatMap(grant => grant.selectors))
+        warnIfErasable(selector.type)
+      return applied
     } catch (error) {
-      if (hasCode(error, 'PLUGIN_FAILED')) {
-        failure = { atMs: clock.now(), message: error.message }
-        throttledLog(log, clock, 'users: may failed').error({ subject: payload.sub }, error.message)
-      }
+      reportFailure(error, payload.sub)
       throw error
     }
   }
 
   return {
+    reportFailure,
     get() {
       if (current !== undefined && !('problem' in current)) return current
       throw new GlynError('UNAVAILABLE', `every user is refused: ${problem()}`)
@@ -87,6 +108,7 @@ export function createCurrentRules(init: {
       const { definition } = loaded
       if (current !== undefined) log.info({}, 'users: the new rules are live')
       failure = null
+      warnedOf.clear()
       origins = definition.origins ?? []
       current = {
         verifier: verifierFor(definition.jwt),

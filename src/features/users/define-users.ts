@@ -35,6 +35,8 @@ export interface UsersDefinition<Claims extends object = object> {
   readonly claims?: StandardSchemaV1<unknown, Claims>
   /** Lists what a user may do. Everything else is refused. It must be synchronous, and runs once for each JWT. */
   may(user: Claims & { readonly sub: string }, allow: Allow): Grants
+  /** The character that follows the tenant in the ids that `within` selects, such as `:` for `acme:course-7`. Defaults to `/`. */
+  readonly separator?: string
   /** The origins of the pages that send JWTs (CORS), such as `https://app.example.org`. */
   readonly origins?: readonly string[]
   /** The limits for each user on each node. */
@@ -54,6 +56,7 @@ const definitionFields: FieldNames<UsersDefinition> = {
   jwt: true,
   claims: true,
   may: true,
+  separator: true,
   origins: true,
   limits: true,
 }
@@ -64,15 +67,16 @@ const jwtFields: FieldNames<JwtOptions> = {
   algorithms: true,
   type: true,
 }
-const defaultLimits: UserLimits = {
+const defaultLimits: Required<UserLimits> = {
   requestsPerSecond: 50,
   burst: 200,
+  concurrentRequests: 20,
   watches: 100,
   bodyBytes: 64 * 1024,
   timeoutMs: 10_000,
 }
 
-export function limitsOf({ limits = {} }: UsersDefinition): UserLimits {
+export function limitsOf({ limits = {} }: UsersDefinition): Required<UserLimits> {
   const set = Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined))
   return {
     ...defaultLimits,
@@ -91,8 +95,17 @@ export function isSafeUrl(text: unknown): text is string {
 
 /** An unknown field is refused, because ignoring a misspelt restriction would admit more users. */
 export function checkUsers(value: unknown): UsersDefinition {
-  const { jwt, claims, may, origins = [], limits = {} } = fieldsOf('the definition', value, definitionFields)
+  const {
+    jwt,
+    claims,
+    may,
+    separator = '/',
+    origins = [],
+    limits = {},
+  } = fieldsOf('the definition', value, definitionFields)
   checkJwt(jwt)
+  if (!isText(separator) || !/^[\p{P}\p{S}]$/u.test(separator))
+    refuse('separator', separator, 'one punctuation character, such as : or /')
   if (claims !== undefined && typeof (claims as StandardSchemaV1)?.['~standard']?.validate !== 'function')
     refuse('claims', claims, 'a schema, such as z.object({ org: z.string() })')
   if (typeof may !== 'function') refuse('may', may, 'a function: (user, allow) => [allow.query(…), …]')

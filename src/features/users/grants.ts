@@ -1,7 +1,8 @@
 // Turns the grants of `may` into the permissions that access tokens have too. The values come from claims, so they are
 // never parsed as patterns, and a missing or malformed value grants nothing.
+
 import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { CommandOf } from '../../core/aggregate-types.ts'
+import type { CommandOf, StateOf } from '../../core/aggregate-types.ts'
 import { isPromise } from '../../core/check-definition.ts'
 import type { FixedParameters } from '../../core/fixed-parameters.ts'
 import { showValue } from '../../core/format.ts'
@@ -9,6 +10,13 @@ import { type Pattern, type Permission, type Rights, startingWith } from '../../
 import { isSystemType } from '../../core/system-types.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import type { ParametersOf, QuestionOf } from '../../readers/query/query-types.ts'
+import {
+  type ConditionalGrant,
+  isTenantId,
+  type PlacedSelector,
+  Selector,
+} from './members/conditional-grants.ts'
+import { runRule } from './run-rule.ts'
 
 /** Something that a user may do. Only the methods of {@link Allow} create one. */
 export interface Grant {
@@ -19,16 +27,36 @@ export interface Grant {
 /** The result of `may`. Lists may be nested, and falsy items are skipped, as in `isAdmin && allow.query(…)`. */
 export type Grants = readonly (Grant | Grants | false | null | undefined | '' | 0)[]
 
+/** The ids of the aggregates whose state meets a condition. Only `allow.idsWhere` creates one. */
+export interface IdSelector {
+  /** Marks the type, so that no other object passes as a selector. */
+  readonly '~selector': true
+}
+
 /**
- * Selects aggregates by id: one exact id, the ids that start with `<within>/`, or `allow.anyId`. A missing or empty value,
- * or a `within` that contains a slash, selects none.
+ * Selects aggregates by id: one exact id, the ids that start with `within` and the separator, or `allow.anyId`. A missing or
+ * empty value, or a `within` that contains the separator or a slash, selects none.
  */
-export type GrantedIds = string | { readonly within: string | undefined } | Allow['anyId'] | undefined
+export type GrantedIds =
+  | string
+  | IdSelector
+  | { readonly within: string | IdSelector | undefined }
+  | Allow['anyId']
+  | undefined
 
 /** Creates the grants that `may` returns. Aggregates and queries are given by their definitions or their names. */
 export interface Allow {
   /** Selects all aggregates of a type, of every tenant. */
   readonly anyId: symbol
+  /**
+   * Selects the aggregates for whose state `condition` returns true. Use the result as an id, a `within` or a fixed
+   * parameter, and never as a boolean. The node checks only the aggregate that a request names. The condition must be
+   * synchronous, and gets the state as frozen JSON.
+   */
+  idsWhere<Target extends AnyAggregate | string>(
+    aggregate: Target,
+    condition: (state: Target extends AnyAggregate ? StateOf<Target> : unknown) => boolean,
+  ): IdSelector
   /** Allows the listed commands. */
   execute<Target extends AnyAggregate | string>(
     aggregate: Target,
@@ -55,9 +83,10 @@ export interface Allow {
             | string
             | number
             | boolean
+            | IdSelector
             | undefined
         }
-      : Readonly<Record<string, string | number | boolean | undefined>>,
+      : Readonly<Record<string, string | number | boolean | IdSelector | undefined>>,
   ): Grant
 }
 
@@ -68,81 +97,123 @@ const anyId = Symbol('any id')
 
 class Granted implements Grant {
   readonly '~grant' = true
-  readonly permissions: Rights
-  constructor(permissions: Rights) {
-    this.permissions = permissions
+  /** A part without selectors has no conditions. */
+  readonly parts: readonly ConditionalGrant[]
+  constructor(parts: readonly ConditionalGrant[]) {
+    this.parts = parts
   }
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== ''
 
 /** Names come from the application's code, so a wrong one is a mistake that the operator must see. */
-function nameOf(what: string, name: unknown): Pattern {
-  if (isText(name) && !isSystemType(name)) return [name]
+function nameOf(what: string, name: unknown): string {
+  if (isText(name) && !isSystemType(name)) return name
   throw new Error(`${what} is ${showValue(name)}; allowed: a definition or a name of the application`)
 }
 
-function patternOf(ids: unknown): Pattern | null {
-  if (ids === anyId) return startingWith('')
-  if (isText(ids)) return [ids]
+const typeOf = (method: string, aggregate: AnyAggregate | string): string =>
+  nameOf(`the aggregate of allow.${method}`, (aggregate as AnyAggregate)?.type ?? aggregate)
+
+function selectIds(ids: unknown, separator: string): readonly [Pattern, ...PlacedSelector[]] | null {
+  if (ids === anyId) return [startingWith('')]
+  if (isText(ids)) return [[ids]]
+  if (ids instanceof Selector) return [startingWith(''), { type: 'id', selector: ids }]
   const { within } = (ids ?? {}) as { readonly within?: unknown }
-  return isText(within) && !within.includes('/') ? startingWith(`${within}/`) : null
+  if (within instanceof Selector) return [startingWith(''), { type: 'within', selector: within }]
+  return isTenantId(within, separator) ? [startingWith(within + separator)] : null
 }
 
-function onAggregates(
-  verb: 'execute' | 'load' | 'events',
-  aggregate: AnyAggregate | string,
-  ids: unknown,
-): Permission | null {
-  const type = nameOf(`the aggregate of allow.${verb}`, (aggregate as AnyAggregate)?.type ?? aggregate)
-  const id = patternOf(ids)
-  return id === null ? null : { verb, patterns: [type, id] }
+function selectParameters(fixed: unknown): readonly [FixedParameters, ...PlacedSelector[]] | null {
+  if (typeof fixed !== 'object' || fixed === null || Array.isArray(fixed)) return null
+  const entries = Object.entries(fixed)
+  const values = entries.filter(([, one]) => isText(one) || Number.isFinite(one) || typeof one === 'boolean')
+  const selectors = entries.flatMap(([name, selector]): PlacedSelector[] =>
+    selector instanceof Selector ? [{ type: 'parameter', name, selector }] : [],
+  )
+  const isComplete = entries.length > 0 && values.length + selectors.length === entries.length
+  return isComplete ? [Object.fromEntries(values), ...selectors] : null
 }
 
-function isFixed(fixed: unknown): fixed is FixedParameters {
-  if (typeof fixed !== 'object' || fixed === null || Array.isArray(fixed)) return false
-  const values = Object.values(fixed)
-  return (
-    values.length > 0 && values.every(one => isText(one) || Number.isFinite(one) || typeof one === 'boolean')
+function idsWhere(aggregate: AnyAggregate | string, condition: (state: never) => unknown): Selector {
+  const type = typeOf('idsWhere', aggregate)
+  if (typeof condition !== 'function')
+    throw new Error(
+      `the condition of allow.idsWhere is ${showValue(condition)}; allowed: a function of the state`,
+    )
+  return new Selector(type, state =>
+    runRule(`the condition on ${type}`, () => {
+      const result = condition(state as never)
+      if (isPromise(result)) throw new Error('it returned a promise; allowed: true or false')
+      return result === true
+    }),
   )
 }
 
-const granted = (permission: Permission | null): Grant => new Granted(permission === null ? [] : [permission])
+export function createAllow(separator = '/'): Allow {
+  const granted = (permissions: readonly Permission[], selectors: readonly PlacedSelector[] = []): Grant =>
+    new Granted(permissions.map(widest => ({ widest, selectors, separator })))
 
-export const allow: Allow = Object.freeze<Allow>({
-  anyId,
-  execute(aggregate, ids, commands) {
-    if (!Array.isArray(commands))
-      throw new Error(`the commands of allow.execute are ${showValue(commands)}; allowed: a list of names`)
-    const names = commands.map(command => nameOf('a command of allow.execute', command))
-    const base = onAggregates('execute', aggregate, ids)
-    return new Granted(
-      base === null ? [] : names.map(name => ({ ...base, patterns: [...base.patterns, name] })),
-    )
-  },
-  load: (aggregate, ids) => granted(onAggregates('load', aggregate, ids)),
-  events: (aggregate, ids) => granted(onAggregates('events', aggregate, ids)),
-  query(query, question, ...rest) {
-    const patterns = [
-      nameOf('the query of allow.query', (query as AnyQuery)?.name ?? query),
-      nameOf('the question of allow.query', question),
-    ]
-    // An argument that is undefined comes from a missing claim, and must not mean that all parameters are free.
-    if (rest.length === 0) return granted({ verb: 'query', patterns })
-    const [fixed] = rest
-    return granted(isFixed(fixed) ? { verb: 'query', patterns, fixed: { ...fixed } } : null)
-  },
-})
+  /** Each of the `endings` completes the patterns of one permission. */
+  function onAggregates(
+    verb: 'execute' | 'load' | 'events',
+    aggregate: AnyAggregate | string,
+    ids: unknown,
+    endings: readonly (readonly Pattern[])[] = [[]],
+  ): Grant {
+    const type = typeOf(verb, aggregate)
+    const [id, ...selectors] = selectIds(ids, separator) ?? []
+    if (id === undefined) return granted([])
+    const permissions = endings.map(ending => ({ verb, patterns: [[type], id, ...ending] }))
+    return granted(permissions, selectors)
+  }
+
+  return Object.freeze<Allow>({
+    anyId,
+    idsWhere,
+    execute(aggregate, ids, commands) {
+      if (!Array.isArray(commands))
+        throw new Error(`the commands of allow.execute are ${showValue(commands)}; allowed: a list of names`)
+      const endings = commands.map(command => [[nameOf('a command of allow.execute', command)]])
+      return onAggregates('execute', aggregate, ids, endings)
+    },
+    load: (aggregate, ids) => onAggregates('load', aggregate, ids),
+    events: (aggregate, ids) => onAggregates('events', aggregate, ids),
+    query(query, question, ...rest) {
+      const patterns = [
+        [nameOf('the query of allow.query', (query as AnyQuery)?.name ?? query)],
+        [nameOf('the question of allow.query', question)],
+      ]
+      // An argument that is undefined comes from a missing claim, and must not mean that all parameters are free.
+      if (rest.length === 0) return granted([{ verb: 'query', patterns }])
+      const [fixed, ...selectors] = selectParameters(rest[0]) ?? []
+      return granted(fixed === undefined ? [] : [{ verb: 'query', patterns, fixed }], selectors)
+    },
+  })
+}
+
+export interface UserRights {
+  /** The permissions without conditions. */
+  readonly rights: Rights
+  readonly conditional: readonly ConditionalGrant[]
+  /** See `UserSession`. */
+  readonly possibleRights: Rights
+}
 
 /** Throws an Error unless `grants` is what `may` has to return. */
-export function toRights(grants: unknown): Rights {
+export function toRights(grants: unknown): UserRights {
   if (isPromise(grants)) throw new Error('it returned a promise; allowed: a list, returned synchronously')
   if (!Array.isArray(grants)) throw new Error(`it returned ${showValue(grants)}; allowed: a list of grants`)
-  const rights = grants.flat(Number.POSITIVE_INFINITY).flatMap((item: unknown) => {
-    if (item instanceof Granted) return item.permissions
+  const parts = grants.flat(Number.POSITIVE_INFINITY).flatMap((item: unknown) => {
+    if (item instanceof Granted) return item.parts
     if (item) throw new Error(`its list has ${showValue(item)}; allowed: the results of allow.…(), or false`)
     return []
   })
-  if (rights.length <= permissionsMax) return rights
-  throw new Error(`it granted ${rights.length} permissions; allowed: ${permissionsMax}. Use { within }`)
+  if (parts.length > permissionsMax)
+    throw new Error(`it granted ${parts.length} permissions; allowed: ${permissionsMax}. Use { within }`)
+  return {
+    rights: parts.filter(({ selectors }) => selectors.length === 0).map(({ widest }) => widest),
+    conditional: parts.filter(({ selectors }) => selectors.length > 0),
+    possibleRights: parts.map(({ widest }) => widest),
+  }
 }

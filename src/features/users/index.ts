@@ -8,5 +8,8 @@ export {
   userRulesCheck,
 } from './health-checks.ts'
 export { createLocalIssuer } from './local-issuer.ts'
+export { candidatesFor } from './members/conditional-grants.ts'
+export { erasableMembers, findSelectedTypes } from './members/erasable-members.ts'
+export { createTenantSource } from './members/tenant-source.ts'
 export { levelForUsers, startUsers } from './start-users.ts'
 export { findUsersFiles, type LoadedUsers, loadUsers, loadUsersFile } from './users-file.ts'

@@ -1,12 +1,19 @@
 // A verified JWT and its permissions. The signature is verified once, and everything that can change is checked on each
 // use: the time, the key and the rules.
+
 import { hash } from 'node:crypto'
-import type { UserSession } from '../../api/users-api.ts'
+import type { TurnWait, UserSession } from '../../api/users-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
+import { coversCall, type Rights, type UserCall } from '../../core/rights.ts'
 import { userIdPrefix } from '../../core/system-types.ts'
 import type { CurrentRules, Rules } from './current-rules.ts'
+import type { UserRights } from './grants.ts'
+import { checkConditions } from './members/check-conditions.ts'
+import { candidatesFor } from './members/conditional-grants.ts'
+import type { TenantStates } from './members/tenant-states.ts'
 import type { UserQuotas } from './user-quotas.ts'
+import type { InTurn } from './user-turns.ts'
 import { expiredJwt, invalidJwt, type VerifiedJwt, type Verifier } from './verify-jwt.ts'
 
 /** 132 bits in base64url. */
@@ -14,13 +21,15 @@ const digestLength = 22
 
 export interface SessionParts {
   readonly clock: Pick<Clock, 'wallTime'>
-  readonly rules: Pick<CurrentRules, 'get'>
+  readonly rules: Pick<CurrentRules, 'get' | 'reportFailure'>
   readonly quotas: UserQuotas
+  readonly inTurn: InTurn
+  readonly states: TenantStates
   /** Returns whether the node still accepts the JWTs of this verifier. */
   accepts(verifier: Verifier): boolean
 }
 
-type Current = ReturnType<UserSession['current']>
+type Current = ReturnType<UserSession['current']> & UserRights
 
 export class Session implements UserSession {
   readonly subject: string
@@ -48,7 +57,7 @@ export class Session implements UserSession {
   /** The number of permissions, which determines the memory that the session needs. */
   get size(): number {
     const result = this.#resultOf(this.#parts.rules.get())
-    return 'rights' in result ? result.rights.length : 0
+    return 'rights' in result ? result.rights.length + 2 * result.conditional.length : 0
   }
 
   current(): Current {
@@ -63,6 +72,23 @@ export class Session implements UserSession {
     const result = this.#resultOf(inForce)
     if ('error' in result) throw result.error
     return result
+  }
+
+  rightsFor(call: UserCall, { isOptional } = { isOptional: false }): Rights | Promise<Rights> {
+    const { rights, conditional, limits } = this.current()
+    if (conditional.length === 0 || coversCall(rights, call)) return rights
+    const { states, quotas, rules } = this.#parts
+    return checkConditions({
+      candidates: candidatesFor(conditional, call),
+      states,
+      isOptional,
+      onRead: () => quotas.charge(this.commandIdScope, limits, 1),
+      onConditionFailed: error => rules.reportFailure(error, this.subject),
+    })
+  }
+
+  inTurn<Result>(wait: TurnWait, work: (timeoutMs: number) => Promise<Result>): Promise<Result> {
+    return this.#parts.inTurn(this.commandIdScope, this.#parts.rules.get().limits, wait, work)
   }
 
   countRequest(): void {

@@ -1,4 +1,5 @@
 // Turns JWTs into sessions for the HTTP server.
+
 import { LRUCache } from 'lru-cache'
 import type { SignedInUsers } from '../../api/users-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
@@ -10,8 +11,10 @@ import { fetchKeys } from './fetch-keys.ts'
 import type { UsersHealth } from './health-checks.ts'
 import { fixedKeys } from './key-set.ts'
 import { createLocalIssuer, type LocalIssuer } from './local-issuer.ts'
+import { createTenantStates, type TenantSource } from './members/tenant-states.ts'
 import { Session, type SessionParts } from './session.ts'
 import { createUserQuotas } from './user-quotas.ts'
+import { createUserTurns } from './user-turns.ts'
 import { type LoadedUsers, watchUsersFile } from './users-file.ts'
 import { type Verifier, verifyJwt } from './verify-jwt.ts'
 
@@ -28,6 +31,7 @@ export interface UsersNeeds {
   readonly state: () => Pick<ClusterState, 'level'>
   readonly clusterId: string
   readonly loaded: LoadedUsers
+  readonly tenants: TenantSource
   /** The directory whose `users.ts` is watched. Null if the definition was passed in code. */
   readonly directory: string | null
   readonly closed: AbortSignal
@@ -39,8 +43,9 @@ export interface RunningUsers {
 }
 
 export function startUsers(needs: UsersNeeds, fetch: typeof fetchKeys = fetchKeys): RunningUsers {
-  const { clock, log, state, loaded, directory, closed } = needs
-  const rules = createCurrentRules({ clock, log, fetchKeys: fetch })
+  const { clock, log, state, loaded, tenants, directory, closed } = needs
+  const hasSubject = (type: string): boolean => tenants.definitionOf(type)?.subject !== undefined
+  const rules = createCurrentRules({ clock, log, fetchKeys: fetch, hasSubject })
   rules.set(loaded)
   const stopWatching =
     directory === null
@@ -58,6 +63,8 @@ export function startUsers(needs: UsersNeeds, fetch: typeof fetchKeys = fetchKey
     clock,
     rules,
     quotas: createUserQuotas(clock),
+    inTurn: createUserTurns(clock),
+    states: createTenantStates(clock, tenants),
     accepts: verifier => verifier === development || verifier === rules.get().verifier,
   }
 

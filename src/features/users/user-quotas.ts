@@ -15,6 +15,8 @@ interface Bucket {
 
 export interface UserQuotas {
   countRequest(user: string, limits: UserLimits): void
+  /** Counts work that is already being done. The user's next requests are refused until the rate has paid for it. */
+  charge(user: string, limits: UserLimits, requests: number): void
   countStream(user: string, limits: UserLimits): () => void
 }
 
@@ -22,16 +24,26 @@ export function createUserQuotas(clock: Pick<Clock, 'now'>): UserQuotas {
   // With `maxSize` instead of `max`, the cache allocates its memory as it fills.
   const buckets = new LRUCache<string, Bucket>({ maxSize: usersMax, sizeCalculation: () => 1 })
   const streams = new Map<string, number>()
+
+  function refilled(user: string, { requestsPerSecond, burst }: UserLimits): Bucket {
+    const nowMs = clock.now()
+    let bucket = buckets.get(user)
+    if (bucket === undefined) {
+      bucket = { left: burst, atMs: nowMs }
+      buckets.set(user, bucket)
+    }
+    bucket.left = Math.min(burst, bucket.left + ((nowMs - bucket.atMs) * requestsPerSecond) / 1000)
+    bucket.atMs = nowMs
+    return bucket
+  }
+
   return {
-    countRequest(user, { requestsPerSecond, burst }) {
-      const nowMs = clock.now()
-      let bucket = buckets.get(user)
-      if (bucket === undefined) {
-        bucket = { left: burst, atMs: nowMs }
-        buckets.set(user, bucket)
-      }
-      bucket.left = Math.min(burst, bucket.left + ((nowMs - bucket.atMs) * requestsPerSecond) / 1000)
-      bucket.atMs = nowMs
+    charge(user, limits, requests) {
+      refilled(user, limits).left -= requests
+    },
+    countRequest(user, limits) {
+      const { requestsPerSecond } = limits
+      const bucket = refilled(user, limits)
       if (bucket.left >= 1) {
         bucket.left -= 1
         return

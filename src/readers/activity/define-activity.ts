@@ -28,7 +28,17 @@ export interface ActivityContext extends HandlerContext, ReadContext {
   readonly signal: AbortSignal
   /** The cursor that the previous page returned. It is undefined for the first page. */
   readonly cursor: string | undefined
+  /**
+   * Erases a subject permanently, and resolves when every member has confirmed that. Otherwise it throws UNAVAILABLE, so
+   * that the call is retried. It also succeeds for a subject that is already erased or has no data.
+   *
+   * Every call receives it. It is optional only for tests that build a context themselves.
+   */
+  readonly forget?: (subject: string) => Promise<void>
 }
+
+/** The context as `defineActivity` passes it to your function: no member is missing. */
+export type FullActivityContext = WithUuid<ActivityContext> & Required<Pick<ActivityContext, 'forget'>>
 
 /** No command, one command or a list of commands. Create each with `send`. */
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void.
@@ -105,7 +115,7 @@ export function defineActivity<
   HandlesRemoved extends boolean = false,
 >(
   definition: Omit<
-    ActivityDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, WithUuid<ActivityContext>>,
+    ActivityDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, FullActivityContext>,
     'kind' | 'filter'
   > & {
     readonly filter: AggregatesFilter<Definition, Type>
@@ -113,7 +123,7 @@ export function defineActivity<
   },
 ): ActivityDefinition<ReaderEvents<Definition, NoInfer<Type>, NoInfer<HandlesRemoved>>>
 export function defineActivity<Event extends DomainEvent = DomainEvent>(
-  definition: Omit<ActivityDefinition<Event, WithUuid<ActivityContext>>, 'kind'>,
+  definition: Omit<ActivityDefinition<Event, FullActivityContext>, 'kind'>,
 ): ActivityDefinition<Event>
 // This overload allows nothing new. The compiler uses the last overload to explain a mistake.
 export function defineActivity<
@@ -122,7 +132,7 @@ export function defineActivity<
   HandlesRemoved extends boolean = false,
 >(
   definition: Omit<
-    ActivityDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, WithUuid<ActivityContext>>,
+    ActivityDefinition<ReaderEvents<Definition, Type, HandlesRemoved>, FullActivityContext>,
     'kind' | 'filter'
   > & {
     readonly filter?: EitherFilter<Definition, Type>

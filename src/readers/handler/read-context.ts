@@ -41,6 +41,8 @@ export interface ReadContext {
 }
 
 export type ReadRequest =
+  // An activity's `forget` reaches the node in the same way as its reads.
+  | { readonly type: 'forget'; readonly subject: string }
   | { readonly type: 'load'; readonly aggregate: AggregateKey }
   | {
       readonly type: 'query'

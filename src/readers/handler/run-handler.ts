@@ -71,12 +71,13 @@ export async function runHandler(
   if (task?.type === 'rejected') return toResult(callbacks?.rejected?.(event, task.rejection), task.type)
   if (notAfterMs !== undefined && clock.wallTime() > notAfterMs) return undefined
   const kind = callbacks === undefined ? 'handler' : 'activity'
+  const forget = async (subject: string): Promise<void> => void (await read({ type: 'forget', subject }))
   const context = {
     idempotencyKey,
     idempotencyUuid: idempotencyUuidOf(idempotencyKey, event),
     attempt,
     ...readContextOf(read),
-    ...(kind === 'activity' ? { cursor } : {}),
+    ...(kind === 'activity' ? { cursor, forget } : {}),
   }
   try {
     const returned: unknown = await withHardDeadline(

@@ -1,10 +1,12 @@
 // A signed-in user as a caller. Its permissions are checked in the same way as those of an access token.
+
 import type { UserSession } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
 import { type About, covers, type Verb } from '../../core/rights.ts'
 import { userNamePrefix } from '../../core/user.ts'
 import type { Caller } from '../callers.ts'
+import { type Pending, whenReady } from '../pending.ts'
 
 const callers = new WeakMap<UserSession, Caller>()
 
@@ -24,11 +26,20 @@ function createCaller(session: UserSession): Caller {
     may: (verb, about) => covers(session.current().rights, verb, { about }),
     maySome: verb => covers(session.current().rights, verb, { about: {}, isPart: true }),
     check(verb, options) {
-      if (!covers(session.current().rights, verb, options))
+      const { rights, possibleRights } = session.current()
+      if (!covers(options.isPart === true ? possibleRights : rights, verb, options))
         throw notGranted(describeCall(verb, options.about))
     },
     checkToken: () => void session.current(),
   }
+}
+
+/** Like `caller.check`, but it also applies a user's grants that depend on an aggregate's state. */
+export function authorize(caller: Caller, verb: Verb, about: About): Pending<void> {
+  if (caller.session === undefined) return caller.check(verb, { about })
+  return whenReady(caller.session.rightsFor({ verb, about }), rights => {
+    if (!covers(rights, verb, { about })) throw notGranted(describeCall(verb, about))
+  })
 }
 
 /** The message repeats only what the user has sent. */

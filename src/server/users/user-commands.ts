@@ -1,37 +1,36 @@
 // What differs when a user sends a command: its id is scoped, it names the user, and its outcome shows less.
+
 import { createCommandId } from '../../api/command-id.ts'
-import type { CommandUnderWay, ExecuteOptions } from '../../api/node-api.ts'
+import type { ExecuteOptions } from '../../api/node-api.ts'
 import type { UserSession } from '../../api/users-api.ts'
+import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Outcome } from '../../core/outcome.ts'
+import { covers } from '../../core/rights.ts'
 import { callerName } from '../../core/system-types.ts'
 import { sentBy, userCommandIdBytesMax } from '../../core/user.ts'
 import type { Caller } from '../callers.ts'
 import { limitTimeout } from './user-requests.ts'
 
-export type Execute = (options: ExecuteOptions, before: CommandUnderWay | undefined) => Promise<Outcome>
-
 export async function executeAsUser(
   { caller, session }: { readonly caller: Caller; readonly session: UserSession },
   options: ExecuteOptions,
-  before: CommandUnderWay | undefined,
-  execute: Execute,
+  execute: (options: ExecuteOptions) => Promise<Outcome>,
 ): Promise<Outcome> {
   const { commandId = createCommandId() } = options
   refuseOptions(options, commandId)
-  const scope = session.commandIdScope
-  const scopedId = `${scope}${commandId}`
+  const scopedId = `${session.commandIdScope}${commandId}`
   const scoped = {
     ...options,
     commandId: scopedId,
     metadata: { [callerName]: String(caller.name) },
-    timeoutMs: limitTimeout(session, options.timeoutMs),
     [sentBy]: session.current().user,
   }
+  const wait = { timeoutMs: limitTimeout(session, options.timeoutMs), signal: options.signal }
   try {
-    const outcome = await execute(scoped, before && { ...before, commandId: `${scope}${before.commandId}` })
+    const outcome = await session.inTurn(wait, timeoutMs => execute({ ...scoped, timeoutMs }))
     if (outcome.type === 'rejected') return { ...outcome, commandId }
-    const events = mayReadEvents(caller, outcome.aggregate) ? outcome.events : []
+    const events = (await mayReadEvents(session, outcome.aggregate)) ? outcome.events : []
     return { ...outcome, commandId, events: events.map(event => ({ ...event, commandId })) }
   } catch (error) {
     // This message names the other aggregate of the group that has the id already.
@@ -41,9 +40,10 @@ export async function executeAsUser(
 }
 
 /** The command has taken effect, so a JWT that has expired meanwhile must not turn the reply into an error. */
-function mayReadEvents(caller: Caller, aggregate: { readonly type: string; readonly id: string }): boolean {
+async function mayReadEvents(session: UserSession, about: AggregateKey): Promise<boolean> {
   try {
-    return caller.may('events', aggregate)
+    const rights = await session.rightsFor({ verb: 'events', about }, { isOptional: true })
+    return covers(rights, 'events', { about })
   } catch (error) {
     if (error instanceof GlynError) return false
     throw error

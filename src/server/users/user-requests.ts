@@ -3,9 +3,9 @@
 import { type Readable, Transform } from 'node:stream'
 import type { FastifyRequest } from 'fastify'
 import { callTimeoutMs } from '../../api/glyn-node.ts'
-import type { SignedInUsers, UserSession } from '../../api/users-api.ts'
+import type { SignedInUsers, TurnWait, UserSession } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
-import { findCaller, setCaller } from '../callers.ts'
+import { type Caller, findCaller, setCaller } from '../callers.ts'
 import { type Pending, whenReady } from '../pending.ts'
 import { routeOf } from '../request-route.ts'
 import { callerOfSession } from './user-caller.ts'
@@ -69,3 +69,18 @@ export function limitBody(request: FastifyRequest, payload: Readable): Readable 
 /** Shortens a timeout, or the default one, to the user's limit. */
 export const limitTimeout = (session: UserSession, timeoutMs = callTimeoutMs): number =>
   Math.min(timeoutMs, session.current().limits.timeoutMs)
+
+/**
+ * Runs a question or a load, and for a user waits for its turn. That user's read then keeps its place even if the caller
+ * disconnects, because the query's thread or another node may still be working on it.
+ */
+export function readInTurn<Options extends Partial<TurnWait>, Result>(
+  { session }: Caller,
+  options: Options,
+  read: (options: Omit<Options, 'signal'>) => Promise<Result>,
+): Promise<Result> {
+  if (session === undefined) return read(options)
+  const { signal, ...others } = options
+  const wait = { timeoutMs: limitTimeout(session, options.timeoutMs), signal }
+  return session.inTurn(wait, timeoutMs => read({ ...others, timeoutMs }))
+}

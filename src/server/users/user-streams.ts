@@ -3,9 +3,10 @@ import type { FastifyReply } from 'fastify'
 import type { UserSession } from '../../api/users-api.ts'
 import { createCallSignal } from '../call-signal.ts'
 import { callerOf } from '../callers.ts'
+import type { Pending } from '../pending.ts'
 
 /** The longest time that an idle stream stays open without permission. Each message is checked too. */
-const checkIntervalMs = 1000
+const checkIntervalMs = 500
 
 /**
  * Counts a stream against the user's limit until `signal` aborts, and calls `onLost` once `check` throws. Throws
@@ -13,27 +14,27 @@ const checkIntervalMs = 1000
  */
 export function guardStream(
   session: UserSession,
-  stream: { readonly signal: AbortSignal; check(): void; onLost(error: unknown): void },
+  stream: { readonly signal: AbortSignal; check(): Pending<void>; onLost(error: unknown): void },
 ): void {
   if (stream.signal.aborted) return
   const release = session.countStream()
-  const timer = setInterval(() => {
+  const timer = setTimeout(async () => {
     try {
-      stream.check()
+      await stream.check()
+      if (!stream.signal.aborted) timer.refresh()
     } catch (error) {
-      clearInterval(timer)
       stream.onLost(error)
     }
   }, checkIntervalMs).unref()
   const end = (): void => {
-    clearInterval(timer)
+    clearTimeout(timer)
     release()
   }
   stream.signal.addEventListener('abort', end, { once: true })
 }
 
 /** Like `createCallSignal`, for a response that is one stream. For a user, it also aborts once `check` throws. */
-export function createStreamSignal(reply: FastifyReply, check: () => void): AbortSignal {
+export function createStreamSignal(reply: FastifyReply, check: () => Pending<void>): AbortSignal {
   const call = createCallSignal(reply)
   const { session } = callerOf(reply.request)
   if (session === undefined) return call

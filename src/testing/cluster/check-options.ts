@@ -20,6 +20,7 @@ const releaseNames: OptionNames<TestRelease> = {
   queries: true,
   handlers: true,
   processes: true,
+  users: true,
 }
 
 const optionNames: OptionNames<TestClusterOptions> = {

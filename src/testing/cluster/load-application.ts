@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { type AnyAggregate, checkAggregate } from '../../core/aggregate.ts'
 import { GlynError } from '../../core/errors.ts'
+import { loadUsers, type UsersDefinition } from '../../features/users/index.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
 import { type AnyHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
@@ -24,6 +25,7 @@ export interface Application {
   readonly queries: readonly NormalQuery[]
   readonly handlers: readonly AnyHandler[]
   readonly processes: readonly AnyProcess[]
+  readonly users: UsersDefinition | undefined
 }
 
 /** Throws INVALID_ARGUMENT for a missing directory or a malformed definition in code, and PLUGIN_FAILED for a file that does not load. */
@@ -32,7 +34,7 @@ export async function loadApplication(options: TestRelease): Promise<Application
     options.configDirectory === undefined ? undefined : checkDirectory(options.configDirectory)
 
   async function gather<Definition>(
-    folder: keyof Application,
+    folder: Exclude<keyof Application, 'users'>,
     kind: string,
     check: (value: unknown, name?: string) => Definition,
     nameOf: (definition: Definition) => string,
@@ -54,7 +56,10 @@ export async function loadApplication(options: TestRelease): Promise<Application
     ]
   }
 
+  const users = await loadUsers({ users: options.users ?? false, configDirectory: directory ?? null })
+  if (users?.type === 'failed') throw new GlynError('PLUGIN_FAILED', users.problem)
   return {
+    users: users?.definition,
     aggregates: await gather('aggregates', 'aggregate', toAggregate, ({ type }) => type),
     queries: await gather('queries', 'query', toQuery, ({ name }) => name),
     handlers: await gather('handlers', 'handler', toHandler, ({ name }) => name),

@@ -20,6 +20,7 @@ import { type Application, loadApplication, toHostedQuery } from './load-applica
 import { createNodeHandle } from './node-handle.ts'
 import { createReleaseLoader, rollOut } from './releases.ts'
 import type { TestCluster, TestClusterOptions, TestNodeName } from './test-cluster.ts'
+import { createTestUsers } from './test-users.ts'
 import { createUserCalls, withWaitingReads } from './user-calls.ts'
 import { createVirtualWorld, type Machine } from './virtual-world.ts'
 
@@ -42,6 +43,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   const world = createVirtualWorld({ seed, startTimeMs, hasExactRetries })
   const { clock, driver } = world
   const userCalls = createUserCalls(driver, ioTimeoutMs)
+  const testUsers = createTestUsers(driver)
   const runs = new Map<TestNodeName, Run>()
   /** The definitions of the nodes that were restarted with a release. */
   const applications = new Map<TestNodeName, Application>()
@@ -66,6 +68,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       partitions,
       aggregates: application.aggregates,
       processes: application.processes,
+      users: application.users !== undefined && testUsers.withTestKeys(application.users),
       queries: application.queries.map(query =>
         toHostedQuery(query, work => userCalls.run(`query ${query.name}`, work)),
       ),
@@ -317,6 +320,10 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   const cluster: TestCluster = {
     nodes: names.map(handleOf) as unknown as TestCluster['nodes'],
     logs: world.logs,
+    as(claims, name = 'a') {
+      if (!names.includes(name)) throw invalid('the node', name, names.join(', '))
+      return testUsers.as(claims, async work => await call(whileUp(name, work(runningNode(name).node))))
+    },
     now: () => new Date(clock.wallTime()),
     steps: world.time.count,
     async advance(duration) {

@@ -1,13 +1,15 @@
 // The public types of the test cluster.
+
 import type { GlynNode } from '../../api/glyn-node.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
+import type { GivenClaims } from '../given-user.ts'
 
 /** The name of a node in a test cluster. A cluster of one node has only `a`. */
 export type TestNodeName = 'a' | 'b' | 'c'
 
 /** The options of {@link createTestCluster}. A definition given in code replaces the one of the same name in `configDirectory`. */
 export interface TestClusterOptions<Size extends 1 | 3 = 1 | 3>
-  extends Pick<NodeOptions, 'aggregates' | 'queries' | 'handlers' | 'processes'> {
+  extends Pick<NodeOptions, 'aggregates' | 'queries' | 'handlers' | 'processes' | 'users'> {
   /** The number of nodes. Default 1. */
   readonly nodes?: Size
   /** The folder with `aggregates/`, `queries/`, `handlers/` and `processes/`. Its code runs on the main thread. */
@@ -33,8 +35,11 @@ export interface TestClusterOptions<Size extends 1 | 3 = 1 | 3>
  */
 export type TestRelease = Pick<
   TestClusterOptions,
-  'configDirectory' | 'aggregates' | 'queries' | 'handlers' | 'processes'
+  'configDirectory' | 'aggregates' | 'queries' | 'handlers' | 'processes' | 'users'
 >
+
+/** A signed-in user of a test cluster. A call that the rules do not grant fails with FORBIDDEN. */
+export type TestUser = Pick<GlynNode, 'execute' | 'query' | 'loadAggregate'>
 
 /**
  * Real nodes on virtual time, with a network and disks in memory. The clock runs only while the test awaits a call of the cluster or of one
@@ -45,6 +50,11 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
   readonly nodes: Size extends 3 ? readonly [GlynNode, GlynNode, GlynNode] : readonly [GlynNode]
   /** The log lines of all nodes: `<milliseconds since the start> <node> <level> <message> <fields>`. */
   readonly logs: readonly string[]
+  /**
+   * Returns a user with these claims, who calls `node` (default `a`) through the rules of the option `users`. No identity provider is
+   * contacted. Unlike over HTTP, the rate is not limited, and errors keep their messages.
+   */
+  as(claims: GivenClaims, node?: TestNodeName): TestUser
   /** The cluster's time, which events carry and timers wait for. `Date.now()` is not affected. */
   now(): Date
   /** The number of timers and messages simulated so far. It measures what a test costs, on any machine. */

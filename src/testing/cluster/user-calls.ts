@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { ReadContext } from '../../readers/handler/read-context.ts'
+import type { ActivityContext } from '../../readers/activity/define-activity.ts'
 import { nativeTimeout } from '../../time/native-timers.ts'
 import type { TimeDriver } from './time-driver.ts'
 
@@ -100,10 +100,11 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
   }
 }
 
-/** `load` and `query` need virtual time, so the clock runs while a handler waits for them. */
+/** `load`, `query` and `forget` need virtual time, so the clock runs while a handler waits for them. */
 export function withWaitingReads<Context extends object>(context: Context, calls: UserCalls): Context {
-  const { load, query } = context as ReadContext
-  const waiting: ReadContext = {
+  const { load, query, forget } = context as ActivityContext
+  const waiting: Partial<ActivityContext> = {
+    ...(forget && { forget: subject => calls.wait(forget(subject)) }),
     load: (aggregate, id) => calls.wait(load(aggregate, id)),
     query: (target, question, parameters) => calls.wait(query(target, question, parameters)),
   }

@@ -27,3 +27,28 @@ t.test('new rules need the cluster level', async t => {
     'file users.js: `defineUsers` needs cluster level 6, and the cluster is at level 5',
   ])
 })
+
+t.test('changed rules, and members that can be erased, are warnings', async t => {
+  const rules = {
+    ...shop,
+    'aggregates/team.js': `export default { type: 'team', emptyState: {}, handle: () => [], apply: state => state, subject: () => 'x' }`,
+    '_grants.js': 'export const may = () => []',
+    'users.js': `import { may } from './_grants.js'\n${valid['users.js'].replace('may: () => []', 'may')}`,
+  }
+  const { check } = await runShop(t, rules)
+  t.same(textsOf(await check(rules), 'warning'), [])
+  const changed = await check(
+    { ...rules, 'users.js': rules['users.js'].replace("'shop'", "'other'") },
+    '--fail-on-risk',
+  )
+  t.same(textsOf(changed, 'warning'), [
+    'file users.js: users.js has changed, so users may get other permissions',
+  ])
+  t.same(textsOf(changed, 'failed'), [])
+  const grants =
+    "export const may = (user, allow) => [allow.load('team', allow.idsWhere('team', () => true)), user.list.map(String)]"
+  t.match(textsOf(await check({ ...rules, '_grants.js': grants }), 'warning'), [
+    /_grants.js has changed/,
+    /reads the aggregate team, which has a `subject`/,
+  ])
+})

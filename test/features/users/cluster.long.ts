@@ -31,7 +31,11 @@ t.test('a node without replicas or a copy of the query forwards the user and the
     })
     t.same(outcome.events[0].data.user, user)
 
-    const caller = callerOfSession({ subject: 'ann', current: () => ({ user, rights }) } as UserSession)
+    const caller = callerOfSession({
+      subject: 'ann',
+      current: () => ({ user, rights, possibleRights: rights }),
+      rightsFor: () => rights,
+    } as UserSession)
     const granted = (question: string) =>
       [
         'desk',

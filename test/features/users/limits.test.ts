@@ -1,7 +1,9 @@
 // One user cannot exhaust a node. The users' clock stands still, so no allowance is refilled unless a test moves it.
+
 import { once } from 'node:events'
 import { request } from 'node:http'
 import t from 'tap'
+import { packToken } from '../../../src/core/token.ts'
 import { eventually } from '../../support/eventually.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
 import { ann, application, bob } from './help-desk.ts'
@@ -126,4 +128,51 @@ t.test('a refusal does not make the node ask the cluster for access tokens', asy
   t.equal((await send(asAnn, 'ticket/globex/1', 'Open')).status, 403)
   await ask('POST /v1/commands', { as: asAnn, body: { commands: [command, { ...command, id: 'globex/1' }] } })
   t.same(asked, [])
+})
+
+t.test('a position in a partition that does not exist is refused before it is awaited', async t => {
+  const { send } = await serveUsers(t, node)
+  const packed = packToken(new Map(Array.from({ length: 60_000 }, (_, n) => [n + 1, 1])))
+  for (const after of ['5:1', '0:1', packed])
+    t.equal((await send(asAnn, 'ticket/acme/1', 'Open', { after })).status, 400)
+  t.equal((await send(asAnn, 'ticket/acme/1', 'Open', { after: '4:1,4:1' })).status, 200)
+})
+
+t.test("further requests wait in the user's own queue, even if the running ones were abandoned", async t => {
+  const held: (() => void)[] = []
+  const queryJson = (_name, _question, _parameters, { signal }) =>
+    new Promise((resolve, reject) => {
+      held.push(() => resolve('[]'))
+      signal?.addEventListener('abort', reject)
+    })
+  const limits = { concurrentRequests: 2, burst: 3, requestsPerSecond: 1000 }
+  const { ask, send, advance, logged } = await serveUsers(t, { ...node, queryJson }, { limits })
+  const leave = new AbortController()
+  const abandoned = Promise.allSettled([1, 2].map(() => ask(question, { as: asAnn, signal: leave.signal })))
+  await eventually(() => held.length === 2, 'two questions are running')
+  leave.abort()
+  await abandoned
+  await eventually(() => logged.length === 2, 'the server has noticed')
+
+  /** Sends requests until the queue is full, and returns those that wait. */
+  async function fillQueue() {
+    await advance(10)
+    const sent = [
+      () => send(asAnn, 'ticket/acme/1', 'Open'),
+      () => ask('GET /v1/aggregates/ticket/acme%2F1', { as: asAnn }),
+    ]
+    const replies = [...sent, ...sent].map(request => request())
+    t.equal((await Promise.race(replies)).status, 429)
+    await advance(10)
+    t.match((await ask(question, { as: asAnn })).json.error.details, { limit: 'concurrentRequests' })
+    return async () => (await Promise.all(replies)).map(({ status }) => status).sort()
+  }
+  const expiring = await fillQueue()
+  t.equal((await send(asBob, 'ticket/acme/1', 'Open')).status, 200)
+  await advance(10_000)
+  t.same(await expiring(), [429, 429, 429, 429])
+  const served = await fillQueue()
+  for (const release of held) release()
+  t.same(await served(), [200, 200, 200, 429])
+  t.equal(held.length, 2)
 })

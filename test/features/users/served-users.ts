@@ -141,6 +141,12 @@ export async function serveUsers(
       state: () => ({ level: 6 }),
       clusterId: node.clusterId,
       loaded: { type: 'loaded', definition, parts: [] },
+      tenants: {
+        load: ({ type, id }) => node.loadAggregate(type, id),
+        sequenceOf: async ({ type, id }) => (await node.loadAggregate(type, id)).sequence,
+        definitionOf: () => undefined,
+        onForgotten() {},
+      },
       directory: null,
       closed: closed.signal,
     },

@@ -16,7 +16,12 @@ export interface Ticket {
 export default defineAggregate({
   type: 'ticket',
   emptyState: { status: 'none', org: '', title: '', author: '' } as Ticket,
-  commands: { Open: z.strictObject({ title: z.string().trim().min(1).max(80) }), Close: z.strictObject({}) },
+  commands: {
+    Open: z.strictObject({ title: z.string().trim().min(1).max(80) }),
+    Close: z.strictObject({}),
+    // Closes the ticket of any author. Only administrators may send it.
+    Resolve: z.strictObject({}),
+  },
   // `user` is undefined for a command of an operator or a server.
   handle({ status, author }, command, { id, user }) {
     if (command.type === 'Open') {
@@ -26,7 +31,7 @@ export default defineAggregate({
       return { type: 'Opened', data } as TicketEvent
     }
     if (status !== 'open') return reject('not_open', 'This ticket is not open.')
-    if (user !== undefined && user.subject !== author && user.claims['role'] !== 'admin')
+    if (command.type === 'Close' && user !== undefined && user.subject !== author)
       return reject('not_the_author', 'Only the author or an administrator can close this ticket.')
     return { type: 'Closed', data: {} } as TicketEvent
   },

@@ -1,6 +1,8 @@
-// What the page shows to every user of an organisation. Each question filters by `org`, which config/users.ts fixes.
+// What the page shows. Each question filters by `org` or `user`, which config/users.ts fixes.
+
 import { defineAnswer, defineQuery } from 'glyn-node'
 import { z } from 'glyn-node/zod'
+import organisation, { type Role } from '../aggregates/organisation.ts'
 import subscription, { type Plan } from '../aggregates/subscription.ts'
 import ticket from '../aggregates/ticket.ts'
 
@@ -13,11 +15,21 @@ export interface TicketRow {
 export default defineQuery({
   name: 'portal',
   filter: {
-    aggregates: [subscription, ticket],
-    eventTypes: ['Subscribed', 'PlanChanged', 'Cancelled', 'Opened', 'Closed'],
+    aggregates: [organisation, subscription, ticket],
+    eventTypes: [
+      'MemberAdded',
+      'MemberRemoved',
+      'Subscribed',
+      'PlanChanged',
+      'Cancelled',
+      'Opened',
+      'Closed',
+    ],
   },
   init: db =>
     db.exec(`
+      create table if not exists members (org text, user text, role text not null, primary key (org, user)) strict;
+      create index if not exists members_by_user on members (user, org);
       create table if not exists plans (org text primary key, plan text not null) strict;
       create table if not exists tickets (
         id text primary key, org text not null, title text not null, author text not null, status text not null,
@@ -37,11 +49,33 @@ export default defineQuery({
         )
       } else if (event.type === 'Closed')
         db.prepare("update tickets set status = 'closed' where id = ?").run(id)
+      else if (event.type === 'MemberAdded')
+        db.prepare('insert into members values (?, ?, ?)').run(id, event.data.user, event.data.role)
+      else if (event.type === 'MemberRemoved')
+        db.prepare('delete from members where org = ? and user = ?').run(id, event.data.user)
       else if (event.type === 'Cancelled') db.prepare('delete from plans where org = ?').run(id)
       else db.prepare('insert or replace into plans values (?, ?)').run(id, event.data.plan)
     }
   },
   answer: {
+    organisations: defineAnswer({
+      parameters: z.object({ user: z.string() }),
+      answer: (db, { user }) =>
+        db
+          .prepare<[string], { org: string; role: Role }>(
+            'select org, role from members where user = ? order by org limit 100',
+          )
+          .all(user),
+    }),
+    members: defineAnswer({
+      parameters: z.object({ org: z.string() }),
+      answer: (db, { org }) =>
+        db
+          .prepare<[string], { user: string; role: Role }>(
+            'select user, role from members where org = ? order by user',
+          )
+          .all(org),
+    }),
     overview: defineAnswer({
       parameters: z.object({ org: z.string() }),
       answer: (db, { org }) => ({

@@ -1,0 +1,93 @@
+// Calls a node of the test cluster as a signed-in user. The calls pass the same checks as those of the HTTP server.
+import type { GlynNode } from '../../api/glyn-node.ts'
+import type { ExecuteOptions, NodeApi } from '../../api/node-api.ts'
+import { type UserSession, usersOf } from '../../api/users-api.ts'
+import type { AnyAggregate } from '../../core/aggregate.ts'
+import type { Command } from '../../core/command.ts'
+import { GlynError } from '../../core/errors.ts'
+import { createLocalIssuer, type UsersDefinition } from '../../features/users/index.ts'
+import type { Caller } from '../../server/callers.ts'
+import { authorize, callerOfSession } from '../../server/users/user-caller.ts'
+import { executeAsUser } from '../../server/users/user-commands.ts'
+import { grantQuestion } from '../../server/users/user-questions.ts'
+import { createOneAtATime } from '../../time/waiting.ts'
+import { checkSubject, type GivenClaims, typeOf } from '../given-user.ts'
+import type { TestUser } from './test-cluster.ts'
+import type { TimeDriver } from './time-driver.ts'
+
+/** No test advances its clock this far beyond 1970. */
+const validForMs = 1000 * 365 * 86_400_000
+
+/** Runs a call on a node, and the clock meanwhile. */
+type OnNode = (call: (node: GlynNode) => Promise<unknown>) => Promise<unknown>
+type CallAsUser = (node: GlynNode, caller: Caller, session: UserSession) => Promise<unknown>
+type LoadOptions = Parameters<NodeApi['loadAggregate']>[2]
+
+export interface TestUsers {
+  /** Replaces the keys of the identity provider. The nodes have no sockets, so the new key need not be secret. */
+  withTestKeys(users: UsersDefinition): UsersDefinition
+  as(claims: GivenClaims, onNode: OnNode): TestUser
+}
+
+export function createTestUsers(driver: TimeDriver): TestUsers {
+  const issuer = createLocalIssuer('glyn-node:test', 'test cluster')
+  const signIns = createOneAtATime()
+  let commands = 0
+
+  function as(claims: GivenClaims, onNode: OnNode): TestUser {
+    const { sub: subject } = checkSubject(claims)
+    let jwt: string | undefined
+
+    /** Cryptography takes real time. Virtual time stops meanwhile, and calls keep their order, so that a seed repeats its run. */
+    async function signIn(node: GlynNode): Promise<UserSession> {
+      const users = usersOf(node)
+      if (users === undefined)
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          'this test cluster has no users. Pass users: true with a configDirectory, or pass the result of defineUsers as users.',
+        )
+      const resume = driver.hold()
+      const session = signIns.run(async () => {
+        jwt ??= (await issuer.sign({ subject, claims, validForMs }, 0)).jwt
+        return await users.sessionOf(jwt)
+      })
+      return await session.finally(resume)
+    }
+
+    const signedIn = (call: CallAsUser): Promise<unknown> =>
+      onNode(async node => {
+        const session = await signIn(node)
+        return await call(node, callerOfSession(session), session)
+      })
+
+    const user = {
+      execute: (target: AnyAggregate | string, id: string, command: Command, options: ExecuteOptions = {}) =>
+        signedIn(async (node, caller, session) => {
+          const type = typeOf(target)
+          await authorize(caller, 'execute', { type, id, command: command.type })
+          commands += 1
+          const { commandId = `test-command-${commands}` } = options
+          return await executeAsUser({ caller, session }, { ...options, commandId }, scoped =>
+            node.execute(type, id, command, scoped),
+          )
+        }),
+      query: (query: string | { readonly name: string }, question: string, sent = {}, options = {}) =>
+        signedIn(async (node, caller) => {
+          const name = typeof query === 'string' ? query : query.name
+          const { parameters } = await grantQuestion(caller, { name, question, parameters: sent })
+          return await node.query(name, question, parameters, options)
+        }),
+      loadAggregate: (target: AnyAggregate | string, id: string, options: LoadOptions) =>
+        signedIn(async (node, caller) => {
+          const about = { type: typeOf(target), id }
+          await authorize(caller, 'load', about)
+          if (options?.at !== undefined) await authorize(caller, 'events', about)
+          return await node.loadAggregate(about.type, id, options)
+        }),
+    }
+    // The types of definitions exist only at compile time.
+    return user as TestUser
+  }
+
+  return { as, withTestKeys: users => ({ ...users, jwt: issuer.jwt }) }
+}
