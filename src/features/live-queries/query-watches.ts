@@ -182,7 +182,8 @@ export class QueryWatches {
   }
 
   #onSliceFailed(slice: readonly Run[], error: unknown, startedMs: number): number {
-    if (hasCode(error, 'QUERY_FAILED')) {
+    // A placed query refuses a slice if no single copy knows all its questions.
+    if (hasCode(error, 'QUERY_FAILED', 'UNKNOWN_QUESTION')) {
       for (const run of slice) {
         if (slice.length === 1) this.#failRun(run, error)
         else if (this.#runs.get(run.key) === run) this.#suspects.add(run)
@@ -197,7 +198,7 @@ export class QueryWatches {
 
   #settle(run: Run, result: WatchResult, at: Omit<RunResult, 'json'>): void {
     if (result !== null && 'error' in result) {
-      this.#failRun(run, withSuggestion({ UNKNOWN_QUESTION: run.question }, fromErrorBody(result.error)))
+      this.#failRun(run, fromErrorBody(result.error))
       return
     }
     const { kept } = this.#init
@@ -217,7 +218,8 @@ export class QueryWatches {
   }
 
   #failRun(run: Run, error: unknown): void {
-    for (const watcher of run.watchers) watcher.fail(error)
+    const explained = withSuggestion({ UNKNOWN_QUESTION: run.question }, error)
+    for (const watcher of run.watchers) watcher.fail(explained)
     this.#remove(run)
   }
 

@@ -18,6 +18,10 @@ const retryDelayMs = 100
 const replyMs = 250
 /** The copies that get a request if none is ready, the best first. They make it wait or fail, as on a single node. */
 const fallbacks: readonly CopyState[] = ['stalled', 'building', 'opening', 'failed']
+/** The fallbacks that have loaded their code, and so can tell at once whether they know a question. */
+const loadedFallbacks: readonly CopyState[] = ['stalled', 'building']
+/** How long a copy is asked first after it has answered a question that another copy did not know. */
+const preferForMs = 10_000
 
 export interface ForwardingNeeds {
   readonly clock: Clock
@@ -36,16 +40,20 @@ export interface CopyCall {
 /** A request to one copy of a query. `Input` must be JSON. */
 export type CopyRequest<Input> = (name: string, input: Input, call: CopyCall) => Promise<Uint8Array>
 
+/** Runs on the calling node, and throws an error that the reply contains. */
+type VerifyReply<Input> = (input: Input, body: Uint8Array) => void
+
 export interface Forwarding {
   /** Returns the original name of the query if it has a placement, or asks for one. */
   placedAs(name: string): string | undefined
-  /** Whether requests for this query go through the forwarding, because this node has no copy that is ready. */
+  /** Whether requests for this query go through the forwarding, because this node's copy is not ready or lacks a question. */
   isRemote(name: string): boolean
   /**
    * Serves `handle` to the other members, and returns a function that runs it wherever the query has a copy. That function
-   * throws what `handle` throws, or UNAVAILABLE if no copy can be reached before the deadline.
+   * throws what `handle` throws, or UNAVAILABLE if no copy can be reached before the deadline. If `handle` or `verify`
+   * throws UNKNOWN_QUESTION, the other copies are tried, because their code differs during a deployment.
    */
-  method<Input>(method: string, handle: CopyRequest<Input>): CopyRequest<Input>
+  method<Input>(method: string, handle: CopyRequest<Input>, verify?: VerifyReply<Input>): CopyRequest<Input>
 }
 
 interface Request<Input> extends Omit<CopyCall, 'signal'> {
@@ -76,6 +84,15 @@ export function createForwarding(
 ): Forwarding {
   const { copies, revisions, probes, cancellations, closed } = parts
   const { self } = members
+  /** A watch follows the changes of one copy, so all requests stay with the copy that knows their questions. */
+  const preferred = new Map<string, { readonly peerId: string; readonly untilMs: number }>()
+
+  function preferredOf(query: string): string | undefined {
+    const found = preferred.get(query)
+    return found !== undefined && clock.now() < found.untilMs && !probes.isSuspect(found.peerId)
+      ? found.peerId
+      : undefined
+  }
 
   function placedAs(name: string): string | undefined {
     const { queryPlacements } = state()
@@ -92,7 +109,7 @@ export function createForwarding(
 
   function isRemote(name: string): boolean {
     const query = placedAs(name)
-    return query !== undefined && copies.stateOf(query) !== 'ready'
+    return query !== undefined && (copies.stateOf(query) !== 'ready' || (preferredOf(query) ?? self) !== self)
   }
 
   /** The order is stable, so that consecutive answers come from one copy. It differs between nodes, which spreads the load. */
@@ -107,16 +124,29 @@ export function createForwarding(
       (zone !== undefined && nodes.get(peerId)?.zone !== zone ? 2 : 0) +
       hash32(`${self}\u0000${query}\u0000${peerId}`) / 2 ** 32
     others.sort((a, b) => costOf(a) - costOf(b))
-    return copies.stateOf(query) === 'none' ? others : [self, ...others]
+    const all = copies.stateOf(query) === 'none' ? others : [self, ...others]
+    const first = preferredOf(query)
+    return all.sort((a, b) => Number(b === first) - Number(a === first))
   }
 
   async function forward<Input>(
-    { method, name, remote }: { method: string; name: string; remote: MemberMethod<Request<Input>, Reply> },
+    {
+      method,
+      name,
+      remote,
+      verify,
+    }: {
+      method: string
+      name: string
+      remote: MemberMethod<Request<Input>, Reply>
+      verify: VerifyReply<Input>
+    },
     { query, input }: Pick<Request<Input>, 'query' | 'input'>,
     { timeoutMs, leftMs = timeoutMs, signal }: CopyCall,
   ): Promise<Uint8Array> {
     const deadlineMs = clock.now() + leftMs
     const failures = new Map<string, string>()
+    let unknownQuestion: unknown
 
     async function attempt(peerId: string, isLastResort: boolean): Promise<Reply | undefined> {
       const restMs = Math.max(1, Math.ceil(deadlineMs - clock.now()))
@@ -130,10 +160,19 @@ export function createForwarding(
           ),
         )
         if (reply.body === null) failures.delete(peerId)
-        else revisions.observe(query, { peerId, revision: reply.revision })
+        else {
+          verify(input, reply.body)
+          if (unknownQuestion !== undefined)
+            preferred.set(query, { peerId, untilMs: clock.now() + preferForMs })
+          revisions.observe(query, { peerId, revision: reply.revision })
+        }
         return reply
       } catch (error) {
         signal?.throwIfAborted()
+        if (hasCode(error, 'UNKNOWN_QUESTION')) {
+          unknownQuestion ??= error
+          return undefined
+        }
         const isLost = isUnsupportedMethod(error, method) || isLostOnTheWay(error)
         if (isLost || hasCode(error, 'TIMEOUT', 'QUERY_LAGGING')) probes.suspect(peerId)
         if (!isLost) throw error
@@ -145,15 +184,19 @@ export function createForwarding(
     do {
       signal?.throwIfAborted()
       closed.throwIfAborted()
-      const declined = new Map<CopyState, string>()
+      const declined = new Map<CopyState, readonly string[]>()
       for (const peerId of candidatesOf(query, state().queryPlacements.get(query))) {
         const reply = await attempt(peerId, false)
         if (reply?.body) return reply.body
-        if (reply !== undefined && !declined.has(reply.state)) declined.set(reply.state, peerId)
+        if (reply !== undefined) declined.set(reply.state, [...(declined.get(reply.state) ?? []), peerId])
       }
-      const [fallback] = fallbacks.flatMap(copyState => declined.get(copyState) ?? [])
-      const reply = fallback === undefined ? undefined : await attempt(fallback, true)
-      if (reply?.body) return reply.body
+      const states = unknownQuestion === undefined ? fallbacks : loadedFallbacks
+      for (const peerId of states.flatMap(copyState => declined.get(copyState) ?? [])) {
+        const reply = await attempt(peerId, true)
+        if (reply?.body) return reply.body
+        if (unknownQuestion === undefined) break
+      }
+      if (unknownQuestion !== undefined) throw unknownQuestion
       await pause(clock, Math.max(0, Math.min(retryDelayMs, deadlineMs - clock.now())), signal)
     } while (clock.now() < deadlineMs)
     signal?.throwIfAborted()
@@ -168,7 +211,11 @@ export function createForwarding(
     )
   }
 
-  function method<Input>(methodName: string, handle: CopyRequest<Input>): CopyRequest<Input> {
+  function method<Input>(
+    methodName: string,
+    handle: CopyRequest<Input>,
+    verify: VerifyReply<Input> = () => {},
+  ): CopyRequest<Input> {
     const remote = members.method<Request<Input>, Reply>(
       methodName,
       async ({ id, query, input, isLastResort, ...call }, from) => {
@@ -188,17 +235,20 @@ export function createForwarding(
       const startedMs = clock.now()
       if (!isRemote(name)) {
         try {
-          return await handle(name, input, call)
+          const body = await handle(name, input, call)
+          verify(input, body)
+          return body
         } catch (error) {
           // The copy may have been dropped while the request was waiting.
           const query = placedAs(name)
-          if (query === undefined || copies.stateOf(query) !== 'none') throw error
+          if (query === undefined) throw error
+          if (copies.stateOf(query) !== 'none' && !hasCode(error, 'UNKNOWN_QUESTION')) throw error
         }
       }
       const query = placedAs(name) ?? name
       const leftMs = (call.leftMs ?? call.timeoutMs) - (clock.now() - startedMs)
       return await forward(
-        { method: methodName, name, remote },
+        { method: methodName, name, remote, verify },
         { query, input: checkJson(input) },
         { ...call, leftMs },
       )

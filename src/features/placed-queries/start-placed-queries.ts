@@ -1,9 +1,11 @@
 // Connects the parts of placed queries to the query host of a node.
 import type { ControllerLog } from '../../cluster/controller-log.ts'
-import { messageOf } from '../../core/errors.ts'
+import { fromErrorBody, messageOf } from '../../core/errors.ts'
+import { decodeJson } from '../../core/json.ts'
 import type { AskOptions } from '../../readers/query/host/ask-queue.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
+import type { WatchSliceReply } from '../../readers/query/thread/answer-watches.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { oncePerTurn, repeat } from '../../time/waiting.ts'
 import { createCancellations } from './cancellations.ts'
@@ -39,6 +41,18 @@ interface Question extends Pick<AskOptions, 'kind' | 'partial' | 'failover' | 'r
   readonly question: string
   readonly parameters: Readonly<Record<string, unknown>>
   readonly after: readonly (readonly [partition: number, index: number])[]
+}
+
+/** A copy reports an unknown watched question inside its reply. The search avoids parsing every reply twice. */
+function throwUnknownWatch({ kind }: Question, body: Uint8Array): void {
+  if (
+    kind !== 'watch' ||
+    !Buffer.from(body.buffer, body.byteOffset, body.length).includes('UNKNOWN_QUESTION')
+  )
+    return
+  for (const result of decodeJson<WatchSliceReply>(body).results)
+    if (result !== null && 'error' in result && result.error.code === 'UNKNOWN_QUESTION')
+      throw fromErrorBody(result.error)
 }
 
 /** Call it before the host starts, so that a node does not begin to build the copies of other nodes. */
@@ -93,6 +107,7 @@ export function startPlacedQueries(
     'queries.ask',
     (name, { question, parameters, after, ...options }, call) =>
       host.askJson(name, question, parameters, { ...options, ...call, after: new Map(after) }),
+    throwUnknownWatch,
   )
 
   return {
