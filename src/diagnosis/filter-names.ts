@@ -2,8 +2,8 @@
 // indefinitely without any error.
 import { findNearest } from '../api/suggest.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
-import { type EventFilter, formerNames } from '../core/event-filter.ts'
-import { isSystemType } from '../core/system-types.ts'
+import { type EventFilter, formerNames, passesSinceRenamed, type RenamedTypes } from '../core/event-filter.ts'
+import { forgottenEventType, isSystemType } from '../core/system-types.ts'
 import { misfitOf, renamedTypes } from '../core/upcast.ts'
 import type { EventKind } from '../store/store.ts'
 
@@ -19,6 +19,8 @@ export interface FilterNameIssues extends Pick<FilterReader, 'kind' | 'name'> {
   readonly unknown: readonly { readonly name: string; readonly nearest: string | null }[]
   /** Event types that have been renamed, split or dropped, each with its current names. */
   readonly former: readonly (readonly [former: string, now: readonly string[]])[]
+  /** The aggregate types with subjects whose events a query receives, but not their erasure. Absent if there are none. */
+  readonly hidesErasuresOf?: readonly string[]
 }
 
 /**
@@ -81,9 +83,31 @@ export function findFilterNameIssues(
           events?.includes(event) === true && (aggregateTypes.length === 0 || aggregateTypes.includes(type)),
       )
     const former = formerNames(filter, renamed).filter(([before]) => !isCurrentName(before))
+    const hidesErasuresOf = kind === 'query' ? findHiddenErasures(filter, definitions, renamed) : []
+    if (hidesErasuresOf.length > 0) return [{ kind, name, unknown, former, hidesErasuresOf }]
     return unknown.length + former.length === 0 ? [] : [{ kind, name, unknown, former }]
   })
 }
+
+function findHiddenErasures(
+  filter: EventFilter,
+  definitions: readonly AnyAggregate[],
+  renamed: RenamedTypes,
+): readonly string[] {
+  const { eventTypes } = filter
+  if (eventTypes === undefined || eventTypes.includes(forgottenEventType)) return []
+  const isRead = ({ type: aggregateType, events = eventTypes }: AnyAggregate): boolean =>
+    events.some(type => passesSinceRenamed(filter, { aggregateType, type }, renamed))
+  return definitions.filter(one => one.subject !== undefined && isRead(one)).map(({ type }) => type)
+}
+
+/** `what` continues "its filter …". */
+export const describeHiddenErasures = (
+  aggregateType: string,
+): { readonly what: string; readonly todo: string } => ({
+  what: `excludes ${forgottenEventType}, so any personal data that it stores from ${aggregateType} outlives forget`,
+  todo: `add ${forgottenEventType} to its eventTypes, and delete the data when that event arrives`,
+})
 
 const withNearest = (
   names: readonly string[],

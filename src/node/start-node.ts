@@ -389,6 +389,8 @@ async function createContext(
     clock: ports.clock,
     startThread: threads.start,
     readModels: ports.readModels,
+    aggregates: code.aggregates,
+    aggregateProblems: code.aggregateProblems,
     store,
     keys,
     isNewMember,

@@ -37,6 +37,8 @@ export interface KeyStore extends KeyReader {
   keysFor(subject: string, aggregate: AggregateKey): readonly SubjectKey[]
   keysOf(subject: string): readonly SubjectKey[]
   isForgotten(subject: string): boolean
+  /** The number of erased subjects. It takes constant time. */
+  countForgotten(): number
   /**
    * Merges keys, and resolves once they are durable and destroyed keys are overwritten. A key of a subject that is
    * erased locally is stored without its bytes. A key that arrives destroyed is destroyed locally, even if it belongs

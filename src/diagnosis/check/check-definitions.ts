@@ -3,7 +3,7 @@ import { type UnknownFieldReport, unknownFieldsOf } from '../../api/unknown-fiel
 import { capitalized } from '../../core/format.ts'
 import { nonJsonSchemasOfAggregate, nonJsonSchemasOfQuery } from '../../core/non-json-schemas.ts'
 import { inEnglish } from '../../core/upcast-chains.ts'
-import { findFilterNameIssues } from '../filter-names.ts'
+import { describeHiddenErasures, findFilterNameIssues } from '../filter-names.ts'
 import type { CheckContext } from './context.ts'
 import { finding, plural, type ReleaseFinding, risk, type Subject } from './finding.ts'
 import { clientRecipes } from './recipes.ts'
@@ -64,7 +64,12 @@ export function checkFilters({ next, history }: CheckContext): readonly ReleaseF
   if (hasUnloaded(next, 'aggregate')) return []
   return readersOf(next).flatMap(reader =>
     findFilterNameIssues([reader], { aggregates: next.aggregates, kinds: () => history.kinds() }).flatMap(
-      ({ unknown, former }) => [
+      ({ unknown, former, hidesErasuresOf = [] }) => [
+        ...hidesErasuresOf
+          .map(describeHiddenErasures)
+          .map(({ what, todo }) =>
+            finding('warning', 'filter', reader, `its filter ${what}`, `${capitalized(todo)}.`),
+          ),
         ...unknown.map(({ name, nearest }) =>
           finding(
             'failed',

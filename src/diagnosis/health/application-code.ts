@@ -5,6 +5,7 @@ import { remedyOf } from '../../aggregates/quarantine.ts'
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { inEnglish } from '../../core/upcast-chains.ts'
+import { describeHiddenErasures } from '../filter-names.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 /** The maximum number of aggregates that a message lists. */
@@ -42,7 +43,7 @@ const checkHistoryReadable = ({ historyProblems }: StatusSources): Finding[] =>
   historyProblems.map(text => ({ id: text, what: text, todo: null }))
 
 export const checkFilterNames = ({ filterNameIssues }: StatusSources): Finding[] =>
-  filterNameIssues.flatMap(({ kind, name, unknown, former }) => {
+  filterNameIssues.flatMap(({ kind, name, unknown, former, hidesErasuresOf = [] }) => {
     const reader = kind === 'subscription' ? 'a subscription' : `${kind} ${name}`
     const findings: Finding[] = []
     if (unknown.length > 0) {
@@ -65,6 +66,15 @@ export const checkFilterNames = ({ filterNameIssues }: StatusSources): Finding[]
           : 'these events are still delivered; use the new name when you next change the file',
         tone: 'note',
       })
+    for (const type of hidesErasuresOf) {
+      const { what, todo } = describeHiddenErasures(type)
+      findings.push({
+        id: `${reader} erasures ${type}`,
+        what: `the filter of ${reader} ${what}`,
+        todo,
+        tone: 'note',
+      })
+    }
     return findings
   })
 

@@ -1,7 +1,8 @@
 // Supplies queries with decrypted and upcast events from the node's feed.
 
+import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
-import { formerNames, toStoredFilter } from '../../core/event-filter.ts'
+import { type EventFilter, formerNames, toStoredFilter } from '../../core/event-filter.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { Feed } from '../../pubsub/feed.ts'
@@ -9,9 +10,13 @@ import type { SharedFeed } from '../../pubsub/shared-feed.ts'
 import { decryptingFeed } from '../../readers/decrypt-events.ts'
 import type { EventSource } from '../../readers/query/query.ts'
 import { type EventUpcaster, upcastingFeed } from '../../readers/upcast-events.ts'
+import type { KeyStore } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import { type AggregateFiles, isUnclear, untilUnclear } from './unclear-events.ts'
 
-export interface EventSourceNeeds {
+export interface EventSourceNeeds extends AggregateFiles {
+  readonly aggregates: ReadonlyMap<string, AggregateBinding>
+  readonly keys: Pick<KeyStore, 'countForgotten' | 'isEmpty'>
   readonly feed: Feed
   /** Undefined if the nodes store the events. */
   readonly sharedFeed: SharedFeed | undefined
@@ -22,11 +27,22 @@ export interface EventSourceNeeds {
   readonly order: Required<Pick<EventSource, 'readCuts'>> | undefined
 }
 
-/** A query's thread reads the database directly only if no event needs upcasting, since upcasters run on this thread. */
+/** Without an aggregate's code, only the keys show that it may have subjects. */
+function mayReadSubjects({ aggregates, keys }: EventSourceNeeds, { aggregateTypes }: EventFilter): boolean {
+  if (!keys.isEmpty() && aggregateTypes?.every(type => aggregates.has(type)) !== true) return true
+  return (aggregateTypes ?? [...aggregates.keys()]).some(
+    type => aggregates.get(type)?.definition.subject !== undefined,
+  )
+}
+
+/** A query's thread reads the database directly only if no event can need upcasting, since upcasters run on this thread. */
 export function eventSource(needs: EventSourceNeeds, databasePath: string | null): EventSource {
   const { sharedFeed, erasure, upcaster, order } = needs
   const feed = upcastingFeed(decryptingFeed(needs.feed, erasure.cipher), upcaster)
+  const hasBrokenFiles = (): boolean => needs.aggregateProblems().length > 0
   return {
+    isUnclear: (filter, kind) => isUnclear(needs, filter, kind),
+    forgottenSubjects: filter => (mayReadSubjects(needs, filter) ? needs.keys.countForgotten() : null),
     heads: feed.heads,
     onAdvance: feed.onAdvance,
     router: needs.eventRouter,
@@ -37,8 +53,9 @@ export function eventSource(needs: EventSourceNeeds, databasePath: string | null
       const range = { ...asked, waitsForCopy: true }
       if (filter === undefined) return await feed.read(partition, range, options)
       const { renamed } = upcaster
-      const stored = { ...range, filter: toStoredFilter(filter, renamed) }
-      const page = await feed.read(partition, stored, options)
+      const { eventTypes: _, ...anyType } = filter
+      const stored = { ...range, filter: hasBrokenFiles() ? anyType : toStoredFilter(filter, renamed) }
+      const page = untilUnclear(needs, filter, await feed.read(partition, stored, options))
       // An event that could not be upcast keeps its former type name.
       const isFormer = ({ aggregateType, type }: StoredEvent): boolean =>
         renamed.get(aggregateType)?.has(type) === true
@@ -48,7 +65,7 @@ export function eventSource(needs: EventSourceNeeds, databasePath: string | null
     },
     localLog:
       // The database of a node on a shared store holds no events.
-      databasePath === null || sharedFeed !== undefined || upcaster.isNeeded
+      databasePath === null || sharedFeed !== undefined || upcaster.isNeeded || hasBrokenFiles()
         ? null
         : {
             path: databasePath,

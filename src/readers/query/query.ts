@@ -7,6 +7,7 @@ import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
 import type { QueryMessage } from '../../core/query-message.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
+import type { EventKind } from '../../pubsub/kind-table.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import type { ReaderCost } from '../../time/work-meter.ts'
 
@@ -326,6 +327,10 @@ export interface EventSource {
   readonly router: EventRouter
   /** The renamed event types. The map changes when the aggregates are reloaded. */
   readonly renamed: RenamedTypes
+  /** Whether only code that has failed to load could tell if the filter wants such events. `read` fails at them. */
+  isUnclear(filter: EventFilter, kind: EventKind): boolean
+  /** The number of forgotten subjects, or null if the filter admits no aggregate that has subjects. */
+  forgottenSubjects(filter: EventFilter): number | null
   /**
    * For queries with `order: 'cluster'`: returns the cuts (ordering barriers) after this index of partition 1, and the
    * index up to which the log was scanned. See `core/event-order.ts`. Absent if the source has no global order.

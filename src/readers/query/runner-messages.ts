@@ -58,11 +58,15 @@ export type ToRunner =
       readonly answerBytesMax: number
       /** The size of the read model's page cache. */
       readonly cacheBytes: number
+      /** Whether the query may receive personal data. SQLite then overwrites what the query deletes. */
+      readonly readsSubjects: boolean
     }
   /** Heads that changed, with their events. Sent when the runner is idle. */
   | { readonly type: 'heads'; readonly heads: readonly Head[]; readonly renamed?: RenamedTypes }
   /** The runner drops the routed events that it still holds, because they may contain erased data. */
   | { readonly type: 'discard' }
+  /** The number of subjects that this node has forgotten. If it has changed, the runner scrubs its read model. */
+  | { readonly type: 'forgotten'; readonly subjects: number }
   | {
       readonly type: 'events'
       readonly id: number
@@ -159,6 +163,8 @@ export type FromRunner =
     }
   /** The building mark could not be removed from the file. The read model counts as complete until it is reopened. */
   | { readonly type: 'mark-failed'; readonly error: ErrorText }
+  /** Deleted text could not be removed from the files of the read model. The runner retries. */
+  | { readonly type: 'scrub-failed'; readonly error: ErrorText }
   /** The runner is about to call the plugin's code, so the host starts a deadline. */
   | {
       readonly type: 'begin'

@@ -71,6 +71,7 @@ export function createMemoryKeyStore(): KeyStore {
       ),
     keysOf,
     isForgotten: subject => forgotten.has(subject),
+    countForgotten: () => forgotten.size,
     join: known => Promise.resolve(join(known)),
     fingerprints: () => fingerprints.all(),
     bucket(bucket, { after, limit }) {

@@ -26,6 +26,7 @@ export async function openSqliteKeyStore(init: SqliteKeyStoreInit): Promise<KeyS
   let reader: SqliteKeyReader | undefined
   let closing: Promise<void> | undefined
   let items = 0
+  let forgottenCount = 0
 
   const note = ({ added, destroyed, forgotten }: KeyChanges): void => {
     for (const { id, isDestroyed } of added) fingerprints.toggle(id, isDestroyed ? 'destroyed' : 'live')
@@ -35,6 +36,7 @@ export async function openSqliteKeyStore(init: SqliteKeyStoreInit): Promise<KeyS
     }
     for (const subject of forgotten) fingerprints.toggle(subject, 'forgotten')
     items += added.length + forgotten.length
+    forgottenCount += forgotten.length
   }
 
   async function open(isNew: boolean): Promise<KeyThread> {
@@ -45,6 +47,7 @@ export async function openSqliteKeyStore(init: SqliteKeyStoreInit): Promise<KeyS
       opened.each((item, state) => {
         fingerprints.toggle(item, state)
         items += 1
+        if (state === 'forgotten') forgottenCount += 1
       })
       reader = opened
       return started
@@ -84,6 +87,7 @@ export async function openSqliteKeyStore(init: SqliteKeyStoreInit): Promise<KeyS
       ),
     keysOf: subject => reader?.keysOf(subject) ?? [],
     isForgotten: subject => reader?.isForgotten(subject) ?? false,
+    countForgotten: () => forgottenCount,
     async join(known) {
       if (known.keys.length === 0 && known.forgotten.length === 0) return []
       return (await (await thread()).send({ type: 'join', known })).destroyed

@@ -5,7 +5,6 @@ import { hasCode } from '../../core/errors.ts'
 import { cutsPartition } from '../../core/event-order.ts'
 import { thisRelease } from '../../core/level.ts'
 import { silentLog } from '../../core/log.ts'
-import { eventSource } from '../../features/queries/index.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { createQueryHost, type QueryHost } from '../../readers/query/query-host.ts'
 import type { CommitOracle } from './commit-oracle.ts'
@@ -14,6 +13,7 @@ import { digestOf, hasGlobalOrder } from './event-watch.ts'
 import type { Fleet } from './fleet.ts'
 import { convergenceMsMax, type Phases } from './phases.ts'
 import type { ReactionWatch } from './reaction-watch.ts'
+import { secondSource } from './second-source.ts'
 import type { Dice } from './seeded-random.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import type { RunningNode } from './simulated-node.ts'
@@ -142,7 +142,7 @@ export function createOrderPhases(init: {
     if (queries.length === 0) return
     let host: QueryHost | undefined
     await perform('the start of a rebuild', async ({ parts, clock }) => {
-      const source = eventSource(parts, null)
+      const source = secondSource(parts)
       host = createQueryHost({ queries, dataDirectory: null, source, clock, log: silentLog })
       await host.start()
     })

@@ -5,11 +5,11 @@
 import type { Database } from 'better-sqlite3'
 import { isGlynError } from '../../core/errors.ts'
 import { silentLog } from '../../core/log.ts'
-import { eventSource } from '../../features/queries/index.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { createQueryHost, type QueryHost } from '../../readers/query/query-host.ts'
 import type { CommitOracle } from './commit-oracle.ts'
 import { dueTo, handledBy, parkedBy } from './event-watch.ts'
+import { secondSource } from './second-source.ts'
 import type { Dice } from './seeded-random.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
 import type { TraceSubject } from './trace.ts'
@@ -78,7 +78,7 @@ export function startRoutingWatch(init: RoutingWatchInit): void {
 
   async function startSecondHost(running: RunningNode, on: string): Promise<void> {
     const queries = init.queriesOf(on).map(query => ({ ...query, answer: { [question]: countsOf } }))
-    const source = eventSource(running.parts, null)
+    const source = secondSource(running.parts)
     const host = createQueryHost({
       queries,
       dataDirectory: null,

@@ -89,7 +89,7 @@ t.test('while the copy is unreachable, only encrypted data waits, also on a node
     await t.rejects(note(node, 'eve'), waits, 'a subject without keys may be forgotten, too')
     t.match(await node.execute(counter, 'c-1', { type: 'Add', data: { by: 1 } }), { type: 'accepted' })
     t.match(await give(node, 'm-2', 'two@example.com'), { type: 'accepted' }, 'unique values do not wait')
-    const { localLog } = eventSource(world.partsOf('c'), '/data/glyn.db')
+    const { localLog } = eventSource({ ...world.partsOf('c'), aggregateProblems: () => [] }, '/data/glyn.db')
     t.equal(
       localLog?.readableThrough(1),
       0,

@@ -121,6 +121,8 @@ export function createMemorySource(
       return { events, throughIndex }
     },
     localLog,
+    isUnclear: () => false,
+    forgottenSubjects: () => null,
   }
   return source
 }

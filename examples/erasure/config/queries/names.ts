@@ -4,7 +4,6 @@ import type { CustomerEvent } from '../aggregates/customer.ts'
 export default defineQuery<CustomerEvent | { type: 'glyn.Forgotten'; data: Forgotten } | RemovedEvent>({
   name: 'names',
   init(db) {
-    db.pragma('secure_delete = on')
     db.exec('create table if not exists names (id text primary key, name text, email text) strict')
   },
   handle(id, events, { db }) {

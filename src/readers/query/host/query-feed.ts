@@ -19,7 +19,10 @@ import { RoutedQueue } from './routed-queue.ts'
 const askedWithinMs = 1000
 
 export interface QueryFeedInit {
-  readonly source: Pick<EventSource, 'heads' | 'router' | 'renamed' | 'localLog'>
+  readonly source: Pick<
+    EventSource,
+    'heads' | 'router' | 'renamed' | 'localLog' | 'isUnclear' | 'forgottenSubjects'
+  >
   readonly mayReadLog: boolean
   readonly progress: Pick<QueryProgress, 'checkpointOf' | 'hasCaughtUp' | 'skipRange'>
   readonly asks: Pick<AskQueue, 'isWaitedFor' | 'maybeSend'>
@@ -91,6 +94,10 @@ export class QueryFeed {
     this.#isOrdered = order === 'cluster'
     // Different delays keep the queries from all waking at the same moment.
     this.#checkpointMs = limits.checkpointMs - ((hash32(name) >>> 0) % Math.ceil(limits.checkpointMs / 2))
+    const sendForgotten = (): void => {
+      const subjects = source.forgottenSubjects(filter) ?? 0
+      if (subjects > 0) post({ type: 'forgotten', subjects })
+    }
     const queue = new RoutedQueue({
       source,
       filter,
@@ -103,10 +110,12 @@ export class QueryFeed {
       },
       onDiscard: () => {
         if (this.#state === 'busy' || this.#isOrdered) post({ type: 'discard' })
+        sendForgotten()
       },
     })
     this.#queue = queue
     this.#send(queue.take('all'))
+    sendForgotten()
     this.#listen()
   }
 

@@ -10,7 +10,7 @@ import type { EventSource } from '../query.ts'
 import { type Head, routedCharactersMax, routedEventsMax } from '../runner-messages.ts'
 
 export interface RoutedQueueInit {
-  readonly source: Pick<EventSource, 'heads' | 'router' | 'renamed'>
+  readonly source: Pick<EventSource, 'heads' | 'router' | 'renamed' | 'isUnclear'>
   readonly filter: EventFilter
   /** The index up to which the runner may read the log file. */
   readableOf(partition: number): number
@@ -44,7 +44,7 @@ export class RoutedQueue {
     const { source, filter } = init
     source.router.flush()
     this.#route = source.router.subscribe({
-      wants: kind => wants(filter, kind, source.renamed),
+      wants: kind => wants(filter, kind, source.renamed) || source.isUnclear(filter, kind),
       deliver: delivery => this.#add(delivery),
       discard: () => {
         this.#dropEvents()
@@ -125,6 +125,9 @@ export class RoutedQueue {
       this.#events += 1
       this.#characters += charactersOf(event)
     }
+    // The runner then reads the log, which makes it wait at that event.
+    if (events.some(event => this.#init.source.isUnclear(this.#init.filter, event)))
+      this.#restartAfter(queue, throughIndex)
     queue.delivered = { throughIndex, last }
     this.#due.add(partition)
     if (this.#events > routedEventsMax || this.#characters > routedCharactersMax) this.#dropEvents()

@@ -119,6 +119,12 @@ export class RunnerReports {
       case 'mark-failed':
         this.#log('warn', `its read model cannot be marked as complete: ${message.error.message}`)
         return
+      case 'scrub-failed': {
+        const text = `erased data may remain in the files of its read model: ${message.error.message}`
+        lastError.remember({ ...message.error, message: text })
+        this.#log('warn', text)
+        return
+      }
       case 'failed':
         failures.failed(message)
         return
@@ -228,6 +234,7 @@ export class RunnerReports {
       batchMs: limits.batchMs,
       parkedMax: limits.parkedMax,
       answerBytesMax: limits.answerBytesMax,
+      readsSubjects: source.forgottenSubjects(identity.reads?.filter ?? {}) !== null,
       cacheBytes: Math.round(
         Math.min(limits.cacheBytesPerQueryMax, limits.cacheBytesMax / this.#init.count()),
       ),

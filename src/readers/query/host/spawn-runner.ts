@@ -68,6 +68,7 @@ export function spawnInline(query: NormalQuery, clock: Clock, connect?: ConnectR
       },
       load: () => Promise.resolve(query),
       soon: action => void clock.soon(action),
+      after: (delayMs, action) => clock.after(delayMs, action),
       now: () => clock.now(),
       wallTime: () => clock.wallTime(),
       connect,

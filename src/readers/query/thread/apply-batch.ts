@@ -119,6 +119,7 @@ function applyGroups(
   // Erase last, to cover entries that this batch has held: a node whose log is ahead of its keys could still decrypt
   // them.
   forgetParked(model, batch)
+  model.scrubber.noteEvents(batch.events)
   const isWhole = failure === null && (groups.length === 0 || index === groups.at(-1)?.lastIndex)
   return { index: isWhole ? batch.throughIndex : index, failure }
 }

@@ -155,6 +155,7 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
       init.guard(() =>
         inTransaction(model, () => {
           if (events.length > 0) callHandle({ query, model }, { aggregate, events })
+          model.scrubber.noteEvents(events)
           model.parked.remove(entry)
         }),
       )

@@ -1,6 +1,7 @@
 // Runs one query: pulls batches, applies them, and answers questions. The same code runs in a worker thread and on the
 // main thread.
 
+import type { Cancel } from '../../../core/clock.ts'
 import { counted } from '../../../core/counted.ts'
 import { messageOf } from '../../../core/errors.ts'
 import { cutsPartition, type Reach } from '../../../core/event-order.ts'
@@ -25,6 +26,7 @@ import { type AskMessage, createRunnerAsks, type RunnerAsks } from './runner-ask
 import { createRunnerModel, type RunnerModel } from './runner-model.ts'
 import { createRunnerPartitions, type RunnerPartitions } from './runner-partitions.ts'
 import { createRunnerReads, type RunnerReads } from './runner-reads.ts'
+import { ScrubSchedule } from './scrub/scrub-schedule.ts'
 
 export interface RunnerInit {
   readonly port: RunnerPort
@@ -34,6 +36,7 @@ export interface RunnerInit {
   code?(): KeptCode
   /** Runs the action after pending messages and I/O have been processed. */
   soon(action: () => void): void
+  after(delayMs: number, action: () => void): Cancel
   now(): number
   /** Milliseconds since 1970. */
   wallTime(): number
@@ -121,6 +124,8 @@ class Runner {
   readonly #routed = new RoutedPages()
   readonly #reads: RunnerReads
   readonly #asks: RunnerAsks
+  readonly #scrubs: ScrubSchedule
+  #forgottenSubjects = 0
   /** Undefined if the query reads its partitions independently. */
   readonly #order: ClusterOrder | undefined
   /** The slices of watched questions that are running. No batch is applied meanwhile, so each sees one state. */
@@ -142,12 +147,19 @@ class Runner {
     this.#settings = settings
     this.#steps = settings.suspects.length > 0 ? turnsMax : 0
     const post = (message: FromRunner): void => this.#post(message)
+    this.#scrubs = new ScrubSchedule({
+      now: init.now,
+      after: init.after,
+      scrubber: () => (this.#isClosed ? undefined : this.#model.current?.scrubber),
+      onFailed: error => post({ type: 'scrub-failed', error: toErrorText(error) }),
+    })
     this.#model = createRunnerModel({
       query,
       settings,
       connect: init.connect,
       post,
-      onOpened: () => {
+      onOpened: ({ scrubber }) => {
+        this.#scrubs.follow(scrubber)
         this.#order?.forget()
         void this.#asks.resume()
       },
@@ -213,6 +225,10 @@ class Runner {
       case 'discard':
         this.#routed.clear()
         break
+      case 'forgotten':
+        this.#forgottenSubjects = message.subjects
+        if (!this.#isPumping) this.#noteForgotten()
+        break
       case 'events':
         this.#partitions.learnReadable(message.readable ?? [])
         this.#reads.receive(message)
@@ -275,6 +291,7 @@ class Runner {
       if (this.#isClosed) return
     }
     this.#isPumping = false
+    this.#noteForgotten()
     // What is left belongs to partitions that have failed or are done. Only the global order waits with routed events.
     if (this.#order === undefined) this.#routed.clear()
     this.#post(
@@ -282,6 +299,17 @@ class Runner {
         ? { type: 'held' }
         : { type: 'idle', ...(this.#order?.isEarly === true ? { isEarly: true } : {}) },
     )
+  }
+
+  /** A query that is held or failing may not have deleted the data yet. A function query stores none here. */
+  #noteForgotten(): void {
+    if (this.#forgottenSubjects === 0 || this.#query.definition === null) return
+    if (this.#isClosed || this.#isHeld || this.#partitions.isBackingOff()) return
+    try {
+      this.#model.current?.scrubber.noteForgottenSubjects(this.#forgottenSubjects)
+    } catch (error) {
+      this.#post({ type: 'scrub-failed', error: toErrorText(error) })
+    }
   }
 
   /** Returns the range to read next. Without a global order, that is the whole rest of a partition. */
@@ -528,6 +556,7 @@ class Runner {
 
   #close(isUrgent: boolean): void {
     this.#isClosed = true
+    this.#scrubs.stop()
     this.#reads.cancel()
     if (isUrgent || !this.#isApplying) this.#release()
   }

@@ -41,6 +41,10 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
     load: () => thread.load('query', normalizeQuery),
     code,
     soon: action => void setImmediate(action),
+    after(delayMs, action) {
+      const timer = setTimeout(action, delayMs)
+      return () => clearTimeout(timer)
+    },
     now: () => performance.now(),
     wallTime: () => Date.now(),
     async openReader({ path, readerModule }) {

@@ -15,6 +15,7 @@ import {
 } from './building-mark.ts'
 import { cachePrepare } from './cached-prepare.ts'
 import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
+import { Scrubber } from './scrub/scrubber.ts'
 
 export interface ReadModel {
   readonly db: Database
@@ -28,6 +29,7 @@ export interface ReadModel {
    */
   writeCheckpoint(partition: number, index: number, entry?: EntryRef): void
   readonly parked: ParkedEntries
+  readonly scrubber: Scrubber
   /** Null if the read model is complete. */
   readonly mark: BuildingMark | null
   /** Removes the building mark. If the write fails, this throws, and the mark returns when the file is reopened. */
@@ -229,6 +231,7 @@ function prepare(
     const writeEntry = db.prepare('insert or replace into glyn_last_entry values (?, ?, ?)')
     const positions = new Map(rows)
     const parked = createParkedEntries(db)
+    const scrubber = new Scrubber(db)
     let mark = readMark(db)
     const rollBack = statement(db, 'rollback')
     const rollBackToGroup = statement(db, 'rollback to glyn_group')
@@ -270,6 +273,7 @@ function prepare(
         lastEntries.set(partition, entry)
       },
       parked,
+      scrubber,
       get mark() {
         return mark
       },
@@ -281,7 +285,10 @@ function prepare(
       recordIdentity: () => recordIdentity(db, identity),
       transaction,
       readOnly,
-      close: () => void db.close(),
+      close() {
+        db.close()
+        scrubber.close()
+      },
     }
   } catch (error) {
     db.close()

@@ -18,14 +18,21 @@ export interface RunnerModelInit {
   readonly query: NormalQuery
   readonly settings: Pick<
     Extract<ToRunner, { type: 'open' }>,
-    'path' | 'nextPath' | 'contentHash' | 'linkedHash' | 'history' | 'cacheBytes' | 'parkedAlongside'
+    | 'path'
+    | 'nextPath'
+    | 'contentHash'
+    | 'linkedHash'
+    | 'history'
+    | 'cacheBytes'
+    | 'parkedAlongside'
+    | 'readsSubjects'
   >
   /** Defaults to opening files. */
   readonly connect?: ConnectReadModel | undefined
   /** Receives `opened`, or `load-failed` if the read model could not be reopened. */
   post(message: FromRunner): void
   /** Called whenever a read model was opened or reopened. */
-  onOpened(): void
+  onOpened(model: ReadModel): void
 }
 
 export interface RunnerModel {
@@ -62,6 +69,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   const activate = (opened: OpenedReadModel): void => {
     try {
       opened.model.db.pragma(`cache_size = -${Math.ceil(init.settings.cacheBytes / 1024)}`)
+      if (init.settings.readsSubjects) opened.model.db.pragma('secure_delete = on')
       query.definition?.init?.(opened.model.db)
       opened.model.recordIdentity()
     } catch (error) {
@@ -70,7 +78,7 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
     }
     model = opened.model
     reportOpened(model, opened.note)
-    init.onOpened()
+    init.onOpened(model)
   }
 
   return {

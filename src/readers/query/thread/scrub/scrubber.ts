@@ -1,0 +1,120 @@
+// Removes deleted text from the files of one read model after an erasure. The table `glyn_scrub` records that a pass is
+// due, so that a restart repeats it. It exists only after the first erasure, and earlier releases ignore it.
+import { closeSync, fstatSync, openSync, rmSync, statSync } from 'node:fs'
+import type { Database } from 'better-sqlite3'
+import type { EventEnvelope } from '../../../../core/event.ts'
+import { forgottenEventType } from '../../../../core/system-types.ts'
+import { hasTable } from '../building-mark.ts'
+import { purgeFullTextIndexes } from './full-text.ts'
+import { clearUnusedSpace } from './unused-space.ts'
+
+/** Questions wait while a step waits for another program's lock. */
+const lockWaitMs = 50
+
+/** `blocked` means that another program is using the file, so the step did nothing. */
+export type ScrubPass = Generator<'progressed' | 'blocked'>
+
+export class Scrubber {
+  readonly #db: Database
+  /** Undefined if the read model is in memory. */
+  readonly #inode: number | undefined
+  /** Invariant: it stays open as long as the database, because closing it releases SQLite's locks on the file. */
+  #descriptor: number | undefined
+  #forgottenSubjects = 0
+  #requests = 0
+  /** The number of requests that had been made when the last complete pass began. */
+  #served = 0
+  /** Called for each request, possibly inside a transaction. */
+  onDue: () => void = () => {}
+
+  constructor(db: Database) {
+    this.#db = db
+    this.#inode = db.memory ? undefined : statSync(db.name).ino
+    if (!hasTable(db, 'glyn_scrub')) return
+    const row = db.prepare<[], number[]>('select is_due, forgotten_subjects from glyn_scrub').raw().get()
+    this.#requests = row?.[0] ?? 1
+    this.#forgottenSubjects = row?.[1] ?? 0
+  }
+
+  get isDue(): boolean {
+    return this.#served < this.#requests
+  }
+
+  /** Call this in the transaction that handles the events. */
+  noteEvents(events: readonly EventEnvelope[]): void {
+    if (events.some(({ type }) => type === forgottenEventType)) this.#request(this.#forgottenSubjects)
+  }
+
+  /**
+   * Requests a pass if the node's number of forgotten subjects has changed. This covers the erasures that no event
+   * announces: those of removed aggregates, and those that an earlier release has handled.
+   */
+  noteForgottenSubjects(count: number): void {
+    if (count === this.#forgottenSubjects) return
+    this.#request(count)
+    this.#forgottenSubjects = count
+  }
+
+  /** Each step must run outside a transaction. It ends soon after `isTimeUp`, and the query may then write. */
+  *pass(isTimeUp: () => boolean): ScrubPass {
+    const db = this.#db
+    const requests = this.#requests
+    // Without this, deleted text could move to a page that the pass has already cleared.
+    db.pragma('secure_delete = on')
+    for (const ending of ['.db.damaged', '.next.db.damaged'])
+      rmSync(`${db.name.replace(/(\.next)?\.db$/, '')}${ending}`, { force: true })
+    // ANALYZE stores samples of index keys.
+    if (hasTable(db, 'sqlite_stat4')) db.exec('delete from sqlite_stat4')
+    for (const _ of purgeFullTextIndexes(db)) if (isTimeUp()) yield 'progressed'
+    for (let page: number | null = 1; page !== null; ) {
+      yield 'progressed'
+      while (!this.#emptyLog()) yield 'blocked'
+      page = this.#clearPages(page, isTimeUp)
+    }
+    if (requests === this.#requests && hasTable(db, 'glyn_scrub')) db.exec('update glyn_scrub set is_due = 0')
+    this.#served = requests
+  }
+
+  /** Call this after the database was closed. */
+  close(): void {
+    if (this.#descriptor !== undefined) closeSync(this.#descriptor)
+    this.#descriptor = undefined
+  }
+
+  #request(forgottenSubjects: number): void {
+    if (this.#inode === undefined) return
+    this.#db.exec(`create table if not exists glyn_scrub
+      (id integer primary key, is_due integer not null, forgotten_subjects integer not null) strict`)
+    this.#db.prepare('replace into glyn_scrub values (1, 1, ?)').run(forgottenSubjects)
+    this.#requests += 1
+    this.onDue()
+  }
+
+  #emptyLog(): boolean {
+    const db = this.#db
+    const timeoutMs = db.pragma('busy_timeout', { simple: true })
+    db.pragma(`busy_timeout = ${lockWaitMs}`)
+    try {
+      return Number(db.pragma('wal_checkpoint(truncate)', { simple: true })) === 0
+    } finally {
+      db.pragma(`busy_timeout = ${timeoutMs}`)
+    }
+  }
+
+  #clearPages(firstPage: number, isTimeUp: () => boolean): number | null {
+    const db = this.#db
+    this.#descriptor ??= openSync(db.name, 'r+')
+    if (fstatSync(this.#descriptor).ino !== this.#inode)
+      throw new Error('another program has replaced its file; restart the node')
+    db.exec('begin immediate')
+    try {
+      // Another program may have written before the lock was taken.
+      const logBytes = statSync(`${db.name}-wal`, { throwIfNoEntry: false })?.size ?? 0
+      return logBytes > 0 ? firstPage : clearUnusedSpace(this.#descriptor, firstPage, isTimeUp)
+    } finally {
+      db.exec('rollback')
+      // SQLite would write the old bytes back from its cache.
+      db.pragma('shrink_memory')
+    }
+  }
+}
