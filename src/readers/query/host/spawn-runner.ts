@@ -69,6 +69,8 @@ export function spawnInline(query: NormalQuery, clock: Clock, connect?: ConnectR
       load: () => Promise.resolve(query),
       soon: action => void clock.soon(action),
       after: (delayMs, action) => clock.after(delayMs, action),
+      // A larger commit would delay the node's commands.
+      buildTransactionMs: 200,
       now: () => clock.now(),
       wallTime: () => clock.wallTime(),
       connect,

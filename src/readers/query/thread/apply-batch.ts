@@ -43,6 +43,8 @@ export async function applyBatch(run: Run, batch: Batch): Promise<Applied> {
 
 export interface FullRun extends Run {
   readonly definition: AnyQuery
+  /** If true, the batches continue any open transaction, and the caller commits it. */
+  readonly leavesOpen?: boolean
 }
 
 function applyInTransaction(run: FullRun, batch: Batch): Applied {
@@ -71,7 +73,7 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
   let failure: BatchFailure | null = null
   assertExactlyOnce(batches, model.positions)
   try {
-    transaction.begin()
+    if (run.leavesOpen !== true || !db.inTransaction) transaction.begin()
     const untilMs = budget.now() + budget.batchMs
     for (const batch of batches) {
       const { partition, throughIndex } = batch
@@ -90,7 +92,7 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
       }
       if (met.index < throughIndex || budget.now() > untilMs) break
     }
-    transaction.commit()
+    if (run.leavesOpen !== true) transaction.commit()
   } catch (error) {
     if (db.open && db.inTransaction) transaction.rollback()
     return { reached: new Map(), failure: failureOf(error), lastPartition }

@@ -17,6 +17,7 @@ import { describeQuestions } from './answer-question.ts'
 import { applyBatch, applyInTurn, type FullRun, parkBatch } from './apply-batch.ts'
 import { applyMessage } from './apply-message.ts'
 import { type Batch, type BatchFailure, handledOf, traceparentsOf } from './batch.ts'
+import { BuildTransaction } from './build-transaction.ts'
 import { type ClusterOrder, createClusterOrder, turnsMax } from './cluster-order.ts'
 import type { ParkedFailure } from './parked-entries.ts'
 import { nameOf } from './parked-operations.ts'
@@ -37,6 +38,8 @@ export interface RunnerInit {
   /** Runs the action after pending messages and I/O have been processed. */
   soon(action: () => void): void
   after(delayMs: number, action: () => void): Cancel
+  /** How long the batches of a read model that is being built share a transaction. */
+  readonly buildTransactionMs: number
   now(): number
   /** Milliseconds since 1970. */
   wallTime(): number
@@ -124,6 +127,7 @@ class Runner {
   readonly #routed = new RoutedPages()
   readonly #reads: RunnerReads
   readonly #asks: RunnerAsks
+  readonly #build: BuildTransaction
   readonly #scrubs: ScrubSchedule
   #forgottenSubjects = 0
   /** Undefined if the query reads its partitions independently. */
@@ -147,10 +151,19 @@ class Runner {
     this.#settings = settings
     this.#steps = settings.suspects.length > 0 ? turnsMax : 0
     const post = (message: FromRunner): void => this.#post(message)
+    // After a crash, short transactions find the entry that caused it.
+    const staysShort = settings.path === ':memory:' || settings.suspects.length > 0
+    this.#build = new BuildTransaction({
+      after: init.after,
+      openMs: init.buildTransactionMs,
+      afterEvents: staysShort ? Number.POSITIVE_INFINITY : settings.batchEventsMax,
+      post,
+      onLost: (partition, error) => this.#failAt(partition, { by: 'read-model', error }),
+    })
     this.#scrubs = new ScrubSchedule({
       now: init.now,
       after: init.after,
-      scrubber: () => (this.#isClosed ? undefined : this.#model.current?.scrubber),
+      scrubber: () => this.#committedModel()?.scrubber,
       onFailed: error => post({ type: 'scrub-failed', error: toErrorText(error) }),
     })
     this.#model = createRunnerModel({
@@ -186,7 +199,7 @@ class Runner {
     this.#asks = createRunnerAsks({
       query,
       answerBytesMax: settings.answerBytesMax,
-      model: () => (this.#isClosed ? undefined : this.#model.current),
+      model: () => this.#committedModel(),
       readAt: ({ partition, index }) => {
         const readable = Math.min(index, this.#partitions.readableOf(partition))
         return this.#reads.read(partition, { afterIndex: index - 1, readable, limit: 1, last: undefined })
@@ -196,7 +209,7 @@ class Runner {
       now: init.now,
       time: () => this.#time(),
       changed: () => this.#reportParked(),
-      repair: error => this.#model.repair(error),
+      repair: error => this.#build.commit() && this.#model.repair(error),
     })
   }
 
@@ -215,7 +228,14 @@ class Runner {
     }
   }
 
+  /** Returns undefined if the read model is closed. */
+  #committedModel(): ReadModel | undefined {
+    this.#build.commit()
+    return this.#isClosed ? undefined : this.#model.current
+  }
+
   receive(message: ToRunner): void {
+    if (message.type !== 'events') this.#build.commit()
     switch (message.type) {
       case 'heads':
         this.#partitions.learn(message.heads)
@@ -280,7 +300,10 @@ class Runner {
     for (;;) {
       const reach = await this.#nextReach()
       if (this.#isClosed) return
-      if (reach === undefined || this.#isHeld) break
+      if (reach === undefined || this.#isHeld) {
+        if (this.#build.commit() || this.#model.current === undefined) break
+        continue
+      }
       await this.#advance(...reach)
       const isTurnOver = this.#settings.localLog === null || this.#init.now() - turnBeganMs >= turnMs
       // If no work is left, report `idle` without yielding. Waking the host again costs more than the message.
@@ -342,16 +365,18 @@ class Runner {
       return
     }
     while (this.#slices.size > 0) await Promise.all(this.#slices)
-    if (!this.#isCurrent(model)) return
     const { definition } = this.#query
+    const leavesOpen = limit > 1 && this.#build.isWanted(model)
+    if (!leavesOpen) this.#build.commit()
+    if (!this.#isCurrent(model)) return
     if (parking !== undefined) this.#park(model, batch, parking)
     else if (definition === null || limit === 1 || this.#isTakingSteps()) await this.#apply(model, batch)
     else if (this.#order !== undefined)
-      await this.#applyInOrder({ ...this.#run(model), definition }, batch, this.#order)
+      await this.#applyInOrder({ ...this.#run(model), definition, leavesOpen }, batch, this.#order)
     else {
       const others = this.#takeRouted(batch)
-      if (others.length === 0) await this.#apply(model, batch)
-      else this.#applyTogether({ ...this.#run(model), definition }, batch, others)
+      if (others.length === 0 && !leavesOpen) await this.#apply(model, batch)
+      else this.#applyTogether({ ...this.#run(model), definition, leavesOpen }, batch, others)
     }
   }
 
@@ -411,12 +436,15 @@ class Runner {
     const end = this.#begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
     const { parked, db } = run.model
     const { held } = parked.counts()
+    if (run.leavesOpen === true) this.#build.include(run.model, partition)
     const { reached, failure, lastPartition } = applyInTurn(run, batches)
     end()
     for (const [id, index] of reached) {
       const own = batches.filter(batch => batch.partition === id)
-      this.#post({ type: 'progress', partition: id, index, ...this.#handledOf(own, index) })
+      this.#build.report({ type: 'progress', partition: id, index, ...this.#handledOf(own, index) })
     }
+    // The host blames the entry after the checkpoint that it knows.
+    if (failure !== null && !this.#build.commit(failure.error)) return
     if (db.open && parked.counts().held !== held) this.#reportParked()
     if (failure === null) for (const id of reached.keys()) this.#partitions.grow(id)
     else this.#failAt(lastPartition, failure)
@@ -440,7 +468,13 @@ class Runner {
       const traceparents = this.#settings.isTracing ? traceparentsOf(batch, index) : []
       const traces =
         traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: this.#init.now() - begunAt } }
-      this.#post({ type: 'progress', partition, index, ...this.#handledOf([batch], index), ...traces })
+      this.#build.report({
+        type: 'progress',
+        partition,
+        index,
+        ...this.#handledOf([batch], index),
+        ...traces,
+      })
     }
     if (model.db.open && model.parked.counts().held !== held) this.#reportParked()
     if (failure === null) {

@@ -45,6 +45,8 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
       const timer = setTimeout(action, delayMs)
       return () => clearTimeout(timer)
     },
+    // With the last batch and the commit itself, the checkpoint is then stored once a second.
+    buildTransactionMs: 800,
     now: () => performance.now(),
     wallTime: () => Date.now(),
     async openReader({ path, readerModule }) {
