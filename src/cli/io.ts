@@ -6,6 +6,7 @@ import type { Readable, Writable } from 'node:stream'
 import { styleText } from 'node:util'
 import { openFileOutput } from './file-output.ts'
 import { escapeControls } from './show-value.ts'
+import { watchParent } from './watch-parent.ts'
 
 export interface Io {
   readonly stdin: Readable & { readonly isTTY?: boolean }
@@ -41,30 +42,6 @@ export const processIo = (): Io => ({
     }
   },
 })
-
-/** How often a process checks that its parent is still alive. */
-const parentCheckMs = 500
-
-/** The variable that holds the parent's pid if this process must stop when the parent exits for any reason. */
-export const parentVariable = 'GLYN_PARENT'
-
-/**
- * Calls `onGone` when the parent exits. npx forwards a signal only to its shell, so an orphaned node would keep running
- * unnoticed and hold its data directory. The node therefore stops as if it had received the signal. The same applies to
- * the nodes of a killed `demo`.
- */
-function watchParent(onGone: () => void): () => void {
-  const named = process.env[parentVariable]
-  if (named === undefined && process.env['npm_command'] !== 'exec') return () => {}
-  const parent = named === undefined ? process.ppid : Number(named)
-  const timer = setInterval(() => {
-    if (process.ppid === parent) return
-    clearInterval(timer)
-    onGone()
-  }, parentCheckMs)
-  timer.unref()
-  return () => clearInterval(timer)
-}
 
 /**
  * All writers of a slow stream share one promise, because a `drain` listener for each would exceed the listener limit.
