@@ -51,6 +51,8 @@ export interface Speed {
 export interface FlowBox {
   readonly kind: 'aggregate' | 'process' | 'handler' | 'query' | 'consumer'
   readonly name: string
+  /** The aggregate types that a reader's filter names, if any. Releases before 0.7.0 leave it out. */
+  readonly aggregateTypes?: readonly string[] | undefined
 }
 
 /**

@@ -55,6 +55,10 @@ const flow = schemaOf<Flow>()(
       z.object({
         kind: z.enum(['aggregate', 'process', 'handler', 'query', 'consumer']),
         name: z.string().describe('The name of the aggregate type or the reader.'),
+        aggregateTypes: z
+          .array(z.string())
+          .optional()
+          .describe('The aggregate types that the filter of a reader names, if any.'),
       }),
     ),
     lines: z.array(

@@ -82,7 +82,11 @@ export function flowOf(
   )
   const boxes: readonly FlowBox[] = [
     ...[...types.keys()].sort().map(name => ({ kind: 'aggregate' as const, name })),
-    ...named.map(({ kind, name }) => ({ kind, name })),
+    ...named.map(({ kind, name, filter: { aggregateTypes } }) => ({
+      kind,
+      name,
+      ...(aggregateTypes && { aggregateTypes }),
+    })),
   ]
   const indexes = new Map(boxes.map(({ kind, name }, index) => [`${kind} ${name}`, index]))
   const indexOf = (kind: FlowBox['kind'], name: string): number => indexes.get(`${kind} ${name}`) ?? -1

@@ -24,6 +24,7 @@ import { parseDateOrder, parseDecimalSeparator } from '../cell-formats.ts'
 import { checkRecord } from '../check-records.ts'
 import { createColumnFormats } from '../column-formats.ts'
 import { addStoreOptions, type StoreFlags, withDirectStore } from '../direct-store.ts'
+import { describeImportReactions } from '../import-reactions.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
 import { createProgressBar } from '../progress-bar.ts'
@@ -123,10 +124,15 @@ export function createImportCommand({ io }: CommandContext): Command {
     if (flags.records === true)
       return await untilStopped(io, again, signal => importRecords(io, flags, input, { signal, timeoutMs }))
     await untilStopped(io, again, async signal => {
+      const types = new Set<string>()
       // Validate a file before writing anything. A stream is validated block by block as it arrives.
       if (flags.check === true || input.isFile) {
         const contents = await withBar(io, input, 'checking', onProgress =>
-          checkExport(input.open(), input.name, { signal, onProgress }),
+          checkExport(input.open(), input.name, {
+            signal,
+            onProgress,
+            onEvent: ({ aggregate }) => types.add(aggregate.type),
+          }),
         )
         if (flags.check === true) return await printContents(io, flags, input.name, contents)
       }
@@ -136,22 +142,28 @@ export function createImportCommand({ io }: CommandContext): Command {
         )
         await printSummary(io, flags, input.name, summary)
       }
-      await withImportTarget(io, flags, fill)
+      if (await fillSharedStore(flags, fill)) return
+      await withControlClient(io, flags, async client => {
+        const warning = await describeImportReactions(client, input.isFile ? types : null, {
+          signal,
+          timeoutMs,
+        })
+        if (warning !== null) await writeLine(io.stderr, `warning: ${showText(warning)}`)
+        await fill(client)
+      })
     })
   })
 }
 
-async function withImportTarget(
-  io: Io,
+/** Returns false if the flags name no shared store. */
+const fillSharedStore = (
   flags: ImportFlags,
   fill: (target: ImportTarget) => Promise<void>,
-): Promise<void> {
-  const isShared = await withDirectStore(flags, async opened => {
+): Promise<boolean> =>
+  withDirectStore(flags, async opened => {
     const { sharedTarget } = await import('../../features/export/shared-store.ts')
     await fill(sharedTarget(opened))
   })
-  if (!isShared) await withControlClient(io, flags, fill)
-}
 
 /**
  * Loads the aggregate definitions of a config directory. Throws INVALID_ARGUMENT if an explicitly named directory has

@@ -137,9 +137,12 @@ export async function importCommands(
 export async function checkExport(
   source: AsyncIterable<Uint8Array | string>,
   name: string,
-  options: Pick<ImportOptions, 'signal' | 'onProgress'>,
+  options: Pick<ImportOptions, 'signal' | 'onProgress'> & {
+    readonly onEvent?: (event: EventEnvelope) => void
+  },
 ): Promise<ExportContents> {
-  return await readContents(source, name, async ({ progress }) => {
+  return await readContents(source, name, async ({ progress, commands }) => {
+    for (const event of commands.flat()) options.onEvent?.(event)
     options.signal.throwIfAborted()
     options.onProgress?.(progress)
   })
