@@ -95,6 +95,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly users: (() => StatusSources['users']) | undefined
   /** Returns the expiry of the HTTP server's certificate, or null without TLS. */
   readonly certificateEnds: () => Date | null
+  readonly proxyNote: () => string | null
 }
 
 /** The data that was requested from other members. Fields that were not requested are omitted. */
@@ -158,6 +159,7 @@ export function createSourceCollector(
     failure: needs.failure(),
     refusal: needs.membership.refusal(),
     noContact: needs.isolationWarning(),
+    proxyNote: needs.proxyNote(),
     certificateExpiresMs: needs.certificateEnds()?.getTime() ?? null,
     users: needs.users?.(),
     disk: disk(),

@@ -31,7 +31,7 @@ export async function createNode(options: NodeOptions): Promise<GlynNode> {
 }
 
 /** Starts the node of `glyn-node start`. Only the HTTP server calls it, and the server validates its own requests. */
-export async function createNodeForCli(options: NodeOptions): Promise<GlynNode> {
+export async function createNodeForCli(options: StartOptions): Promise<GlynNode> {
   assertNodeVersion()
   checkNodeOptions(options)
   return await startChecked(options)
@@ -75,11 +75,11 @@ async function startAndServe(options: StartOptions): Promise<GlynNode> {
           }),
     },
     signal: options.signal,
-    create: ({ signal, onProgress, certificateEnds }) =>
+    create: ({ signal, onProgress, ...ofServer }) =>
       startNode({
         ...options,
         signal,
-        certificateEnds,
+        ...ofServer,
         onProgress(text) {
           onProgress(text)
           options.onProgress?.(text)

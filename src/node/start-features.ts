@@ -184,6 +184,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
     historyProblems: code.historyProblems,
     unknownOptions: options.unknownOptions ?? (() => []),
     certificateEnds: options.certificateEnds ?? (() => null),
+    proxyNote: options.proxyNote ?? (() => null),
     archive: archive.state,
     archiveHealth: archive.health,
     refusedCounts: deadLetters.refusedCounts,

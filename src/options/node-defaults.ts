@@ -11,6 +11,8 @@ type NameWithDefault = {
 export interface StartOptions extends NodeOptions {
   /** Returns the unknown options that the application has passed so far, for `status`. */
   readonly unknownOptions?: () => readonly OwnedFields[]
+  /** Describes a proxied request that the HTTP server has accepted without an access token, for `status`. */
+  readonly proxyNote?: () => string | null
 }
 
 /** The node options with defaults applied. */

@@ -48,6 +48,7 @@ import { createMetrics } from './metrics.ts'
 import { addOpenApiRoute } from './openapi-route.ts'
 import { endHook, whenReady } from './pending.ts'
 import { addProgressRoutes } from './progress-routes.ts'
+import { watchForProxy } from './proxy-watch.ts'
 import { createRequestTurns } from './request-turns.ts'
 import type { ServerContext } from './server-context.ts'
 import { createTickets } from './tickets.ts'
@@ -108,6 +109,8 @@ export interface ControlServer {
   attach(node: NodeApi): void
   /** Returns when the TLS certificate expires, or null without TLS. */
   certificateEnds(): Date | null
+  /** Describes the first proxied request if the server has no access token. Otherwise returns null. */
+  proxyNote(): string | null
   /** Sets the startup progress that callers see until a node is attached. */
   progress(text: string): void
   /**
@@ -202,6 +205,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
   let closed: Promise<void> | null = null
   let url: string | null = null
   let certificate: TlsWatch | null = null
+  let proxyNote: ControlServer['proxyNote'] = () => null
   try {
     if (socketPath !== undefined) {
       const app = open({ isTcp: false, origins })
@@ -215,6 +219,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
       }
       const tls = tcp.tls === undefined ? undefined : await readTlsFiles(tcp.tls)
       const app = open(access, tls)
+      if (token === undefined) proxyNote = watchForProxy(app, log)
       if (tls !== undefined && tcp.tls !== undefined) {
         certificate = watchTlsFiles(app.server as Server, { files: tcp.tls, first: tls, log })
         const { stop: stopReading } = certificate
@@ -238,6 +243,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
       progress = text
     },
     certificateEnds: () => certificate?.ends() ?? null,
+    proxyNote,
     refuseCalls,
     close() {
       closed ??= close()

@@ -30,6 +30,7 @@ export async function serveNode<Node extends NodeApi>(init: {
     readonly onProgress: (text: string) => void
     /** Returns the expiry of the server's certificate, for the node's status. */
     readonly certificateEnds: () => Date | null
+    readonly proxyNote: ControlServer['proxyNote']
   }) => Promise<Node>
 }): Promise<ServedNode<Node>> {
   const { server: options, signal, create } = init
@@ -58,6 +59,7 @@ export async function serveNode<Node extends NodeApi>(init: {
           error => failed.abort(error),
         ),
       certificateEnds: () => opened?.certificateEnds() ?? null,
+      proxyNote: () => opened?.proxyNote() ?? null,
     })
     const server = await open()
     opened = server

@@ -120,6 +120,7 @@ export function sources(
     missingLocations: { archive: null, keys: null },
     unappliedErasures: null,
     certificateExpiresMs: null,
+    proxyNote: null,
     filterNameIssues: [],
     unknownFields: [],
     nonJsonSchemas: [],

@@ -176,7 +176,7 @@ async function runNode(
             }),
       },
       signal: end.signal,
-      create: ({ signal, onProgress, certificateEnds }) =>
+      create: ({ signal, onProgress, ...ofServer }) =>
         run.createNode({
           ...options,
           dataDirectory: settings.store === 'memory' ? null : dataDirectory,
@@ -185,7 +185,7 @@ async function runNode(
           ...(secret === undefined ? {} : { secret }),
           ...(nextSecret === undefined ? {} : { nextSecret }),
           ownProcess: true,
-          certificateEnds,
+          ...ofServer,
           log,
           signal,
           onFatal: error => end.fail(error),

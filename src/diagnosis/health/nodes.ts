@@ -208,6 +208,9 @@ const checkMemberReleases = (sources: StatusSources): Finding[] =>
         ],
   )
 
+const noteProxy = ({ self, proxyNote }: StatusSources): Finding[] =>
+  proxyNote === null ? [] : [{ id: `${self} proxy`, what: proxyNote, todo: null, tone: 'note' }]
+
 export const nodeCheck: HealthCheck<StatusSources> = {
   name: 'node',
   holds: 'Each running node serves its cluster',
@@ -215,7 +218,7 @@ export const nodeCheck: HealthCheck<StatusSources> = {
   kind: 'node',
   severity: 'critical',
   reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
-  find: checkThisNode,
+  find: sources => [...checkThisNode(sources), ...noteProxy(sources)],
 }
 
 export const membersCheck: HealthCheck<StatusSources> = {
