@@ -233,6 +233,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
   }
 
   failToLoad(error: ErrorText): void {
+    if (this.#phase === 'loading' && this.#handle?.retryAlone?.(error) === true) return
     const { owner, lastError, log, limits } = this.#init
     const isNewError = this.#trouble === undefined || lastError.last?.message !== error.message
     lastError.remember(error)

@@ -20,6 +20,8 @@ export interface ThreadHandle<ToThread> {
    * not count as failed, because another plugin may be the cause.
    */
   isolate?(error: ErrorText): boolean
+  /** Reports a failed load. Returns true if another plugin may be the cause. It then moves to a fresh thread, and has not failed yet. */
+  retryAlone?(error: ErrorText): boolean
 }
 
 /**

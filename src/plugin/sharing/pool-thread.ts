@@ -18,6 +18,8 @@ export interface Tenant {
   readonly code: ThreadCode
   readonly events: ThreadEvents<unknown>
   readonly movable: Movable
+  /** Why its previous load failed on a thread that other plugins had used, if it did. */
+  readonly conflict: ErrorText | undefined
   /** Null until the plugin has loaded. */
   loaded: { readonly code: KeptCode; readonly atMs: number } | null
   /** Whether the pool has asked it to move. */
@@ -65,6 +67,7 @@ export class PoolThread {
   readonly #watchdog: BlockWatchdog | undefined
   #state: PoolThreadState = 'open'
   #cancelRelease: Cancel | undefined
+  #added = 0
 
   /** Throws if the system has run out of threads. */
   constructor(init: PoolThreadInit) {
@@ -99,6 +102,11 @@ export class PoolThread {
     return this.#state
   }
 
+  /** Whether it has had several tenants. Packages and global variables keep the state that earlier ones left. */
+  get hasHadSeveral(): boolean {
+    return this.#added > 1
+  }
+
   tenants(): Tenant[] {
     return [...this.#tenants.values()]
   }
@@ -108,6 +116,7 @@ export class PoolThread {
     invariant(this.group !== null || this.#tenants.size === 0, 'a plugin on trial runs alone')
     this.#worker.add(tenant.id, tenant.code)
     this.#tenants.set(tenant.id, tenant)
+    this.#added += 1
   }
 
   has(tenant: Tenant): boolean {

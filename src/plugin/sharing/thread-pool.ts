@@ -45,6 +45,8 @@ export class ThreadPool {
   /** The files that run outside the pool because of their verdicts. */
   readonly #excluded = new Set<LoneFile>()
   readonly #groups = new Map<ThreadCode['name'], ThreadGroups>()
+  /** The errors of the files that are about to be loaded again on a fresh thread. */
+  readonly #conflicts = new Map<string, ErrorText>()
   #lastId = 0
   #lastTrialAtMs = 0
   #cancelReview: Cancel
@@ -66,16 +68,17 @@ export class ThreadPool {
       return this.#startExcluded(current, events, lone)
     }
     const mayShare = verdict !== null && movable.workload() !== 'building'
-    const thread = this.#threadFor(
-      current,
-      mayShare ? this.#groupsOf(code.name).groupOf(code.plugin.file) : null,
-    )
+    const conflict = this.#conflicts.get(code.plugin.file)
+    this.#conflicts.delete(code.plugin.file)
+    const group = mayShare ? this.#groupsOf(code.name).groupOf(code.plugin.file) : null
+    const thread = conflict === undefined ? this.#threadFor(current, group) : this.#newThread(current, null)
     this.#lastId += 1
     const tenant: Tenant = {
       id: this.#lastId,
       code: current,
       events,
       movable,
+      conflict,
       loaded: null,
       isLeaving: false,
     }
@@ -88,6 +91,7 @@ export class ThreadPool {
       post: message => thread.post(tenant, message),
       terminate: () => this.#terminate(thread, tenant),
       isolate: error => this.#isolate(thread, tenant, error),
+      retryAlone: error => this.#retryAlone(thread, tenant, error),
     }
   }
 
@@ -134,6 +138,10 @@ export class ThreadPool {
       const fits = thread.state === 'open' && thread.kind === code.name && thread.group === group
       if (fits && (group !== null || thread.tenants().length === 0)) return thread
     }
+    return this.#newThread(code, group)
+  }
+
+  #newThread(code: ThreadCode, group: number | null): PoolThread {
     const { startWorker, clock, limits } = this.#init
     const thread: PoolThread = new PoolThread({
       code,
@@ -175,6 +183,16 @@ export class ThreadPool {
     if (thread.group !== null && tenant.movable.workload() === 'failed')
       this.#init.verdicts.revoke(tenant.code)
     thread.end()
+  }
+
+  /** A package may refuse to be set up twice, for example. A trial on a fresh thread shows whether the file itself is broken. */
+  #retryAlone(thread: PoolThread, tenant: Tenant, error: ErrorText): boolean {
+    if (!thread.hasHadSeveral) return false
+    this.#conflicts.set(tenant.code.plugin.file, error)
+    this.#init.verdicts.revoke(tenant.code)
+    thread.move(tenant)
+    thread.end()
+    return true
   }
 
   #isolate(thread: PoolThread, tenant: Tenant, error: ErrorText): boolean {
@@ -246,14 +264,23 @@ export class ThreadPool {
 
   /** Moves the files that have proved themselves to shared threads, the oldest first. */
   #reviewTrials(): void {
-    const { clock, limits, verdicts } = this.#init
+    const { clock, limits, verdicts, log } = this.#init
     const trials = this.#trials()
     let excess = trials.length - limits.trialsMax
     for (const { thread, tenant } of trials) {
-      const { code, loaded, movable } = tenant
+      const { code, loaded, movable, conflict } = tenant
       if (loaded === null || (excess <= 0 && clock.now() - loaded.atMs < limits.trialMs)) continue
       if (movable.workload() !== 'idle' || this.#hasOtherVersion(tenant)) continue
-      verdicts.set(code, loaded.code, { type: 'proven' })
+      if (conflict === undefined) verdicts.set(code, loaded.code, { type: 'proven' })
+      else {
+        const message = `it does not load beside other files: ${conflict.message}`
+        const { file } = code.plugin
+        log.warn(
+          { file, stack: conflict.stack },
+          `threads: ${file} runs alone until its code changes, because ${message}`,
+        )
+        this.#exclude(tenant, { ...conflict, message })
+      }
       thread.move(tenant)
       excess -= 1
     }

@@ -236,3 +236,30 @@ t.test('the timers of a trial end with it, even if other files wait for a trial'
       .filter(id => id === shared).length === 20
   await t.resolves(eventually(isOnlyShared, 'only the shared thread ticks'))
 })
+
+t.test(
+  'a file that fails only beside a neighbour keeps a thread of its own, and never counts as failed',
+  async t => {
+    const head =
+      "if (globalThis.isRegistered) throw new Error('already registered'); globalThis.isRegistered = true"
+    const { start, lines } = setUp(t, {
+      'queries/a.ts': query('a', { head }),
+      'queries/b.ts': query('b', { head }),
+      'handlers/c.ts': `${head}; export default () => {}`,
+      'handlers/d.ts': `${head}; export default () => {}`,
+    })
+    const node = await start()
+    const placed = async () => (await node.status()).node.sharedThreads
+    await eventually(async () => {
+      const { files, alone } = await placed()
+      return files <= 2 && files + alone.filter(({ reason }) => reason === 'failed').length === 4
+    }, 'each file shares a thread or has its own for good')
+    for (const { detail } of (await placed()).alone)
+      t.match(detail, /beside other files: .*already registered/)
+    t.not(await ask(node, 'a', 'thread'), await ask(node, 'b', 'thread'))
+    t.strictSame(
+      lines.filter(({ message }) => message.includes('retrying in')),
+      [],
+    )
+  },
+)
