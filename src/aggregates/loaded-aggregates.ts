@@ -16,8 +16,6 @@ export interface LoadedAggregates {
   readonly problems: readonly string[]
   /** All files that were read, including their relative imports. */
   readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
-  /** The paths of the aggregate files that were found, whether they loaded or not. */
-  readonly listed: readonly string[]
 }
 
 /** Throws INVALID_ARGUMENT if an aggregate passed in code is malformed, or if two have the same type. */
@@ -41,7 +39,7 @@ export async function gatherAggregates(init: {
     const codeHash = hashOfDefinition(definition)
     bindings.set(definition.type, { definition, definitionId: `code:${sourceHash(definition)}`, codeHash })
   }
-  if (init.configDirectory === null) return { bindings, linked, problems, parts: [], listed: [] }
+  if (init.configDirectory === null) return { bindings, linked, problems, parts: [] }
   const folder = await loadAggregates(join(init.configDirectory, 'aggregates'), {
     generation: init.generation,
   })
@@ -56,7 +54,7 @@ export async function gatherAggregates(init: {
     bindings.set(definition.type, { definition, definitionId: `file:${contentHash}`, codeHash })
     if (linkedHash !== '') linked.set(definition.type, { contentHash, linkedHash })
   }
-  return { bindings, linked, problems, parts: folder.parts, listed: folder.listed }
+  return { bindings, linked, problems, parts: folder.parts }
 }
 
 /** The `steps` of a renamed type are nested one level deeper. */

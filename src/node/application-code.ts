@@ -7,7 +7,7 @@ import { nameLinkedCode } from '../aggregates/name-linked-code.ts'
 import { readClusterSettings } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
-import { watchCode } from '../features/reload/index.ts'
+import { readCodeOnDisk, watchCode } from '../features/reload/index.ts'
 import { checkShareable } from '../features/shared-store/index.ts'
 import { type LoadedUsers, loadUsers } from '../features/users/index.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
@@ -49,12 +49,13 @@ export async function loadApplicationCode(
   shared: SharedStore | undefined,
 ): Promise<ApplicationCode> {
   const { configDirectory, log } = options
+  const onDisk = configDirectory === null ? null : await readCodeOnDisk(configDirectory)
   const loaded = await gatherAggregates({ configDirectory, aggregates: options.aggregates ?? [] })
   const { bindings } = loaded
   checkShareable(bindings, shared)
   const files =
     configDirectory === null
-      ? { handlers: [], processes: [], problems: [], unloaded: [], parts: [], listed: [] }
+      ? { handlers: [], processes: [], problems: [], unloaded: [], parts: [] }
       : await loadReactions({
           handlers: join(configDirectory, 'handlers'),
           processes: join(configDirectory, 'processes'),
@@ -62,6 +63,7 @@ export async function loadApplicationCode(
   const handlers = [...(options.handlers ?? []), ...files.handlers]
   const inCode = (options.processes ?? []).map(definition => ({ definition, file: null }))
   let aggregateProblems = loaded.problems
+  let reactionProblems: readonly string[] = files.problems
   const pluginProblems = [...loaded.problems, ...files.problems]
   const historyProblems: string[] = []
   for (const problem of pluginProblems) log.warn({}, problem)
@@ -87,19 +89,24 @@ export async function loadApplicationCode(
       for (const problem of historyProblems) log.error({}, `history: ${problem}`)
     },
     watch(context, onProcess) {
-      if (configDirectory === null) return async () => {}
+      if (configDirectory === null || onDisk === null) return async () => {}
       return watchCode({
         ...context,
         options,
         log: options.log,
         configDirectory,
         bindings,
-        loaded: { aggregates: loaded, processes: files, handlers },
+        loaded: { aggregates: loaded.parts, processes: files.parts },
+        onDisk,
         check: reloaded => checkShareable(reloaded, shared),
         onProcess,
+        onReactionProblems(problems) {
+          reactionProblems = problems
+          replaceAll(pluginProblems, [...aggregateProblems, ...problems])
+        },
         onProblems(problems) {
           aggregateProblems = problems
-          replaceAll(pluginProblems, [...problems, ...files.problems])
+          replaceAll(pluginProblems, [...problems, ...reactionProblems])
           checkHistory(context.store)
         },
       })

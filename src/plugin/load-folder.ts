@@ -24,8 +24,6 @@ export interface PluginFolder<Definition> {
   readonly ignored: readonly IgnoredFile[]
   /** All files that were read, including the imports of plugins, even of plugins that failed. */
   readonly parts: readonly CodePart[]
-  /** The paths of the plugins that were found, whether they loaded or not. */
-  readonly listed: readonly string[]
 }
 
 export interface PluginFolderOptions<Definition> {
@@ -77,7 +75,7 @@ export async function loadPluginFolder<Definition>(
     }
   }
   const loaded = candidates.filter(({ definition }) => byName.get(nameOf(definition))?.length === 1)
-  return { loaded, failed, ignored, parts: [...read.values()], listed: files.map(({ file }) => file) }
+  return { loaded, failed, ignored, parts: [...read.values()] }
 }
 
 /** Uses the stack of the plugin's own error, if there is one. */

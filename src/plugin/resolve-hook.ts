@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { clientEntryPoint, entryPointUrl, ownFileUrl } from '../core/entry-points.ts'
 import { inScope, noScope, type ScopeId, scopeIdOf, withoutScope } from './module-scope.ts'
 import { type CodePart, hashBytes, type PluginPart } from './plugin-parts.ts'
+import { resolveLinksAfresh } from './resolve-links.ts'
 import { stripTypes, type TypeStripper } from './type-stripper.ts'
 
 /**
@@ -41,8 +42,11 @@ export function installResolveHook(): void {
       const scope = scopeOf(scopeIdOf(parent) || scopeIdOf(specifier))
       const kept = keptPart(scope, specifier, parent)
       if (kept !== undefined) return { ...kept, shortCircuit: true }
-      const resolved = nextResolve(specifier, context)
       const isImported = parent !== undefined && pluginParts.has(parent)
+      const resolved =
+        isImported || pluginParts.has(specifier)
+          ? resolveLinksAfresh(specifier, parent, () => nextResolve(specifier, context))
+          : nextResolve(specifier, context)
       // `createRequire` drops the scope from the URL of the importer.
       const requiring = parent === undefined ? undefined : scopeOfPart.get(parent)
       if (requiring !== undefined && isProjectFile(resolved.url)) requiring.unscopedFile = resolved.url
@@ -64,6 +68,8 @@ export function installResolveHook(): void {
       const found = isImported && renewed.has(parent) ? renewedUrl(resolved.url, parent) : resolved.url
       const url = inScope(found, scope.id)
       pluginParts.add(url)
+      // Behind a symbolic link, the plugin's imports see this URL instead of the marked one.
+      if (renewed.has(specifier)) renewed.add(url)
       if (scope.id !== noScope) scopeOfPart.set(withoutScope(url), scope)
       scope.recorder?.requested.set(absolute(specifier, parent), withoutScope(url))
       recordImport(specifier, parent, url)

@@ -107,3 +107,17 @@ t.test('a file that never comes to rest does not hold up the others; nothing is 
   await until(() => names().includes('end.ts'))
   t.ok(views.length <= told + 2)
 })
+
+t.test('a folder that is deleted and created again at once is still watched', async t => {
+  const folder = join(t.testdir({ queries: {} }), 'queries')
+  const { names } = await watching(t, folder)
+  for (const name of ['a.ts', 'b.ts', 'c.ts']) {
+    rmSync(folder, { recursive: true })
+    mkdirSync(folder)
+    writeFileSync(join(folder, name), '1')
+    await until(() => names() === name)
+    writeFileSync(join(folder, 'later.ts'), '1')
+    await until(() => names() !== name)
+    t.equal(names(), `${name},later.ts`)
+  }
+})

@@ -31,7 +31,10 @@ export function checkFiles(next: Release, old: Release | null): readonly Release
   const unknownFields = definitionsOf(next).flatMap(one =>
     unknownFieldsOf(one.kind, one.exported).map(report => unknownField(one, report)),
   )
-  return [...failures, ...unknownFields, ...checkSchemas(next), ...uncompared]
+  const skipped = next.skipped.map(({ file, what, todo }) =>
+    finding('warning', 'load', { kind: 'file', name: file }, what, todo),
+  )
+  return [...failures, ...skipped, ...unknownFields, ...checkSchemas(next), ...uncompared]
 }
 
 /** Finds the parts of schemas that refuse every value, such as `z.date()`. */

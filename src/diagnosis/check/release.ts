@@ -9,6 +9,7 @@ import { partsOfImported } from '../../plugin/import-plugin.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
 import type { PluginPart } from '../../plugin/plugin-parts.ts'
+import { findSkippedDefinitions, type SkippedDefinition } from '../../plugin/skipped-definitions.ts'
 import { type NormalHandler, normalizeHandler } from '../../readers/handler/define-handler.ts'
 import { type AnyProcess, checkProcess } from '../../readers/process/define-process.ts'
 import { type NormalQuery, normalizeQuery } from '../../readers/query/define-query.ts'
@@ -45,6 +46,7 @@ export interface Release {
   readonly processes: ReadonlyMap<string, Definition<AnyProcess>>
   readonly renamed: RenamedTypes
   readonly unloaded: readonly UnloadedFile[]
+  readonly skipped: readonly SkippedDefinition[]
 }
 
 /** A handler's file may connect to other services when it is imported, which `withoutHandlers` avoids. */
@@ -98,6 +100,7 @@ export async function loadRelease(
     processes: await load('process', 'processes', toProcess, process => process),
     renamed: renamedTypes([...aggregates.values()].map(({ definition }) => definition)),
     unloaded,
+    skipped: (await findSkippedDefinitions(directory)).skipped,
   }
 }
 

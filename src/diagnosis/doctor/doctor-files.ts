@@ -11,6 +11,7 @@ import { diskOf } from '../../platform/disk-space.ts'
 import { isNodeNewEnough, nodeVersionMin } from '../../platform/version.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
+import { findSkippedDefinitions } from '../../plugin/skipped-definitions.ts'
 import { normalizeQuery } from '../../readers/query/define-query.ts'
 import { loadReactions } from '../../readers/reaction-host/load-reactions.ts'
 import { isNearlyFull } from '../disk.ts'
@@ -131,6 +132,8 @@ export async function checkConfig(
     checks.push(
       ok('reactions', `${counted(handlers.length, 'handler')}, ${counted(processes.length, 'process file')}`),
     )
+  for (const { file, what, todo } of (await findSkippedDefinitions(configDirectory)).skipped)
+    checks.push(notOk('config', `${file} ${what}`, { state: 'warning', remedy: todo }))
   // Handler files may connect to other services when they are imported, so only a running node reports their fields.
   const unknownFields = [
     ...[...loaded.bindings.values()].flatMap(({ definition }) => unknownFieldsOf('aggregate', definition)),

@@ -1,2 +1,2 @@
 // Watches the code files of a running node, and reloads them during development.
-export { watchCode } from './watch-code.ts'
+export { readCodeOnDisk, watchCode } from './watch-code.ts'

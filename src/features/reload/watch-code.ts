@@ -1,7 +1,6 @@
 // Watches the aggregate, handler and process files of a running node. By default, the node keeps its original code and
 // logs changed files. With `reload`, it loads the new code and reports history that no longer replays. Queries have
 // their own watcher and are always reloaded.
-import { existsSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { gatherAggregates, type LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
@@ -10,9 +9,15 @@ import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { createFolderReader } from '../../plugin/folder-view.ts'
 import { type CodePart, hashBytes } from '../../plugin/plugin-parts.ts'
-import { type FolderView, watchPluginFolder } from '../../plugin/watch-folder.ts'
-import type { HostedHandler } from '../../readers/reaction-host/hosted-reactions.ts'
+import { findSkippedDefinitions, type SkippedDefinition } from '../../plugin/skipped-definitions.ts'
+import {
+  type FolderView,
+  type FolderWatch,
+  watchPaths,
+  watchPluginFolder,
+} from '../../plugin/watch-folder.ts'
 import { loadReactions } from '../../readers/reaction-host/load-reactions.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
 import type { EventUpcaster } from '../../readers/upcast-events.ts'
@@ -23,26 +28,37 @@ import { type ReplayNeeds, replayAggregates } from './replay-aggregates.ts'
 type Files = readonly Pick<CodePart, 'file' | 'hash'>[]
 
 interface CodeChange {
-  /** A hash of the folder's contents. Importing under a new generation bypasses the module cache. */
+  /** Importing under a new generation bypasses the module cache, which also holds failed imports. */
   readonly generation: string
-  /** The files that were added, modified or deleted. */
+  /** The plugins and imported files that were added, modified or deleted. */
   readonly changed: readonly string[]
+  /** The plugins that were deleted. */
+  readonly deleted: readonly string[]
   readonly view: FolderView
 }
 
-/** A folder as the node found it at startup. */
-interface LoadedFolder {
-  readonly parts: Files
-  /** The paths of its plugins, including those that failed to load. */
-  readonly listed: readonly string[]
+/** The folders as they were just before the node loaded them. */
+export type CodeOnDisk = Readonly<Record<'aggregates' | 'processes' | 'handlers', FolderView>>
+
+export async function readCodeOnDisk(configDirectory: string): Promise<CodeOnDisk> {
+  const read = (name: string): Promise<FolderView> => createFolderReader(join(configDirectory, name))([])
+  return {
+    aggregates: await read('aggregates'),
+    processes: await read('processes'),
+    handlers: await read('handlers'),
+  }
 }
 
 interface CodeFolder {
-  readonly name: string
-  readonly loaded: LoadedFolder
-  /** Returns the files that run now. */
+  readonly name: keyof CodeOnDisk
+  /** The files that the main thread loaded at startup. */
+  readonly parts: Files
+  /** Returns the files that the main thread has loaded now. */
   readonly reload: (change: CodeChange) => Promise<Files>
 }
+
+/** Counts the reloads of all nodes in this OS process, because they share its module cache. */
+let reloads = 0
 
 export interface ReloadNeeds extends ReplayNeeds {
   readonly options: { readonly reload?: boolean; readonly aggregates?: readonly AnyAggregate[] }
@@ -50,43 +66,38 @@ export interface ReloadNeeds extends ReplayNeeds {
   readonly clock: Clock
   readonly host: Pick<AggregateHost, 'load' | 'codeChanged'>
   readonly upcaster: Pick<EventUpcaster, 'codeChanged'>
-  readonly reactions: Pick<Reactions, 'reloadProcess' | 'reloadHandler' | 'setUnloadedProcesses'>
+  readonly reactions: Pick<
+    Reactions,
+    'reloadProcess' | 'reloadHandler' | 'handlerDeleted' | 'setUnloadedProcesses'
+  >
   readonly store: LocalStore
   /** All parts of the node share this map, so changes take effect immediately. */
   readonly bindings: Map<string, AggregateBinding>
   /** The files as loaded at startup. */
-  readonly loaded: {
-    readonly aggregates: LoadedFolder
-    readonly processes: LoadedFolder
-    readonly handlers: readonly HostedHandler[]
-  }
+  readonly loaded: { readonly aggregates: Files; readonly processes: Files }
+  readonly onDisk: CodeOnDisk
   /** Throws for aggregates that this node cannot run. */
   readonly check: (bindings: LoadedAggregates['bindings']) => void
   /** Called when the new code of a process is live. */
   readonly onProcess: (name: string) => void
   /** Receives one line per aggregate file that fails to load. */
   readonly onProblems: (problems: readonly string[]) => void
+  /** The same for the files of process managers, and for unreadable files of handlers. */
+  readonly onReactionProblems: (problems: readonly string[]) => void
 }
 
 /** Returns a function that stops watching. */
 export function watchCode(needs: ReloadNeeds): () => Promise<void> {
   const { loaded } = needs
   const stopped = new AbortController()
-  const handlerFiles = loaded.handlers.flatMap(one =>
-    typeof one === 'object' && 'contentHash' in one ? [one] : [],
-  )
   const folders: readonly CodeFolder[] = [
     {
       name: 'aggregates',
-      loaded: loaded.aggregates,
+      parts: loaded.aggregates,
       reload: ({ generation }) => reloadAggregates(needs, generation, stopped.signal),
     },
-    { name: 'processes', loaded: loaded.processes, reload: change => reloadProcesses(needs, change) },
-    {
-      name: 'handlers',
-      loaded: { parts: filesOf(handlerFiles), listed: handlerFiles.map(({ file }) => file) },
-      reload: async change => reloadHandlers(needs, change),
-    },
+    { name: 'processes', parts: loaded.processes, reload: change => reloadProcesses(needs, change) },
+    { name: 'handlers', parts: [], reload: async change => reloadHandlers(needs, change) },
   ]
   const warned = new Set<string>()
 
@@ -103,44 +114,72 @@ export function watchCode(needs: ReloadNeeds): () => Promise<void> {
     }
   }
 
-  const watches = folders.map(folder => watchFolder(needs, folder, warnOutdated))
+  const watches = [...folders.map(folder => watchFolder(needs, folder, warnOutdated)), watchSkipped(needs)]
   return async () => {
     stopped.abort()
     await Promise.all(watches.map(watch => watch.close()))
   }
 }
 
+/** Logs each definition that is not loaded, at startup and when it appears. */
+function watchSkipped({ configDirectory: directory, clock, log }: ReloadNeeds): FolderWatch {
+  let logged = new Set<string>()
+  async function onChange(skipped: readonly SkippedDefinition[]): Promise<void> {
+    for (const { file, what, todo } of skipped)
+      if (!logged.has(file)) log.warn({}, `${join(directory, file)} ${what}. ${todo}`)
+    logged = new Set(skipped.map(({ file }) => file))
+  }
+  return watchPaths({ directory, clock, onChange, onTrouble: message => log.warn({}, message) }, async () => {
+    const { skipped, folders } = await findSkippedDefinitions(directory)
+    return { view: skipped, text: JSON.stringify(skipped), folders, files: [] }
+  })
+}
+
 function watchFolder(
-  { options, configDirectory, clock, log }: ReloadNeeds,
+  { options, configDirectory, onDisk, clock, log }: ReloadNeeds,
   folder: CodeFolder,
   warnOutdated: (files: readonly string[]) => void,
-): { close(): Promise<void> } {
-  const directory = resolve(configDirectory, folder.name)
-  let running = new Map(folder.loaded.parts.map(({ file, hash }) => [file, hash]))
-  // The first scan comes long after the load, so it may already find new files.
-  let seen = new Set(folder.loaded.listed)
-  return watchPluginFolder({
-    directory,
+): FolderWatch {
+  let { parts } = folder
+  let loaded = onDisk[folder.name]
+  const watch = watchPluginFolder({
+    directory: resolve(configDirectory, folder.name),
     clock,
-    parts: () => [...running.keys()],
+    parts: () => parts.map(({ file }) => file),
     async onChange(view) {
-      const modified = [...running]
-        .filter(([file, hash]) => view.hashes.get(file) !== hash)
-        .map(([file]) => file)
-      const added = view.files.map(({ file }) => file).filter(file => !seen.has(file))
-      seen = new Set(view.files.map(({ file }) => file))
-      const changed = [...new Set([...modified, ...added])]
+      const changed = findChanged(loaded, view, parts)
       if (changed.length === 0) return
       if (options.reload !== true) {
         warnOutdated(changed)
         return
       }
-      const text = JSON.stringify([view.files, view.helpersHash, [...view.hashes]])
-      const files = await folder.reload({ generation: hashBytes(Buffer.from(text)), changed, view })
-      running = new Map(files.map(({ file, hash }) => [file, hash]))
+      reloads += 1
+      const deleted = [...loaded.sources.keys()].filter(file => !view.sources.has(file))
+      parts = await folder.reload({
+        generation: hashBytes(Buffer.from(`${reloads}`)),
+        changed,
+        deleted,
+        view,
+      })
+      loaded = view
+      // The new code may have other parts.
+      watch.rescan()
     },
     onTrouble: message => log.warn({}, message),
   })
+  return watch
+}
+
+/** The parts add what the views cannot show: computed imports, and a file that changed while it was being loaded. */
+function findChanged(before: FolderView, now: FolderView, parts: Files): readonly string[] {
+  const sourcesOf = ({ sources }: FolderView) => new Map([...sources.values()].flatMap(own => [...own]))
+  const [old, current] = [sourcesOf(before), sourcesOf(now)]
+  const keys = new Map([...old].map(([key, { realPath }]) => [realPath, key]))
+  const edited = [...before.sources.keys(), ...current.keys()].filter(
+    key => old.get(key)?.hash !== current.get(key)?.hash,
+  )
+  const outdated = parts.filter(({ file, hash }) => now.hashes.get(file) !== hash)
+  return [...new Set([...edited, ...outdated.map(({ file }) => keys.get(file) ?? file)])]
 }
 
 async function reloadAggregates(
@@ -182,7 +221,7 @@ async function reloadAggregates(
 }
 
 /** Running instances keep their state. */
-async function reloadProcesses(needs: ReloadNeeds, { generation, changed }: CodeChange): Promise<Files> {
+async function reloadProcesses(needs: ReloadNeeds, { generation, deleted }: CodeChange): Promise<Files> {
   const { configDirectory, reactions, log } = needs
   const folders = {
     handlers: join(configDirectory, 'handlers'),
@@ -201,25 +240,27 @@ async function reloadProcesses(needs: ReloadNeeds, { generation, changed }: Code
     }
   }
   reactions.setUnloadedProcesses(unloaded)
-  warnDeleted(log, changed)
+  needs.onReactionProblems(problems)
+  warnDeleted(log, deleted)
   return files
 }
 
-function reloadHandlers({ reactions, log }: ReloadNeeds, { changed, view }: CodeChange): Files {
+function reloadHandlers({ reactions, log }: ReloadNeeds, { changed, deleted, view }: CodeChange): Files {
+  for (const file of deleted) reactions.handlerDeleted(file)
   for (const plugin of view.files) {
-    if (!changed.includes(plugin.file)) continue
+    if (!changed.some(file => view.sources.get(plugin.file)?.has(file))) continue
     reactions.reloadHandler(plugin)
     log.info({}, `handler ${basename(plugin.file)}: the new code is live`)
   }
-  warnDeleted(log, changed)
-  return filesOf(view.files)
+  warnDeleted(log, deleted)
+  return []
 }
 
 /** Warns about deleted handler and process files. */
-function warnDeleted(log: Log, changed: readonly string[]): void {
-  for (const file of changed)
-    if (!existsSync(file)) log.warn({}, `${file} was deleted, but its code runs until the node is restarted`)
+function warnDeleted(log: Log, deleted: readonly string[]): void {
+  for (const file of deleted)
+    log.warn(
+      {},
+      `${file} was deleted. Its code runs until another file defines the same name, or the node is restarted`,
+    )
 }
-
-const filesOf = (files: readonly { readonly file: string; readonly contentHash: string }[]): Files =>
-  files.map(({ file, contentHash }) => ({ file, hash: contentHash }))

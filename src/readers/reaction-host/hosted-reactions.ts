@@ -69,6 +69,8 @@ export interface HostedReactions {
   reactionsOfFiles(files: ReadonlySet<string>): readonly Reaction[]
   /** Loads or reloads a handler file on its thread. */
   loadHandler(file: PluginFile): void
+  /** Forgets a file that has never loaded. Otherwise its handler keeps running, and another file may take it over. */
+  handlerDeleted(file: string): void
   /** Returns `known` if this replaces the code of an existing process. Throws INVALID_ARGUMENT if the name is taken. */
   addProcess(process: HostedProcess): 'new' | 'known'
   /** Looks the process up by its original name. */
@@ -146,6 +148,7 @@ export function createHostedReactions(init: {
   const inline: { readonly settings: HandlerSettings; readonly reaction: Reaction; readonly hash: string }[] =
     []
   const threads: HandlerThread[] = []
+  const deletedFiles = new Set<string>()
   /**
    * Keyed by the original name, which the definition here also carries because all data is stored under it. `name` is
    * the current name.
@@ -201,14 +204,29 @@ export function createHostedReactions(init: {
       startThread: init.startThread,
       read,
       onLoaded(info) {
-        claim('handler', info, plugin.file)
+        if (thread.settings() === undefined && takeOver(info, plugin)) return removeThread(thread)
+        claim('handler', info, thread.file)
         index('handler', info, handlerKey(info))
-        init.onHandlerLoaded(info, plugin.file)
+        init.onHandlerLoaded(info, thread.file)
       },
       onSent: (handler, aggregateType) => sentByHandlers.add(handler, aggregateType),
     })
     threads.push(thread)
     return thread
+  }
+
+  /** If the file was renamed, the handler's existing thread loads it, because the running reactions call that thread. */
+  function takeOver({ formerly }: HandlerSettings, plugin: PluginFile): boolean {
+    const known = threads.find(one => deletedFiles.has(one.file) && one.settings()?.formerly === formerly)
+    if (known === undefined) return false
+    for (const [key, file] of names) if (file === known.file) names.set(key, plugin.file)
+    known.reload(plugin)
+    return true
+  }
+
+  function removeThread(thread: HandlerThread): void {
+    threads.splice(threads.indexOf(thread), 1)
+    void thread.close()
   }
 
   function addInline(hosted: Exclude<HostedHandler, PluginFile>): void {
@@ -228,9 +246,10 @@ export function createHostedReactions(init: {
     const { name, formerly = name } = hosted.definition
     const { codeHash = hashOfDefinition(hosted.definition) } = hosted
     const known = processes.get(formerly)
-    if (known !== undefined && known.file !== null && known.file === hosted.file) {
+    // The loader refuses two files with the same process, so another path means that the file was renamed.
+    if (known !== undefined && known.file !== null && hosted.file !== null) {
       Object.setPrototypeOf(known.definition, hosted.definition)
-      processes.set(formerly, { ...known, name, codeHash })
+      processes.set(formerly, { ...known, file: hosted.file, name, codeHash })
       found.delete(`process ${known.name}`)
       index('process', { name, formerly }, processKeys(formerly).in)
       actionFields.forget(formerly)
@@ -364,8 +383,14 @@ export function createHostedReactions(init: {
     reactionsOfFiles: files => threads.filter(({ file }) => files.has(file)).flatMap(threadReaction),
     loadHandler(plugin) {
       const known = threads.find(({ file }) => file === plugin.file)
+      deletedFiles.delete(plugin.file)
       if (known === undefined) void addThread(plugin).start()
-      else known.reload()
+      else known.reload(plugin)
+    },
+    handlerDeleted(file) {
+      const unloaded = threads.find(one => one.file === file && one.settings() === undefined)
+      if (unloaded === undefined) deletedFiles.add(file)
+      else removeThread(unloaded)
     },
     addProcess,
     hasProcess: name => processes.has(name),

@@ -10,8 +10,8 @@ import type { HostedHandler, HostedProcess } from './hosted-reactions.ts'
  * Handler files are only listed here. Each is imported by its own thread, and its errors show in its status. Process
  * managers run on the main thread, like aggregates. A `generation` forces their files to reload; see `PluginFile`.
  *
- * `problems` has one line per unusable file. `listed` has the process files that were found, `parts` has the process
- * files and their imports, and `unloaded` has the process files that failed.
+ * `problems` has one line per unusable file. `parts` has the process files and their imports, and
+ * `unloaded` has the process files that failed.
  */
 export async function loadReactions(
   folders: { readonly handlers: string; readonly processes: string },
@@ -22,7 +22,6 @@ export async function loadReactions(
   readonly problems: readonly string[]
   readonly unloaded: readonly string[]
   readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
-  readonly listed: readonly string[]
 }> {
   const handlers = await listPluginFiles(folders.handlers)
   const processes = await loadPluginFolder<AnyProcess>({
@@ -43,7 +42,6 @@ export async function loadReactions(
       codeHash: hashOfFiles(one),
     })),
     parts: processes.parts,
-    listed: processes.listed,
     unloaded: processes.failed.map(({ file }) => file),
     problems: [...handlers.failed, ...processes.failed].map(({ file, message }) =>
       message.includes(file) ? message : `${file}: ${message}`,

@@ -121,6 +121,8 @@ export interface Reactions
   close(): Promise<void>
   /** Loads a new or changed handler file on its thread. */
   reloadHandler(file: PluginFile): void
+  /** Lets another file take over the handler of this one. */
+  handlerDeleted(file: string): void
   /**
    * Adds a process, or replaces its code while its instances continue. Throws INVALID_ARGUMENT if the name is taken.
    */
@@ -385,6 +387,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       need()
       hosted.loadHandler(plugin)
     },
+    handlerDeleted: hosted.handlerDeleted,
     reloadProcess(process) {
       need()
       const { name, formerly = name } = process.definition

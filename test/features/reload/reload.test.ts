@@ -172,3 +172,21 @@ for (const reload of [true, false])
     for (const text of texts) await told(text)
     t.notMatch(lines.join('\n'), /(counter|teller|copier)\.ts/, 'the files of the start do not count as new')
   })
+
+t.test(
+  'a missing import is loaded when it appears, and fixed or deleted files are no problem any more',
+  async t => {
+    const { node, write, remove, told } = await startNode(t, true)
+    const mentions = async () =>
+      (await node.status()).problems.filter(text => text.includes('late.ts')).length
+    write('aggregates/late.ts', `import '../missing.ts'\n${sums.replace('counter', 'late')}`)
+    write('processes/late.ts', `import '../missing.ts'\n${process('late').replace('copier', 'late')}`)
+    write('handlers/late.ts', 'export default (((')
+    await eventually(async () => (await mentions()) >= 3, 'the three files are problems')
+    write('missing.ts', '')
+    remove('handlers/late.ts')
+    await told('process late: the new code is live')
+    await eventually(async () => (await mentions()) === 0, 'the problems are gone')
+    t.match(await node.execute('late', 'x', { type: 'Add', data: { by: 1 } }), { type: 'accepted' })
+  },
+)
