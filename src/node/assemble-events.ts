@@ -1,4 +1,5 @@
 // Assembles the parts that decide commands and deliver events: the aggregate host, the feed, encryption, claims and reactions.
+
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import { createGroupedTypes } from '../aggregates/grouped-types.ts'
 import { createQuarantine } from '../aggregates/quarantine.ts'
@@ -10,14 +11,17 @@ import { assembleEventRouter } from '../readers/assemble-router.ts'
 import { assembleReactions } from '../readers/reaction-host/assemble-reactions.ts'
 import { createReactionLeadership } from '../readers/reaction-host/reaction-leadership.ts'
 import { createEventUpcaster } from '../readers/upcast-events.ts'
+import { createReadBudget } from '../time/read-budget.ts'
 import { assembleHost, guardHost } from './assemble-host.ts'
 import type { LaterParts } from './assemble-kernel.ts'
 import type { EventParts, Kernel, NodePartsInit } from './node-parts.ts'
 
 export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () => LaterParts): EventParts {
+  const readBudget = createReadBudget(init.clock, () => host.pendingCount() + kernel.router.underWay() > 0)
   const base = {
     ...init,
     ...kernel,
+    readBudget,
     level: () => kernel.state().level,
     host: () => host,
     controller: () => later().cluster.controller,
@@ -59,6 +63,7 @@ export function assembleEvents(init: NodePartsInit, kernel: Kernel, later: () =>
   )
   return {
     partitionOf,
+    readBudget,
     pubsub,
     feed,
     sharedFeed,

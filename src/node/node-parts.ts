@@ -55,6 +55,7 @@ import type { CreateSubjectKey } from '../store/event-cipher.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
+import type { ReadBudget } from '../time/read-budget.ts'
 
 export interface NodePartsInit {
   readonly mesh: Mesh
@@ -163,6 +164,8 @@ export interface EventParts {
   readonly upcaster: EventUpcaster
   readonly pubsub: ReturnType<typeof assemblePubsub>
   readonly publisher: Publisher
+  /** Everything that reads history on the main thread shares it. */
+  readonly readBudget: ReadBudget
   readonly feed: Feed
   /** The same object as `feed` on a shared store, and otherwise undefined. */
   readonly sharedFeed: SharedFeed | undefined

@@ -11,6 +11,7 @@ import type { LeaderTable } from '../registry/leader-table.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 import type { LocalStore } from '../store/store.ts'
+import type { ReadBudget } from '../time/read-budget.ts'
 import { createFeed, type Feed } from './feed.ts'
 import { createMessageInbox, type MessageInbox } from './message-inbox.ts'
 import { createPublisher, type Publisher } from './publisher.ts'
@@ -36,6 +37,7 @@ export function assemblePubsub(init: {
   readonly shared?: SharedStore
   readonly clock: Clock
   readonly log: Log
+  readonly readBudget: ReadBudget
   readonly topic: string
   readonly engine: PartitionEngine
   readonly table: LeaderTable
@@ -75,6 +77,7 @@ export function assemblePubsub(init: {
       clock,
       log,
       partitions,
+      readBudget: init.readBudget,
       isLocal: init.isLocal,
       isWanted: partition => lookup.replicasOf(partition).includes(mesh.peerId),
       replicasOf: partition => lookup.replicasOf(partition).filter(peerId => peerId !== mesh.peerId),

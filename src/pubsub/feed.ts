@@ -16,6 +16,7 @@ import { readWithFetch } from '../store/read-with-fetch.ts'
 import { decodeRecord } from '../store/record-codec.ts'
 import type { Truncation } from '../store/shared-log.ts'
 import type { LocalStore } from '../store/store.ts'
+import type { ReadBudget } from '../time/read-budget.ts'
 import { oncePerTurn, sharingNext } from '../time/waiting.ts'
 import { readEntriesFor } from './fetched-entries.ts'
 import { RecentEntries } from './recent-entries.ts'
@@ -31,7 +32,7 @@ const catchUpMs = 500
 /** How long a read with `waitsForCopy` waits for a new local replica, and how long a copy counts as running. */
 const copyWaitMs = 250
 const copyingMs = 2000
-/** A reader that lags by at most this many entries never waits for a copy. */
+/** A reader that lags by at most this many entries never waits for a copy, or for another node's read budget. */
 const liveLagMax = 1000
 /** The maximum size of the entries in one answer to a fetch. */
 const fetchBytesMax = 1024 * 1024
@@ -45,6 +46,7 @@ export interface FeedInit {
   readonly rpc: Rpc
   readonly clock: Clock
   readonly log: Log
+  readonly readBudget: ReadBudget
   /** Every data partition. */
   readonly partitions: () => readonly number[]
   /** True when this node holds a replica that follows the log. */
@@ -316,6 +318,9 @@ export function createFeed(init: FeedInit): Feed {
   rpc.serve(fetchMethod, async (from, body) => {
     init.checkMember(from)
     const { partition, afterIndex, limit, filter, withOwn } = decodeJson<FetchRequest>(body)
+    // The router of another node asks with `withOwn`, and is live even if it lags.
+    if ((local.get(partition) ?? 0) - afterIndex > liveLagMax && withOwn !== true)
+      await init.readBudget.nextPage('awaited')
     const throughIndex = init.isLocal(partition) ? (local.get(partition) ?? 0) : 0
     if (afterIndex >= throughIndex) return encodeEntries({ partition, entries: [] })
     const entries = await readWithFetch(store, () =>

@@ -39,6 +39,8 @@ export interface LogCopy {
    * answers.
    */
   has(partition: number, entry: Pick<Entry, 'index' | 'hash'>, signal: AbortSignal): Promise<boolean>
+  /** Returns a copy whose `entries` gives way to commands. The archive does not use it, because its lag risks data. */
+  budgeted(): LogCopy
 }
 
 /** The failures of one call, across its attempts. */
@@ -82,7 +84,8 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
     return new GlynError('STORE_CORRUPT', text, { details: { partition, index, peerId } })
   }
 
-  return {
+  const copyOf = (isBudgeted: boolean): LogCopy => ({
+    budgeted: () => copyOf(true),
     head: replicas.head,
     async has(partition, { index, hash }, signal) {
       if ((await replicas.head(partition, signal)) < index) return false
@@ -103,7 +106,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
       /** A replica that is down may have the entries, so wait for it once. */
       let waitsForAll = true
       for (let afterIndex = after.index; afterIndex < throughIndex; ) {
-        const range = { afterIndex, throughIndex }
+        const range = { afterIndex, throughIndex, isBudgeted }
         const page = await readFromAny(partition, range, { signal, failures }, (entries, peerId) => {
           const brokenAt = findChainBreak(entries, { afterIndex, previous })
           if (brokenAt !== null) failures.damaged.set(peerId, reportDamage(partition, peerId, brokenAt))
@@ -115,8 +118,7 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
           previous = end.hash
           afterIndex = end.index
           readAt = clock.now()
-          // A backup has low priority, so yield to the node's other work between pages.
-          await nextTurn(clock)
+          if (!isBudgeted) await nextTurn(clock)
           continue
         }
         const isOverdue = clock.now() - readAt > readTimeoutMs
@@ -140,7 +142,8 @@ export function createLogCopy(init: LogCopyInit): LogCopy {
         }
       }
     },
-  }
+  })
+  return copyOf(false)
 }
 
 /** Returns the index of the first entry that breaks the hash chain, or null. */

@@ -1,5 +1,6 @@
 // Reads raw log entries from one replica of a partition, on this node or on another member, and serves the same reads to
 // other members. `log-copy.ts` chooses between the replicas and verifies what they return.
+
 import type { AggregateHost } from '../aggregates/aggregate-host.ts'
 import type { MemberCalls } from '../cluster/member-calls.ts'
 import { HistoryOffloaded, isLostInArchive } from '../core/history-offloaded.ts'
@@ -7,11 +8,12 @@ import { decodeEntries, encodeEntries } from '../pubsub/topic-message.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { LocalStore } from '../store/store.ts'
+import type { ReadBudget } from '../time/read-budget.ts'
 
 const headTimeoutMs = 10_000
 const fetchTimeoutMs = 5000
 /** The page size in bytes. A page fits in one frame and blocks this thread only briefly. */
-const pageBytes = 512 * 1024
+const pageBytes = { ordinary: 512 * 1024, budgeted: 96 * 1024 } as const
 
 /** Entries that could not be read, because their only copy is damaged. */
 export interface Gap {
@@ -27,10 +29,13 @@ export interface Gap {
 export interface EntryRange {
   readonly afterIndex: number
   readonly throughIndex: number
+  /** The replica reads within its read budget. Members up to 0.6.0 ignore it. */
+  readonly isBudgeted?: boolean
 }
 
 export interface LogReplicasNeeds {
   readonly self: string
+  readonly readBudget: ReadBudget
   readonly members: Pick<MemberCalls, 'method'>
   readonly engine: Pick<PartitionEngine, 'status' | 'group'>
   readonly store: Pick<LocalStore, 'fetch'>
@@ -62,8 +67,9 @@ export function createLogReplicas(needs: LogReplicasNeeds): LogReplicas {
     if (!needs.isLocal(partition)) return []
     const to = Math.min(range.throughIndex, engine.status(partition)?.commitIndex ?? 0)
     if (to <= range.afterIndex) return []
+    const bytesMax = range.isBudgeted === true ? pageBytes.budgeted : pageBytes.ordinary
     try {
-      return engine.group(partition)?.entries(range.afterIndex + 1, to, pageBytes) ?? []
+      return engine.group(partition)?.entries(range.afterIndex + 1, to, bytesMax) ?? []
     } catch (error) {
       // The entries before an offloaded block are readable even if that block is not.
       const throughIndex = error instanceof HistoryOffloaded ? (error.blocks[0]?.firstIndex ?? 0) - 1 : 0
@@ -96,10 +102,10 @@ export function createLogReplicas(needs: LogReplicasNeeds): LogReplicas {
   })
   const entries = members.method(
     'log.entries',
-    ({ partition, ...range }: InPartition & EntryRange) => ({
-      partition,
-      entries: localEntries(partition, range),
-    }),
+    async ({ partition, ...range }: InPartition & EntryRange) => {
+      if (range.isBudgeted === true) await needs.readBudget.nextPage('background')
+      return { partition, entries: localEntries(partition, range) }
+    },
     { codec: { encode: encodeEntries, decode: decodeEntries } },
   )
   const lost = members.method(

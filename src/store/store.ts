@@ -235,8 +235,15 @@ export interface LocalStore {
       readonly throughIndex: number
       readonly limit: number
       readonly filter?: SubscriptionFilter | undefined
+      /** With a filter, the page may end after this many scanned entries. Those that the store can skip do not count. */
+      readonly entriesMax?: number | undefined
     },
   ): EventPage
+  /**
+   * Returns the entries that an index lists for this command id, whatever their aggregate. The newest entries and
+   * compressed ones are missing, and uncommitted ones may be included. Absent if the store has no such index.
+   */
+  indexesOfCommand?(partition: number, commandId: string, limit: number): readonly number[]
   latestSnapshot(aggregate: AggregateKey): Snapshot | undefined
   settings(): ReadonlyMap<string, string>
   statistics(): StoreStatistics

@@ -1,9 +1,11 @@
 // Events that are found by what their metadata say, in a log that is read backwards.
+
 import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
 import { causationName } from '../../src/core/system-types.ts'
 import { createEventFinder } from '../../src/diagnosis/story/find-events.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
+import { createReadBudget } from '../../src/time/read-budget.ts'
 
 /** A UUIDv7 of this moment. */
 function idOf(timeMs: number): string {
@@ -29,6 +31,8 @@ t.test('old records that were imported since say nothing about how far back that
     }
   })
   const finder = createEventFinder({
+    store: {},
+    readBudget: createReadBudget(systemClock, () => false),
     clock: systemClock,
     closed: new AbortController().signal,
     feed: {
@@ -50,6 +54,8 @@ function setUp() {
   let aheadMs = 0
   const wallTime = (): number => systemClock.wallTime() + aheadMs
   const finder = createEventFinder({
+    store: {},
+    readBudget: createReadBudget(systemClock, () => false),
     clock: { ...systemClock, wallTime },
     closed: new AbortController().signal,
     feed: {

@@ -53,6 +53,7 @@ async function setting(t: Test): Promise<Setting> {
       rpc: counting,
       clock: realClock,
       log: silentLog,
+      readBudget: { async nextPage() {} },
       partitions: () => [partition],
       isLocal: () => isLocal,
       isWanted: () => true,

@@ -3,13 +3,12 @@
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { Quarantine } from '../../aggregates/quarantine.ts'
 import type { AggregateSnapshot, AggregateStats } from '../../api/inspection.ts'
-import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { LocalStore, Snapshot } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
-import { nextTurn } from '../../time/waiting.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
 
 /** Bytes are not counted for longer histories, because reading them could take minutes. */
 const countedEventsMax = 100_000
@@ -21,7 +20,7 @@ export interface InspectorInit {
   readonly host: AggregateHost
   readonly engine: PartitionEngine
   readonly store: LocalStore
-  readonly clock: Clock
+  readonly readBudget: ReadBudget
   readonly quarantine: Quarantine
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly cipher: Pick<SubjectCipher, 'openState'>
@@ -42,7 +41,7 @@ export interface AggregateInspector {
 }
 
 export function createAggregateInspector(init: InspectorInit): AggregateInspector {
-  const { host, engine, store, clock, quarantine, aggregates } = init
+  const { host, engine, store, readBudget, quarantine, aggregates } = init
 
   /**
    * A read barrier: afterwards, everything acknowledged before the call is readable on this node. Throws NOT_LEADER.
@@ -106,7 +105,7 @@ export function createAggregateInspector(init: InspectorInit): AggregateInspecto
       const limit = Math.min(pageEvents, through - from + 1)
       const page = await readWithFetch(store, () => read(partition, aggregate, from, limit))
       for (const { data, metadata } of page) bytes += Buffer.byteLength(data) + Buffer.byteLength(metadata)
-      if (from + pageEvents <= through) await nextTurn(clock)
+      if (from + pageEvents <= through) await readBudget.nextPage('awaited')
     }
     return bytes
   }

@@ -9,7 +9,7 @@ import type { Clock } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { checkAggregateKey } from '../../core/names.ts'
-import { nextTurn } from '../../time/waiting.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
 import type { AggregateInspector } from './aggregate-inspector.ts'
 import { rebuildAll } from './rebuild-all.ts'
 import type { SnapshotRebuilder } from './snapshot-rebuilder.ts'
@@ -21,6 +21,7 @@ export interface InspectionInit {
   readonly members: MemberCalls
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   readonly clock: Clock
+  readonly readBudget: ReadBudget
   readonly inspector: AggregateInspector
   readonly rebuilder: SnapshotRebuilder
   readonly state: () => ClusterState
@@ -43,9 +44,10 @@ export function createInspectionApi(init: InspectionInit): InspectionApi {
   const snapshot = leaderMethod(init, 'aggregate.snapshot', inspector.snapshot)
   const stats = leaderMethod(init, 'aggregate.stats', inspector.stats)
   const rebuildStep = leaderMethod(init, 'aggregate.rebuild-snapshot', rebuilder.step)
-  const list = init.members.method('aggregate.list-led', ({ type, after }: ListRequest) =>
-    inspector.list(type, after),
-  )
+  const list = init.members.method('aggregate.list-led', async ({ type, after }: ListRequest) => {
+    await init.readBudget.nextPage('awaited')
+    return inspector.list(type, after)
+  })
 
   /**
    * Collects the sorted ids of the aggregates that each node leads. An aggregate whose leader changes during the
@@ -61,7 +63,6 @@ export function createInspectionApi(init: InspectionInit): InspectionApi {
         const page: ListPage = await listOn(peerId, name, { type, after })
         for (const id of page.ids) ids.add(id)
         after = page.next
-        await nextTurn(clock)
       } while (after !== null)
     }
     return [...ids].sort()

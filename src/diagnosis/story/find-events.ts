@@ -1,12 +1,15 @@
-// Finds events by their metadata: those that a handler caused, and those of a command or a correlation id. There is no
-// index. The log is scanned backwards on demand and the results are cached, so the search costs nothing while unused
-// and works wherever old events are stored.
+// Finds events by their metadata: those that a handler caused, and those of a command or a correlation id. Only command
+// ids have an index, and it is partial. The log is scanned backwards on demand and the results are cached, so the search
+// costs nothing while unused and works wherever old events are stored.
+
 import { LRUCache } from 'lru-cache'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { causationName, ownIdPrefix } from '../../core/system-types.ts'
+import type { LocalStore } from '../../store/store.ts'
 import {
   indexAt,
   PartitionUnreadable,
+  readOne,
   type ScanNeeds,
   type ScannedRange,
   scanBackwards,
@@ -18,7 +21,11 @@ const idsMax = 1000
 /** The maximum number of events per id. The newest are kept. */
 const foundMax = 1000
 /** The time limit of a scan. The result says how far back it got. */
-const scanMsMax = 3000
+const scanMsMax = 3800
+/** The limit for a quick search that the index has answered. */
+const quickScanMsMax = 200
+/** The number of entries per partition that are taken from the index. Most ids belong to a single command. */
+const indexedMax = 8
 /** The tolerated clock skew of the client that created a command id. */
 const clockSkewMsMax = 60_000
 /** The longest assumed delay between the creation of a command id and its first event, including retries. */
@@ -35,8 +42,11 @@ export interface EventFinder {
   effects(
     sinceMs: number,
   ): Promise<{ readonly of: (eventId: string) => readonly string[] } & Pick<FoundEvents, 'lookedBackTo'>>
-  /** Finds the events with this command id or correlation id, oldest first. */
-  byId(id: string): Promise<FoundEvents>
+  /**
+   * Finds the events with this command id or correlation id, oldest first. With `isQuick`, the first search for an id
+   * that is in the index scans only briefly for other uses of it.
+   */
+  byId(id: string, options?: { readonly isQuick: boolean }): Promise<FoundEvents>
 }
 
 /** The scanned ranges and the results for one id. */
@@ -45,7 +55,31 @@ interface Search {
   readonly found: Map<string, StoredEvent['timeMs']>
 }
 
-export function createEventFinder(needs: ScanNeeds): EventFinder {
+interface FinderNeeds extends ScanNeeds {
+  readonly store: Pick<LocalStore, 'indexesOfCommand'>
+}
+
+/** Visits the entries that the local index lists. The feed reads them, so they are committed and not removed. */
+async function visitIndexed(
+  needs: FinderNeeds,
+  id: string,
+  visit: (row: StoredEvent) => void,
+): Promise<void> {
+  const visits = [...needs.feed.heads().keys()].map(async partition => {
+    await needs.readBudget.nextPage('awaited')
+    try {
+      for (const index of needs.store.indexesOfCommand?.(partition, id, indexedMax) ?? [])
+        for (const row of (await readOne(needs, partition, { afterIndex: index - 1, limit: 1 })).events)
+          visit(row)
+    } catch (error) {
+      // The scan reports such a partition.
+      if (!(error instanceof PartitionUnreadable)) throw error
+    }
+  })
+  await Promise.all(visits)
+}
+
+export function createEventFinder(needs: FinderNeeds): EventFinder {
   const { feed, clock } = needs
   let known = { scanned: new Map<number, ScannedRange>(), effects: new Map<string, Set<string>>(), links: 0 }
   const searches = new LRUCache<string, Search>({ max: idsMax })
@@ -79,15 +113,17 @@ export function createEventFinder(needs: ScanNeeds): EventFinder {
       }
     },
 
-    async byId(id) {
+    async byId(id, { isQuick } = { isQuick: false }) {
       const { scanned, found } = searches.get(id) ?? { scanned: new Map(), found: new Map() }
       searches.set(id, { scanned, found })
       const createdMs = timeOfId(id)
-      const untilMs = clock.now() + scanMsMax
       const visit = (row: StoredEvent): void => {
         if (row.commandId !== id && !(row.metadata.includes(id) && correlationOf(row) === id)) return
         if (found.size < foundMax) found.set(eventIdOf(row), row.timeMs)
       }
+      const isFirst = scanned.size === 0
+      if (isFirst) await visitIndexed(needs, id, visit)
+      const untilMs = clock.now() + (isQuick && isFirst && found.size > 0 ? quickScanMsMax : scanMsMax)
       const isEnough = (oldestMs: number): boolean =>
         createdMs !== null && oldestMs < createdMs - clockSkewMsMax
       const reached = await Promise.all(

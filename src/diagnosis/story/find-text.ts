@@ -46,7 +46,7 @@ export async function findText(
   const notAsked = [...sources.unreachable.values()]
   if (found.length > 0) return { found, notAsked, lookedBackTo: null }
   // Search by id last, because it is slow and such ids are only entered in full.
-  const { ids, lookedBackTo } = await sources.finder.byId(text)
+  const { ids, lookedBackTo } = await sources.finder.byId(text, { isQuick: true })
   const events = ids.flatMap(id => {
     const of = parseEventId(id)
     return of === null ? [] : [{ kind: 'event' as const, aggregate: of.aggregate, event: id }]

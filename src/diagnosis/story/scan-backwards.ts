@@ -1,13 +1,15 @@
 // Scans the log of a partition from its end towards its start, and remembers the range that earlier scans covered.
+
 import type { Clock } from '../../core/clock.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { pastIdPrefix } from '../../core/system-types.ts'
 import { type Feed, readPage } from '../../pubsub/feed.ts'
 import { scanPages } from '../../store/scan-pages.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
 
 /** The number of entries per step of the backward scan. */
-const chunkEntries = 2000
-const pageEvents = 500
+const chunkEntries = 800
+const pageEvents = 200
 /**
  * If more entries than this were added since the last scan, the scan restarts at the end instead of reading them all.
  */
@@ -15,6 +17,7 @@ const newEntriesMax = 20_000
 
 export interface ScanNeeds {
   readonly feed: Pick<Feed, 'heads' | 'read'>
+  readonly readBudget: ReadBudget
   readonly clock: Clock
   readonly closed: AbortSignal
 }
@@ -30,17 +33,19 @@ export interface ScannedRange {
 /** Thrown when no replica of the partition is readable. */
 export class PartitionUnreadable extends Error {}
 
-async function readOne(
-  { feed, closed }: ScanNeeds,
+/** Reads one page within the read budget. */
+export async function readOne(
+  { feed, readBudget, closed }: ScanNeeds,
   partition: number,
   range: { readonly afterIndex: number; readonly limit: number },
 ) {
+  await readBudget.nextPage('awaited')
   const page = await readPage(feed, { partition, ...range, signal: closed })
   if (page === undefined) throw new PartitionUnreadable()
   return page
 }
 
-/** Visits the rows of these entries, and yields between pages. */
+/** Visits the rows of these entries. */
 async function read(
   needs: ScanNeeds,
   partition: number,
@@ -52,7 +57,6 @@ async function read(
     afterIndex: after,
     throughIndex: through,
     onStall: 'stop',
-    clock: needs.clock,
   })
   for await (const { events } of pages) for (const row of events) if (row.index <= through) visit(row)
 }
@@ -78,7 +82,12 @@ export async function scanBackwards(
   const before = last !== undefined && through - last.high <= newEntriesMax ? last : undefined
   let { low, lowMs } = before ?? { low: through, lowMs: clock.wallTime() }
   try {
-    if (before !== undefined) await read(needs, partition, { after: before.high, through }, visit)
+    while (before !== undefined && before.high < through) {
+      if (clock.now() >= untilMs) return clock.wallTime()
+      const high = Math.min(through, before.high + chunkEntries)
+      await read(needs, partition, { after: before.high, through: high }, visit)
+      before.high = Math.max(before.high, high)
+    }
     while (low > 0 && !isEnough(lowMs) && clock.now() < untilMs) {
       const after = Math.max(0, low - chunkEntries)
       await read(needs, partition, { after, through: low }, row => {

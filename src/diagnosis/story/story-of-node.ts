@@ -17,6 +17,7 @@ import type { EventUpcaster } from '../../readers/upcast-events.ts'
 import type { Router } from '../../registry/router.ts'
 import { toEventEnvelope, toStoredEvent } from '../../store/event-envelope.ts'
 import type { LocalStore } from '../../store/store.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import { asProcessStep } from './activity-steps.ts'
 import { buildStory, orNothing, type StorySources, skippingLeaderless } from './build-story.ts'
@@ -38,10 +39,11 @@ export interface StoryNeeds {
   readonly reactions: Pick<Reactions, 'instancesOf' | 'activityInstancesOf' | 'openStep' | 'reads'>
   readonly feed: Pick<Feed, 'heads' | 'read'>
   readonly upcaster: Pick<EventUpcaster, 'upcast'>
+  readonly readBudget: ReadBudget
   readonly clock: Clock
   readonly loadEvents: NodeApi['loadEvents']
   readonly explain: NodeApi['explain']
-  readonly store: Pick<LocalStore, 'aggregates' | 'eventKinds'>
+  readonly store: Pick<LocalStore, 'aggregates' | 'eventKinds' | 'indexesOfCommand'>
   /** The loaded aggregate types. */
   readonly types: () => readonly string[]
   /** Aborted when the node closes. */

@@ -40,7 +40,7 @@ export function createBackupApi(needs: BackupApiNeeds): Pick<NodeApi, 'heads' | 
       await needs.copies?.begin(copy, signal)
       for await (const bytes of writeBackup({
         sharedStoreLocation,
-        copy: refusingOverlap(needs.logCopy),
+        copy: refusingOverlap(needs.logCopy.budgeted()),
         restorePoints: needs.restorePoints,
         settings: () => ({ ...settings, ...needs.state().settings }),
         timeMs: clock.wallTime(),

@@ -1,10 +1,10 @@
 // Lists, retries, parks and drops the failed events that only this node knows: those of its queries, and those of the
 // handlers, process managers and consumers in the partitions that it leads.
+
 import { type DeadLetter, deadLettersHandled, deadLettersIn } from '../../api/dead-letters.ts'
 import type { Failure, FailureOutcome, FailureSelection, FailuresOf } from '../../api/failures-api.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
-import type { Clock } from '../../core/clock.ts'
 import { hasCode } from '../../core/errors.ts'
 import { type EventFilter, toStoredFilter } from '../../core/event-filter.ts'
 import type { Position } from '../../core/position.ts'
@@ -15,6 +15,7 @@ import type { LeaderReader, QueryReader, ReaderView } from '../../readers/reader
 import type { EventUpcaster } from '../../readers/upcast-events.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import { scanPages } from '../../store/scan-pages.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
 
 /** The number of events scanned to count blocked aggregates. It is small enough to keep the call fast. */
 const behindEventsMax = 2000
@@ -36,7 +37,7 @@ type Selectable = Pick<FailingEvent, 'event' | 'aggregate'> & { readonly entry?:
 export const nothingHandled: Handled = { handled: 0, dropped: 0, failed: [] }
 
 export interface LocalFailuresNeeds {
-  readonly clock: Clock
+  readonly readBudget: ReadBudget
   readonly feed: Pick<Feed, 'heads' | 'read'>
   readonly upcaster: Pick<EventUpcaster, 'renamed'>
   readonly readers: Pick<ReaderView, 'queries' | 'reactions' | 'consumers'>
@@ -180,19 +181,17 @@ async function handleFailing(
 
 /** Yields the committed events after a position that may pass the filter. */
 function pagesAfter(
-  { feed, upcaster, clock, closed }: LocalFailuresNeeds,
+  { feed, upcaster, readBudget, closed }: LocalFailuresNeeds,
   { partition, index }: Position,
   { filter, limit }: { readonly filter: EventFilter | undefined; readonly limit: number },
 ): AsyncIterable<EventPage> {
   const wanted = filter === undefined ? {} : { filter: toStoredFilter(filter, upcaster.renamed) }
   const throughIndex = feed.heads().get(partition) ?? 0
-  return scanPages(afterIndex => feed.read(partition, { afterIndex, limit, ...wanted }, { signal: closed }), {
-    partition,
-    afterIndex: index,
-    throughIndex,
-    onStall: 'stop',
-    clock,
-  })
+  const read = async (afterIndex: number): Promise<EventPage> => {
+    await readBudget.nextPage('awaited')
+    return await feed.read(partition, { afterIndex, limit, ...wanted }, { signal: closed })
+  }
+  return scanPages(read, { partition, afterIndex: index, throughIndex, onStall: 'stop' })
 }
 
 /** Finds the event that a query fails on, which is the first one after its checkpoint. */

@@ -12,22 +12,25 @@ import {
   type InstanceState,
   instanceType,
   type Reacted,
+  unlistedType,
 } from '../../readers/process/process-aggregate.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { nextTurn } from '../../time/waiting.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
 
 /** The number of ids that one page lists, including those in the partitions of other leaders. */
 const idsPerPage = 1000
 /** A page ends early after this time, for example if its steps must be fetched from the archive. */
 const pageMsMax = 500
-/** Other work runs between such groups of instances. */
-const instancesPerTurn = 8
+/** Each of these reads is one page of the read budget. */
+const idsPerRead = 250
+const instancesPerRead = 16
 const stepsPerRead = 200
 
 export interface LocalInstancesNeeds {
   readonly clock: Clock
+  readonly readBudget: ReadBudget
   readonly host: Pick<AggregateHost, 'head'>
   readonly store: LocalStore
   /** Undefined if the nodes store the events. */
@@ -66,31 +69,57 @@ interface Steps {
 
 /** The page includes every step that was acknowledged before the call. Throws NOT_LEADER. */
 export async function readLocalPage(needs: LocalInstancesNeeds, request: PageRequest): Promise<InstancePage> {
-  const { clock, host, partitionOf } = needs
+  const { clock, host, readBudget, partitionOf } = needs
   const heads = new Map(
     await Promise.all(request.partitions.map(async one => [one, await host.head(one)] as const)),
   )
   const steps = needs.gate === undefined ? localSteps(needs, heads) : sharedSteps(needs.gate.store)
   const type = instanceType(request.process)
-  const after = request.after === null ? {} : { after: { type, id: request.after } }
-  const listed = await steps.list({ type, ...after, limit: idsPerPage })
-  const own = listed.filter(key => heads.has(partitionOf(key)))
+  const nextPage = (): Promise<void> => readBudget.nextPage('awaited')
   const untilMs = clock.now() + pageMsMax
   const instances: ListedInstance[] = []
-  for (let from = 0; from < own.length; from += instancesPerTurn) {
-    if (from > 0 && clock.now() > untilMs) return { instances, next: instances.at(-1)?.id ?? null }
-    const group = own.slice(from, from + instancesPerTurn)
-    instances.push(...(await Promise.all(group.map(key => readInstance(steps, key, clock)))))
-    await nextTurn(clock)
+  let { after } = request
+  for (let count = 0; count < idsPerPage; count += idsPerRead) {
+    await nextPage()
+    const listed = await steps.list({
+      type,
+      ...(after === null ? {} : { after: { type, id: after } }),
+      limit: idsPerRead,
+    })
+    const own = listed.filter(key => heads.has(partitionOf(key)))
+    for (let from = 0; from < own.length; from += instancesPerRead) {
+      const last = instances.at(-1)
+      if (last !== undefined && clock.now() > untilMs) return { instances, next: last.id }
+      await nextPage()
+      const group = own.slice(from, from + instancesPerRead)
+      instances.push(...(await Promise.all(group.map(key => readInstance(steps, key, nextPage)))))
+    }
+    if (listed.length < idsPerRead) return { instances, next: null }
+    after = listed.at(-1)?.id ?? null
   }
-  return { instances, next: listed.length < idsPerPage ? null : (listed.at(-1)?.id ?? null) }
+  return { instances, next: after }
 }
 
-async function readInstance(steps: Steps, stored: StoredKey, clock: Clock): Promise<ListedInstance> {
+async function readInstance(
+  steps: Steps,
+  stored: StoredKey,
+  nextPage: () => Promise<void>,
+): Promise<ListedInstance> {
   const { sequence, ...key } = stored
-  // Most instances have ended, which their last step shows.
+  // Most instances have ended, which their last step shows. Only notes of refused commands can follow it.
   const [last] = await steps.read(key, sequence, 1)
-  if (last === undefined || last.type === removedEventType || dataOf(last).ended === true)
+  let step = last
+  while (step?.type === unlistedType && step.sequence > 1) {
+    await nextPage()
+    const [previous] = await steps.read(key, step.sequence - 1, 1)
+    step = previous?.sequence === step.sequence - 1 ? previous : undefined
+  }
+  if (
+    last === undefined ||
+    step === undefined ||
+    step.type === removedEventType ||
+    dataOf(step).ended === true
+  )
     return { id: key.id, version: null }
   const snapshot = sequence === 1 ? undefined : await steps.snapshot(key)
   // The version and the end do not depend on the code that took a snapshot.
@@ -108,7 +137,7 @@ async function readInstance(steps: Steps, stored: StoredKey, clock: Clock): Prom
           ? { ...instance, sequence: row.sequence, ended: true }
           : applyStep(instance, { type: row.type, data: dataOf(row) })
     if (rows.length < limit) break
-    if (instance.sequence < sequence) await nextTurn(clock)
+    if (instance.sequence < sequence) await nextPage()
   }
   return { id: key.id, version: instance.ended ? null : versionOf(instance) }
 }

@@ -1,9 +1,11 @@
 // Supplies queries with decrypted and upcast events from the node's feed.
 
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
+import type { Clock } from '../../core/clock.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { type EventFilter, formerNames, toStoredFilter } from '../../core/event-filter.ts'
 import type { StoredEvent } from '../../core/record.ts'
+import { budgetedFeed } from '../../pubsub/budgeted-feed.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
@@ -12,11 +14,14 @@ import type { EventSource } from '../../readers/query/query.ts'
 import { type EventUpcaster, upcastingFeed } from '../../readers/upcast-events.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
 import { type AggregateFiles, isUnclear, untilUnclear } from './unclear-events.ts'
 
 export interface EventSourceNeeds extends AggregateFiles {
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly keys: Pick<KeyStore, 'countForgotten' | 'isEmpty'>
+  readonly clock: Clock
+  readonly readBudget: ReadBudget
   readonly feed: Feed
   /** Undefined if the nodes store the events. */
   readonly sharedFeed: SharedFeed | undefined
@@ -38,8 +43,8 @@ function mayReadSubjects({ aggregates, keys }: EventSourceNeeds, { aggregateType
 /** A query's thread reads the database directly only if no event can need upcasting, since upcasters run on this thread. */
 export function eventSource(needs: EventSourceNeeds, databasePath: string | null): EventSource {
   const { sharedFeed, erasure, upcaster, order } = needs
-  const feed = upcastingFeed(decryptingFeed(needs.feed, erasure.cipher), upcaster)
   const hasBrokenFiles = (): boolean => needs.aggregateProblems().length > 0
+  const feed = upcastingFeed(decryptingFeed(budgetedFeed(needs), erasure.cipher), upcaster)
   return {
     isUnclear: (filter, kind) => isUnclear(needs, filter, kind),
     forgottenSubjects: filter => (mayReadSubjects(needs, filter) ? needs.keys.countForgotten() : null),

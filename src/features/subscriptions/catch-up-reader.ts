@@ -1,4 +1,5 @@
 // Reads the batches of one subscription from the store, in rounds, while the subscription is not on the live tail.
+
 import type { Clock } from '../../core/clock.ts'
 import { hasCode } from '../../core/errors.ts'
 import { formatOpen, type PositionInEntry } from '../../core/event-cursor.ts'
@@ -14,6 +15,7 @@ import {
   isEventOf,
 } from '../../pubsub/feed-batch.ts'
 import type { Turns } from '../../pubsub/turns.ts'
+import { liveEntriesMax } from '../../time/read-budget.ts'
 import {
   createOrderedPages,
   type OrderedPages,
@@ -85,7 +87,11 @@ export class CatchUpReader {
         signal,
         yieldTurn: () => this.#yieldTurn(),
         onFailure: this.#onFailure,
-        read: (partition, page) => feed.read(partition, { ...page, filter: this.#filter }, { signal }),
+        read: async (partition, page) => {
+          if ((feed.heads().get(partition) ?? 0) - page.afterIndex > liveEntriesMax)
+            await init.turns.nextOldPage()
+          return await feed.read(partition, { ...page, filter: this.#filter }, { signal })
+        },
       })
   }
 
@@ -146,7 +152,7 @@ export class CatchUpReader {
 
   /** Reads one page of each partition, after its position and up to its goal. */
   async *#readPartitions(goal: Positions | undefined): AsyncGenerator<ReadEvents> {
-    const { feed, followed, ended, paging } = this.#init
+    const { feed, followed, ended, paging, turns } = this.#init
     const heads = [...restrictTo(followed, feed.heads())]
     const first = (paging?.rotation ?? 0) % heads.length
     for (const [partition, head] of [...heads.slice(first), ...heads.slice(0, first)]) {
@@ -155,7 +161,8 @@ export class CatchUpReader {
       /** The last index to deliver. A page may extend beyond the head that was read earlier. */
       const endIndex = goal === undefined ? Number.POSITIVE_INFINITY : (goal.get(partition) ?? 0)
       if (Math.min(head, endIndex) <= afterIndex) continue
-      await this.#yieldTurn()
+      const isOld = head - afterIndex > liveEntriesMax && followed === undefined
+      await (isOld ? turns.nextOldPage() : this.#yieldTurn())
       const range = { partition, afterIndex, limit: pageEvents, filter: this.#filter, signal: ended }
       const page = await readPage(feed, range, this.#onFailure)
       if (ended.aborted) return

@@ -1,5 +1,6 @@
 // Implements `subscribe` of the node API. It sets up what all subscriptions of a node share: the decrypted and the upcast
 // feed, their live tails, and one time budget.
+
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import type { NodeApi, Subscription } from '../../api/node-api.ts'
 import type { ClusterState } from '../../cluster/cluster-state.ts'
@@ -17,6 +18,7 @@ import { createTurns } from '../../pubsub/turns.ts'
 import { decryptingFeed } from '../../readers/decrypt-events.ts'
 import { type EventUpcaster, upcastingFeed } from '../../readers/upcast-events.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
 import type { OrderSource } from '../ordering/index.ts'
 import type { Paging } from './catch-up-reader.ts'
 import { type ExportGuardNeeds, guardExport } from './export-guard.ts'
@@ -25,6 +27,7 @@ import { subscribeToFeed } from './subscription.ts'
 export interface SubscriptionsNeeds extends ExportGuardNeeds {
   readonly clock: Clock
   readonly feed: Feed
+  readonly readBudget: ReadBudget
   readonly host: Pick<AggregateHost, 'pendingCount'>
   readonly erasure: { readonly cipher: SubjectCipher; onForgotten(listener: () => void): void }
   readonly upcaster: EventUpcaster
@@ -49,8 +52,8 @@ export interface SubscriptionsApi {
 export function createSubscriptionsApi(needs: SubscriptionsNeeds): SubscriptionsApi {
   const { clock, closed } = needs
 
-  /** All readers of this node share one time budget. */
-  const turns = createTurns(clock, () => needs.host.pendingCount() > 0)
+  /** All subscriptions of this node share their time slices. */
+  const turns = createTurns(clock, () => needs.host.pendingCount() > 0, needs.readBudget)
   const isPacked = (): boolean => needs.state().level >= packedLevel
   const hasParts = (): boolean => needs.state().level >= partsLevel
   const shareFeed = (feed: Feed) => ({

@@ -1,5 +1,6 @@
 // Selects a consumer's next events in one partition and tracks its position. Parked events that an operator has
 // released come first, then the events after the position. `ordered-consumer.ts` does the same for the global order.
+
 import type { Clock } from '../../core/clock.ts'
 import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
 import type { Positions } from '../../core/position.ts'
@@ -7,6 +8,7 @@ import { isBefore, type PartPosition, type StoredEvent } from '../../core/record
 import { isSystemType } from '../../core/system-types.ts'
 import { parseToken } from '../../core/token.ts'
 import { firstEntries, requireProgress } from '../../store/event-page.ts'
+import { liveEntriesMax } from '../../time/read-budget.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import {
   isSameAggregateKey,
@@ -15,6 +17,7 @@ import {
 } from '../dead-letters/parked-events.ts'
 import type { Checkpointer } from '../reactions/checkpointer.ts'
 import { type ReactionEnvironment, whyUnclear } from '../reactions/reaction.ts'
+import { readFilter } from '../reactions/read-filter.ts'
 import type { Restores } from '../reactions/restores.ts'
 import { consumerKey, isTime, type StoredConsumer, timeOf } from './consumer.ts'
 import type { ConsumerRoute } from './consumer-route.ts'
@@ -23,8 +26,8 @@ import { positionAtTime } from './position-at-time.ts'
 /** The page limits in rows and in characters of data. The first entry is always included. */
 export const pageRowsMin = 50
 export const pageCharactersMax = 1024 * 1024
-/** The number of entries that one read scans, which blocks the node for a few milliseconds. */
-const entriesPerRead = 10_000
+/** The number of entries that one read scans, which blocks the node for about a millisecond. */
+const entriesMax = 2000
 /** The number of reads per call. A later call continues from there. */
 export const readsMax = 50
 
@@ -77,7 +80,7 @@ export interface PartitionReader extends ConsumerReader {
 export function createConsumerReader(init: {
   readonly consumer: StoredConsumer
   readonly partition: number
-  readonly environment: Pick<ReactionEnvironment, 'store' | 'renamed' | 'whyUnread'> & {
+  readonly environment: Pick<ReactionEnvironment, 'store' | 'budget' | 'renamed' | 'whyUnread'> & {
     readonly clock: Clock
   }
   readonly checkpointer: Checkpointer
@@ -125,12 +128,6 @@ export function createConsumerReader(init: {
     if (why !== undefined) throw new Error(why)
     return false
   }
-  /** Reads all event types if an aggregate's code is not loaded, because their former names are then unknown. */
-  const storedFilter = (): EventFilter => {
-    const { aggregateTypes } = filter
-    const isUnread = aggregateTypes?.some(type => environment.whyUnread?.(type) !== undefined) === true
-    return isUnread ? { aggregateTypes } : filter
-  }
   const isWanted = (row: StoredEvent): boolean =>
     !isSystemType(row.aggregateType) &&
     passes(row) &&
@@ -153,11 +150,12 @@ export function createConsumerReader(init: {
   async function findNext(max: number): Promise<readonly StoredEvent[]> {
     for (let reads = 0; reads < readsMax && !signal.aborted; reads += 1) {
       skipUnwanted()
+      if (commitIndex() - (position ?? 0) > liveEntriesMax) await environment.budget.nextPage('awaited')
       const afterIndex = position ?? 0
-      if (afterIndex >= commitIndex()) break
-      const throughIndex = Math.min(commitIndex(), afterIndex + entriesPerRead)
+      const throughIndex = commitIndex()
+      if (afterIndex >= throughIndex || signal.aborted) break
       const limit = Math.max(max, pageRowsMin)
-      const range = { afterIndex, throughIndex, limit, filter: storedFilter() }
+      const range = { afterIndex, throughIndex, limit, entriesMax, filter: readFilter(filter, environment) }
       const read = await store.readPartition(partition, range)
       const page = requireProgress(read, { partition, afterIndex })
       const unclear = page.events.find(row => whyUnclear(filter, row, environment) !== undefined)

@@ -73,6 +73,7 @@ export function handlerReaction(
     ...(concurrency === undefined ? {} : { isConcurrent: true }),
     // All versions share one list of parked events, so a new version inherits it.
     parkedBy: handlerKey({ formerly, version: 1 }),
+    filter: () => settings().filter,
     wantsKind: kind => mayWantKind(settings().filter, kind, renamed),
     laneOf(row) {
       const { filter, onError } = settings()

@@ -66,6 +66,10 @@ export function processReactions(
   const isOfInstance = (kind: EventKind): boolean => processOf(kind.aggregateType) === process.name
   const isStep = (kind: EventKind): boolean => isOfInstance(kind) && kind.type === reactedType
   const isUnlisted = (kind: EventKind): boolean => isOfInstance(kind) && kind.type === unlistedType
+  const ownEvents = (type: string) => () => ({
+    aggregateTypes: [instanceType(process.name)],
+    eventTypes: [type],
+  })
   // Instances may have steps from before the reaction first ran on this partition.
   const common = {
     startFrom: 'beginning',
@@ -96,6 +100,8 @@ export function processReactions(
       names: { kind: 'process', name: init.name ?? process.name, stored: process.name },
       startFrom: process.startFrom ?? 'now',
       reads: { filter: process.filter ?? {}, backfill: process.backfill ?? [] },
+      sendsCommands: true,
+      filter: () => process.filter ?? {},
       wantsKind: kind => mayWantKind(process.filter ?? {}, kind, environment.renamed),
       laneOf: laneOfInput,
       perform: timed(1, (row, context) => deliver(processContext, row, context)),
@@ -116,6 +122,8 @@ export function processReactions(
     {
       ...common,
       key: keys.timers,
+      isAwaited: true,
+      filter: ownEvents(reactedType),
       lanesMax: 1,
       wantsKind: isStep,
       laneOf: row => (isStep(row) ? '' : null),
@@ -128,6 +136,9 @@ export function processReactions(
     {
       ...common,
       key: keys.out,
+      isAwaited: true,
+      sendsCommands: true,
+      filter: ownEvents(reactedType),
       wantsKind: isStep,
       laneOf: laneOfStep,
       perform: timed(0, async (row, context) => {
@@ -144,6 +155,7 @@ export function processReactions(
       key: keys.unlisted,
       follows: keys.out,
       lanesMax: 1,
+      filter: ownEvents(unlistedType),
       wantsKind: isUnlisted,
       laneOf: row => (isUnlisted(row) ? '' : null),
       perform: (row, context) => tryUnlisted({ ...processContext, isLast: true }, row, context),

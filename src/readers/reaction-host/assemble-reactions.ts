@@ -11,6 +11,7 @@ import { toStoredFilter } from '../../core/event-filter.ts'
 import type { Log } from '../../core/log.ts'
 import { traced } from '../../platform/tracing.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
+import { budgetedFeed } from '../../pubsub/budgeted-feed.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import { isEventOf } from '../../pubsub/feed-batch.ts'
@@ -24,12 +25,14 @@ import type { SharedLog } from '../../store/shared-log.ts'
 import type { SharedStore } from '../../store/shared-store.ts'
 import type { LocalStore } from '../../store/store.ts'
 import type { SubjectCipher } from '../../store/subject-cipher.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
 import { createReasons } from '../dead-letters/reasons.ts'
 import { decryptingFeed } from '../decrypt-events.ts'
 import { createLeadingNodes } from '../handler/leading-nodes.ts'
 import { processOf } from '../process/process-aggregate.ts'
 import { createProgressReader } from '../process/process-progress.ts'
 import type { AllEvents } from '../reactions/all-events.ts'
+import { createBacklogCommands } from '../reactions/backlog-commands.ts'
 import { createCheckpointNotes } from '../reactions/checkpoint-notes.ts'
 import type { ReactionEnvironment, ReactionLog } from '../reactions/reaction.ts'
 import { readEvent } from '../read-event.ts'
@@ -59,6 +62,7 @@ export function assembleReactions(init: {
   /** Registers a listener that is called when a subject is forgotten. */
   readonly onForgotten: (listener: () => void) => void
   readonly feed: Feed
+  readonly readBudget: ReadBudget
   readonly eventRouter: EventRouter
   /** Returns undefined on a shared store. */
   readonly order: () => GlobalOrder | undefined
@@ -107,6 +111,8 @@ export function assembleReactions(init: {
         shared === undefined || sharedFeed === undefined
           ? createLocalReactionLog(init)
           : createSharedReactionLog(shared, sharedFeed.log, { upcaster, clock }),
+      budget: init.readBudget,
+      backlogCommands: createBacklogCommands(clock, init.eventRouter),
       router: init.eventRouter,
       ...(shared === undefined ? { all: readAll(init) } : {}),
       renamed: upcaster.renamed,
@@ -156,6 +162,7 @@ export function assembleReactions(init: {
 /** Creates the event source for consumers in the global order. */
 function readAll(init: {
   readonly engine: Pick<PartitionEngine, 'database'>
+  readonly readBudget: ReadBudget
   readonly feed: Feed
   readonly cipher: SubjectCipher
   readonly upcaster: EventUpcaster
@@ -165,7 +172,7 @@ function readAll(init: {
   readonly onForgotten: (listener: () => void) => void
 }): AllEvents {
   const { upcaster, clock, partitionOf } = init
-  const feed = decryptingFeed(init.feed, init.cipher)
+  const feed = decryptingFeed(budgetedFeed(init), init.cipher)
   const order = (): GlobalOrder => {
     const found = init.order()
     invariant(found !== undefined, 'only on a shared store there is no order')
@@ -228,6 +235,7 @@ const createSharedReactionLog = (
   log: Pick<SharedLog, 'read'>,
   parts: { readonly upcaster: EventUpcaster; readonly clock: Clock },
 ): ReactionLog => ({
+  isShared: true,
   async readPartition(partition, { afterIndex, throughIndex, limit }) {
     const { rows, last } = await log.read(partition, { afterIndex, limit })
     const events = parts.upcaster.upcast(rows.filter(({ index }) => index <= throughIndex))

@@ -10,7 +10,11 @@ export const createLocalProgress = (
   led: ReadonlyMap<number, PartitionReactions>,
   hosted: Pick<HostedReactions, 'hasProcess' | 'holds'>,
 ): LocalProgress => ({
-  positionOf: (process, partition) => led.get(partition)?.positionOf(processKeys(process).in),
+  positionOf(process, partition, awaitedIndex) {
+    const key = processKeys(process).in
+    led.get(partition)?.cursor(key)?.awaitedThrough(awaitedIndex)
+    return led.get(partition)?.positionOf(key)
+  },
   obstacleOf(process, partition) {
     if (!hosted.hasProcess(process))
       return fault(`the leader of partition ${partition} has not loaded the process`)

@@ -1,13 +1,13 @@
 // Runs an activity, or a handler with `concurrency`, in one partition. Each aggregate has a lane, and all lanes run at
 // once. A checkpoint cannot pass an unfinished event, so a lane that is slow or failing is deferred: it moves from the
 // read window to the list of parked events, and from then on reads its aggregate's events from the log.
+
 import { aggregateNameOfRow } from '../../core/aggregate-name.ts'
 import { InvariantError, invariant } from '../../core/assert.ts'
 import { type Clock, runningTime } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { eventIdOf, isBefore, nextPartPosition, parseEventId, type StoredEvent } from '../../core/record.ts'
 import { forgottenEventType } from '../../core/system-types.ts'
-import { requireProgress } from '../../store/event-page.ts'
 import { Alarm } from '../../time/alarm.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
 import { nextTurn, pause } from '../../time/waiting.ts'
@@ -26,6 +26,7 @@ import { plainReasons, type Reasons } from '../dead-letters/reasons.ts'
 import { AggregateLane } from './aggregate-lane.ts'
 import { readerOfKey } from './checkpoint-keys.ts'
 import type { Cursor, CursorInit, CursorStatus } from './cursor.ts'
+import { CursorReader } from './cursor-reader.ts'
 import { createDeferredList, type DeferredEvent, type DeferredList } from './deferred-list.ts'
 import { createFailurePolicy, type FailurePolicy } from './failure-policy.ts'
 import { countWaits, mostFailures } from './lane.ts'
@@ -60,6 +61,7 @@ class ConcurrentCursor implements Cursor {
   readonly #clock: Clock
   readonly #reasons: Reasons
   readonly #window: ReadWindow
+  readonly #reader: CursorReader
   readonly #list: DeferredList
   readonly #policy: FailurePolicy
   /** The lanes whose rows are in the read window, and the deferred lanes, by aggregate. */
@@ -87,6 +89,11 @@ class ConcurrentCursor implements Cursor {
     this.#clock = clock
     this.#reasons = environment.reasons ?? plainReasons
     this.#window = new ReadWindow(init.position, init.reaction)
+    this.#reader = new CursorReader(init, {
+      window: this.#window,
+      canRead: () => this.#canRead,
+      take: rows => this.#takeAll(rows),
+    })
     this.#policy = createFailurePolicy(init)
     this.#list = createDeferredList({ ...init, onError: this.#policy.reportError })
     this.#check = new Alarm(clock, () => this.#deferSlowLanes())
@@ -135,6 +142,10 @@ class ConcurrentCursor implements Cursor {
 
   position(): number {
     return this.#window.position
+  }
+
+  awaitedThrough(index: number): void {
+    this.#reader.awaitedThrough(index)
   }
 
   pauseChanged(): void {
@@ -319,20 +330,8 @@ class ConcurrentCursor implements Cursor {
   }
 
   async #pump(): Promise<void> {
-    const { environment, partition, commitIndex } = this.#init
     await this.#load()
-    while (this.#canRead) {
-      const { readIndex: afterIndex, limit } = this.#window
-      const read = environment.store.readPartition(partition, {
-        afterIndex,
-        throughIndex: commitIndex(),
-        limit,
-      })
-      const page = read instanceof Promise ? await read : read
-      if (this.#isOver) return
-      this.#takeAll(this.#window.accept(requireProgress(page, { partition, afterIndex })))
-      if (this.#canRead) await nextTurn(this.#clock)
-    }
+    while (this.#canRead) await this.#reader.readPage()
   }
 
   #takeAll(rows: readonly StoredEvent[]): void {

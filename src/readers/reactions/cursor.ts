@@ -4,9 +4,7 @@
 
 import type { StoredEvent } from '../../core/record.ts'
 import type { LastError } from '../../plugin/error-text.ts'
-import { requireProgress } from '../../store/event-page.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
-import { nextTurn } from '../../time/waiting.ts'
 import {
   isSameAggregateKey,
   type ParkedEvent,
@@ -14,6 +12,7 @@ import {
   type ParkedOwner,
 } from '../dead-letters/parked-events.ts'
 import type { PartitionCallStatus } from './call-status.ts'
+import { CursorReader } from './cursor-reader.ts'
 import { createFailurePolicy } from './failure-policy.ts'
 import { countWaits, mostFailures } from './lane.ts'
 import { Lanes, type OrderedLane } from './lanes.ts'
@@ -70,6 +69,8 @@ export interface Cursor extends ParkedOwner {
   receive(range: RoutedRange): void
   /** Like the position in `status`, but it inspects no lane. */
   position(): number
+  /** Lets the cursor go before other readers that catch up, until its position has reached the index. */
+  awaitedThrough(index: number): void
   /** Called when `pausedBy`, or `isHeld` of the reaction, may have changed. Running calls finish. */
   pauseChanged(): void
   status(): CursorStatus
@@ -78,8 +79,8 @@ export interface Cursor extends ParkedOwner {
 }
 
 export function createCursor(init: CursorInit): Cursor {
-  const { reaction, partition, environment, signal, parked } = init
-  const { clock, store } = environment
+  const { reaction, environment, signal, parked } = init
+  const { clock } = environment
   const window = new ReadWindow(init.position, reaction)
   const backoffClock = clock.skips?.hasExactRetries === true ? skippingClock(clock) : clock
   const lanes = new Lanes(reaction.lanesMax)
@@ -108,6 +109,7 @@ export function createCursor(init: CursorInit): Cursor {
   const mayPerform = (): boolean => !isOver() && init.pausedBy?.() === undefined && !isHeld()
   const canRead = (): boolean => window.readIndex < init.commitIndex() && window.hasRoom && !isHeld()
   const canRelease = (): boolean => lanes.released === undefined && parked?.hasReleased === true && !isHeld()
+  const reader = new CursorReader(init, { window, canRead: () => !isOver() && canRead(), take: takeAll })
 
   function advance(): void {
     if (isPumping || isOver() || !(canRead() || canRelease() || !isParkedOpen)) return
@@ -137,12 +139,7 @@ export function createCursor(init: CursorInit): Cursor {
       // Nothing is read meanwhile, or events of an aggregate that leaves the parked list would be missed.
       if (canRelease()) await release()
       if (isOver() || !canRead()) return
-      const { readIndex: afterIndex, limit } = window
-      const read = store.readPartition(partition, { afterIndex, throughIndex: init.commitIndex(), limit })
-      const page = read instanceof Promise ? await read : read
-      if (isOver()) return
-      takeAll(window.accept(requireProgress(page, { partition, afterIndex })))
-      if (canRead()) await nextTurn(clock)
+      await reader.readPage()
     }
   }
 
@@ -150,6 +147,7 @@ export function createCursor(init: CursorInit): Cursor {
     // A read or a release that is in progress relies on the read index.
     if (isParkedOpen && !isPumping && !isOver() && !isHeld() && window.canReceive(range))
       takeAll(window.receive(range))
+    else reader.declined(range.events.length)
     advance()
   }
 
@@ -194,8 +192,14 @@ export function createCursor(init: CursorInit): Cursor {
       if (reached !== undefined) await lane.waitFor('global-order', reached)
       const allowed = mayPerform() ? reaction.whenAllowed?.(halt.signal, lane.attempts.count > 0) : undefined
       if (allowed !== undefined) await lane.waitFor('limit', allowed)
-      if (!mayPerform()) break
+      const admitted = reader.admit(row)
+      const leave = admitted && (await admitted)
+      if (!mayPerform()) {
+        leave?.()
+        break
+      }
       const result = await performer.perform(lane, row)
+      leave?.()
       if (result.type !== 'done') {
         interrupt(lane, result)
         break
@@ -238,6 +242,7 @@ export function createCursor(init: CursorInit): Cursor {
     advance,
     receive,
     position: () => window.position,
+    awaitedThrough: index => reader.awaitedThrough(index),
     pauseChanged() {
       if (!mayPerform()) halt.abort()
       else if (halt.signal.aborted) halt = new AbortController()

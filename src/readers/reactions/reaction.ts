@@ -14,9 +14,11 @@ import { isLossEvent, isSystemType, pastIdPrefix } from '../../core/system-types
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 import type { EventPage } from '../../store/event-page.ts'
+import type { ReadBudget } from '../../time/read-budget.ts'
 import { backoffMs } from '../../time/waiting.ts'
 import type { Reasons } from '../dead-letters/reasons.ts'
 import type { AllEvents } from './all-events.ts'
+import type { BacklogCommands } from './backlog-commands.ts'
 import type { CheckpointPositions, HandlerKey } from './checkpoint-keys.ts'
 import type { Blocker } from './lane-state.ts'
 import type { LaneTurn } from './lane-turn.ts'
@@ -54,6 +56,12 @@ export interface Reaction {
   blockerOf?(error: unknown): Blocker | undefined
   /** The number of lanes that run concurrently in one partition. */
   readonly lanesMax: number
+  /** Set if its rows become commands. The ordered cursor then limits how many rows of a backlog run at once. */
+  readonly sendsCommands?: true
+  /** Set if timers depend on it, so that it always goes before other readers that catch up. */
+  readonly isAwaited?: true
+  /** Selects the events to read. With former names and tombstones, it must cover every row to which `laneOf` gives a lane. */
+  readonly filter: () => EventFilter
   /**
    * Whether a new event of this kind wakes the reaction. It must be true for every row to which `laneOf` gives a lane.
    * The result is cached until the reaction's `reads` change or the aggregates are reloaded.
@@ -113,7 +121,9 @@ type Rows = readonly StoredEvent[] | Promise<readonly StoredEvent[]>
  * version.
  */
 export interface ReactionLog {
-  /** `filter` is a hint, so the result may include other events. */
+  /** A shared store cannot filter, and its database paces the reads. Cursors read it unfiltered, and share the pages. */
+  readonly isShared?: true
+  /** `filter` is a hint, so the result may include other events. See `LocalStore` for `entriesMax`. */
   readPartition(
     partition: number,
     range: {
@@ -121,6 +131,7 @@ export interface ReactionLog {
       readonly throughIndex: number
       readonly limit: number
       readonly filter?: EventFilter
+      readonly entriesMax?: number
     },
   ): EventPage | Promise<EventPage>
   readAggregate(
@@ -148,6 +159,8 @@ export interface PositionStore {
 /** The services that the node provides to reactions. */
 export interface ReactionEnvironment {
   readonly store: ReactionLog
+  readonly budget: ReadBudget
+  readonly backlogCommands: BacklogCommands
   /** Delivers new events. Everything else is read from `store`. */
   readonly router: Pick<EventRouter, 'subscribe' | 'endOf'>
   /** Omitted on a shared store, which has no global order. */

@@ -73,7 +73,9 @@ export class ReadWindow {
     const rows = firstEntries(events, { charactersMax: openCharactersMax })
     const isCut = rows.length < events.length
     this.#limit = isCut ? rows.length : Math.min(pageRows, this.#limit * 2)
-    this.#readIndex = isCut ? (rows.at(-1)?.index ?? this.#readIndex) : throughIndex
+    const afterIndex = this.#readIndex
+    this.#readIndex = isCut ? (rows.at(-1)?.index ?? afterIndex) : throughIndex
+    this.#counts.passed += Math.max(0, this.#readIndex - afterIndex - rows.length)
     return rows
   }
 
@@ -83,14 +85,11 @@ export class ReadWindow {
     return isNext && this.hasRoom && events.length <= pageRows
   }
 
-  /** Like `accept`, for a range that holds only the wanted events. */
+  /** Like `accept`, for a range that may overlap what was read. */
   receive(range: RoutedRange): readonly StoredEvent[] {
     invariant(this.canReceive(range), 'a routed range leaves no gap after what was read')
-    const afterIndex = this.#readIndex
-    const events = range.events.filter(({ index }) => index > afterIndex)
-    const rows = this.accept({ events, throughIndex: range.throughIndex })
-    this.#counts.passed += Math.max(0, this.#readIndex - afterIndex - rows.length)
-    return rows
+    const events = range.events.filter(({ index }) => index > this.#readIndex)
+    return this.accept({ events, throughIndex: range.throughIndex })
   }
 
   open(row: StoredEvent): void {

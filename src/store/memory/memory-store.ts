@@ -382,9 +382,9 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
       const all = store.readAggregate(aggregate, range)
       return all.filter(({ type }) => type === removedEventType).slice(-1)
     },
-    readPartition(partition, { afterIndex, throughIndex, limit, filter = {} }) {
+    readPartition(partition, { afterIndex, throughIndex, limit, filter = {}, entriesMax = throughIndex }) {
       const events: StoredEvent[] = []
-      const last = Math.min(throughIndex, rowsOf(partition).length)
+      const last = Math.min(throughIndex, afterIndex + entriesMax, rowsOf(partition).length)
       let scannedThrough = Math.max(afterIndex, last)
       for (let index = afterIndex + 1; index <= last; index += 1) {
         const more = eventsAt(partition, index).filter(

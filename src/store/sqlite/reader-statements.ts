@@ -31,6 +31,7 @@ export interface ReaderStatements {
   readonly readAggregate: Statement<unknown[], EventRow>
   readonly findCommandById: Statement<[FindCommand], FoundCommand>
   readonly findCommandInStream: Statement<[FindCommand], FoundCommand>
+  readonly indexesOfCommand: Statement<[number, string, number], { readonly idx: number }>
   readonly findRemoved: Statement<[number, string]>
   readonly readEvents: Statement<unknown[], EventRow>
   readonly readTailEvent: Statement<unknown[], EventRow>
@@ -108,6 +109,10 @@ export function prepareReaderStatements(database: Database): ReaderStatements {
          count(*) as looked
        from (select idx, aggregate_type, aggregate_id from log indexed by log_by_command
              where partition = :partition and command_id = :commandId and offset = 0 order by log.id limit :limit)`,
+    ),
+    indexesOfCommand: database.prepare(
+      `select idx from log indexed by log_by_command
+       where partition = ? and command_id = ? and offset = 0 order by log.id desc limit ?`,
     ),
     findCommandInStream: database.prepare<[FindCommand], FoundCommand>(
       `select min(idx) filter (where partition = :partition and command_id = :commandId and offset = 0 and idx <= :throughIndex)

@@ -19,6 +19,7 @@ export interface PartitionRange {
   readonly throughIndex: number
   readonly limit: number
   readonly filter?: EventFilter | undefined
+  readonly entriesMax?: number | undefined
 }
 
 export interface SqliteLogReader {
@@ -211,7 +212,16 @@ export function preparePartitionReader(
     return { ...page, events: removals.left(page.events) }
   }
 
-  return readTransaction(database, (partition: number, range: PartitionRange) => {
+  /** Applies `entriesMax`. The entries before the first wanted kind cost nothing, but the tail is always scanned. */
+  function bounded(partition: number, range: PartitionRange): PartitionRange {
+    const { afterIndex, throughIndex, filter, entriesMax = Number.POSITIVE_INFINITY } = range
+    if (filter === undefined || throughIndex - afterIndex <= entriesMax) return range
+    const skipped = Math.min(wantedKinds(partition, filter).before, readFoldedIndex.get(partition) ?? 0)
+    return { ...range, throughIndex: Math.min(throughIndex, Math.max(afterIndex, skipped) + entriesMax) }
+  }
+
+  return readTransaction(database, (partition: number, asked: PartitionRange) => {
+    const range = bounded(partition, asked)
     const old = readBlocks(partition, { ...range, limit: Math.max(1, range.limit) })
     if (old === null) return readRowsLeft(partition, range)
     const { events, throughIndex, isFull } = old

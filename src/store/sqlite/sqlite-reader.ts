@@ -46,7 +46,7 @@ export type SqliteReader = Pick<
   | 'countRemoved'
   | 'snapshots'
 > &
-  Required<Pick<LocalStore, 'readBlocks'>> & {
+  Required<Pick<LocalStore, 'readBlocks' | 'indexesOfCommand'>> & {
     statistics(): Omit<StoreStatistics, 'commits'>
     readonly archived: Pick<ArchivedBlocks, 'ends' | 'last' | 'hadCommand'>
     entriesLeft(entries: readonly Entry[]): readonly Entry[]
@@ -426,6 +426,7 @@ export function createSqliteReader(
     entriesLeft: entries => [...removals.entriesLeft(entries)],
     readAggregate,
     readCommand,
+    indexesOfCommand: (...command) => statements.indexesOfCommand.all(...command).map(({ idx }) => idx),
     readPartition,
     latestSnapshot({ type, id }) {
       const row = readCache(() => statements.readSnapshot.get(type, id))

@@ -163,6 +163,7 @@ function createStore(components: {
     },
     readAggregate: (aggregate, range) => read(() => reader.readAggregate(aggregate, range)),
     readCommand: (aggregate, command) => read(() => reader.readCommand(aggregate, command)),
+    indexesOfCommand: (...command) => read(() => reader.indexesOfCommand(...command)),
     readPartition: (partition, range) => read(() => reader.readPartition(partition, range)),
     latestSnapshot: aggregate => read(() => reader.latestSnapshot(aggregate)),
     settings: () => read(() => reader.settings()),

@@ -142,7 +142,7 @@ export function createOrderPhases(init: {
     if (queries.length === 0) return
     let host: QueryHost | undefined
     await perform('the start of a rebuild', async ({ parts, clock }) => {
-      const source = secondSource(parts)
+      const source = secondSource(parts, clock)
       host = createQueryHost({ queries, dataDirectory: null, source, clock, log: silentLog })
       await host.start()
     })

@@ -78,7 +78,7 @@ export function startRoutingWatch(init: RoutingWatchInit): void {
 
   async function startSecondHost(running: RunningNode, on: string): Promise<void> {
     const queries = init.queriesOf(on).map(query => ({ ...query, answer: { [question]: countsOf } }))
-    const source = secondSource(running.parts)
+    const source = secondSource(running.parts, running.clock)
     const host = createQueryHost({
       queries,
       dataDirectory: null,

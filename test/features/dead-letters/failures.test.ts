@@ -11,6 +11,7 @@ import { systemClock } from '../../../src/platform/system-clock.ts'
 import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
 import { defineQuery } from '../../../src/readers/query/define-query.ts'
+import { createReadBudget } from '../../../src/time/read-budget.ts'
 import { membersOver, viewOver } from '../../support/reader-stubs.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 
@@ -250,6 +251,7 @@ t.test('commands have their turn while a long history is looked through for what
     closed: new AbortController().signal,
     state: () => ({ nodes: new Map([['a', { peerId: 'a', name: 'a', state: 'active' }]]) }) as never,
     upcaster: { renamed: new Map() },
+    readBudget: createReadBudget(systemClock, () => false),
     feed: {
       heads: () => new Map([[1, head]]),
       async read(_: number, { afterIndex }: { readonly afterIndex: number }) {

@@ -56,6 +56,7 @@ function lead(facts: Facts, position = 0, more: Partial<Reaction> = {}) {
   const over = new AbortController()
   const environment = {
     clock,
+    budget: { async nextPage() {} },
     log: silentLog,
     level: () => facts.level,
     store: {

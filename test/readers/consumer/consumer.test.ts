@@ -64,6 +64,7 @@ function lead(
   const facts = { rows, parked: before, canKeep: true, isReadable: true }
   const environment = {
     clock,
+    budget: { async nextPage() {} },
     log: silentLog,
     store: {
       readPartition(_partition, { afterIndex, throughIndex, limit }) {

@@ -1,5 +1,6 @@
 // What one reaction reads ahead: so many rows, and of large ones fewer; and nothing is left out or cut in two. And how old what it has
 // not done is.
+
 import t from 'tap'
 import { silentLog } from '../../../src/core/log.ts'
 import type { StoredEvent } from '../../../src/core/record.ts'
@@ -7,6 +8,7 @@ import { systemClock } from '../../../src/platform/system-clock.ts'
 import { createCursor } from '../../../src/readers/reactions/cursor.ts'
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { restoresIn } from '../../../src/readers/reactions/restores.ts'
+import { createReadBudget } from '../../../src/time/read-budget.ts'
 import { eventually } from '../../support/eventually.ts'
 
 /** Of one event and of two, in turn: entry 1 has one. */
@@ -32,6 +34,7 @@ function follow(rows: readonly StoredEvent[], before?: (row: StoredEvent) => Pro
       key: 'handler/x',
       startFrom: 'beginning',
       lanesMax: 2,
+      filter: () => ({}),
       laneOf: ({ aggregateId = '' }) => aggregateId,
       perform(row) {
         performed.push(row.sequence)
@@ -42,6 +45,7 @@ function follow(rows: readonly StoredEvent[], before?: (row: StoredEvent) => Pro
     restores: restoresIn([]),
     environment: {
       clock: systemClock,
+      budget: createReadBudget(systemClock, () => false),
       log: silentLog,
       store: {
         // Whole entries, as stores read them.
@@ -81,7 +85,7 @@ t.test('large events are read a few at a time, and small ones many again', async
   const [, second] = reads
   t.ok((second?.performed ?? 0) <= 6, `${second?.performed} large events are one page`)
   t.ok((second?.limit ?? 0) <= 6, `the next read asks for ${second?.limit}`)
-  t.equal(reads.at(-1)?.limit, 200)
+  t.equal(reads.at(-1)?.limit, 100)
 })
 
 t.test('it is as late as the oldest event that is not done, however many are done behind it', async t => {

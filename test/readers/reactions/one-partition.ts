@@ -134,6 +134,8 @@ export function createPartition() {
         log: silentLog,
       })
       const environment = {
+        budget: { async nextPage() {} },
+        backlogCommands: { admit: async () => () => {} },
         router,
         clock,
         log: silentLog,

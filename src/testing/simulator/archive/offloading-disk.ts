@@ -91,7 +91,8 @@ export function createOffloadingDisk(init: OffloadingDiskInit): OffloadingDisk {
     else if (filter.aggregateId !== undefined) requireLocal(page.events)
     else {
       // The SQLite store knows where the first event of each type is, and reads no block before it.
-      const [first] = durable.readPartition(partition, { ...range, afterIndex: 0, limit: 1 }).events
+      const fromStart = { ...range, afterIndex: 0, limit: 1, entriesMax: undefined }
+      const [first] = durable.readPartition(partition, fromStart).events
       refuse(missing.filter(({ lastIndex }) => lastIndex >= (first?.index ?? everything)))
     }
     return page
