@@ -12,6 +12,29 @@ const bug = (name: string, what: string, file: string, find: string, replace: st
 const timerBug = (...parts: Parameters<typeof bug>): PlantedBug => ({ ...bug(...parts), inWorld: 'timers' })
 
 export const routedReactionBugs: readonly PlantedBug[] = [
+  {
+    name: 'budget-never-wakes',
+    what: 'the read budget does not become idle after its last reader, so later readers wait forever',
+    seedsMax: 20,
+    inWorld: 'backlogs',
+    changes: [
+      {
+        file: 'src/time/read-budget.ts',
+        find: "if (queue.isEmpty) state = 'idle'",
+        replace: "if (queue.isEmpty) state = 'scheduled'",
+      },
+    ],
+  },
+  {
+    ...bug(
+      'backlog-keeps-its-slot',
+      'a finished row of a backlog still counts as running, so process managers stall',
+      'reactions/backlog-commands.ts',
+      'running -= 1',
+      '',
+    ),
+    inWorld: 'backlogs',
+  },
   bug(
     'skips-a-match',
     'a reaction that is still reading the log accepts a later delivery, and skips the events in between',

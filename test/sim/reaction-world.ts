@@ -44,3 +44,25 @@ export function reactionWorld(seed: number): SimulateOptions {
     handlers,
   }
 }
+
+/** The world `backlogs`: bursts of commands in one partition, so that a new leader's readers need the read budget. */
+export const backlogWorld = (seed: number): SimulateOptions => ({
+  ...reactionWorld(seed),
+  nodes: 3,
+  partitions: 1,
+  clients: 1,
+  ends: false,
+  forgets: false,
+  restores: false,
+  faults: ['crash', 'power-failure', 'pause'],
+  handlers: () => [
+    handlerOf('ordered', { eventTypes: ['Added'] }),
+    handlerOf('concurrent', { aggregateTypes: ['counter'] }, { concurrency: 2 }),
+  ],
+  async workload(client) {
+    const add = (_: unknown, at: number) =>
+      client.execute('counter', `c-${at}`, { type: 'Add', data: { by: client.dice.integer(1, 9) } })
+    await Promise.all(Array.from({ length: 60 }, add))
+    await client.pause(1500)
+  },
+})

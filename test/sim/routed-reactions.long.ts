@@ -1,7 +1,7 @@
 // Handlers and process managers that most commits do not wake miss no event, and do not block its removal.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
-import { reactionWorld } from './reaction-world.ts'
+import { backlogWorld, reactionWorld } from './reaction-world.ts'
 
 t.setTimeout(300_000)
 
@@ -13,4 +13,11 @@ t.test('filtered reactions survive crashes, erasures and removals', async t => {
     for (const count of ['reacted', 'forgotten', 'removed'] as const) totals[count] += report[count]
   }
   for (const [count, total] of Object.entries(totals)) t.ok(total > 0, `${count}: ${total}`)
+})
+
+t.test('readers catch up within the read budget while leaders change', async t => {
+  for (let seed = 1; seed <= 3; seed += 1) {
+    const { violation, story } = await simulate(backlogWorld(seed))
+    t.equal(violation, null, `seed ${seed}`, { story })
+  }
 })

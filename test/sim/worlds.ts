@@ -21,7 +21,7 @@ import { archiveWorld } from './archive-world.ts'
 import { copiesWorld } from './copies-world.ts'
 import { migrationWorld } from './migration-world.ts'
 import { placingWorld } from './placing-world.ts'
-import { reactionWorld } from './reaction-world.ts'
+import { backlogWorld, reactionWorld } from './reaction-world.ts'
 import { routingWorld } from './routing-world.ts'
 import { timerWorld } from './timer-world.ts'
 
@@ -30,6 +30,7 @@ export const worlds = {
   any: (seed: number): SimulateOptions => ({ seed }),
   activities: activityWorld,
   reactions: reactionWorld,
+  backlogs: backlogWorld,
   migrations: migrationWorld,
   timers: timerWorld,
   archive: archiveWorld,
