@@ -7,10 +7,26 @@ export const agentsFileName = 'AGENTS.md'
 
 const installedPath = join('node_modules', 'glyn-node')
 
+const commands = {
+  bank: `npx glyn-node dev                     # runs a node, and reloads files when they are saved
+npx glyn-node send-command bank_account acc-1 DepositMoney amount:=100   # key=string, key:=JSON
+npx glyn-node events bank_account acc-1
+npx glyn-node query balance get id=acc-1`,
+  web: `npm run dev                           # runs a node and the page in web/, and reloads files when they are saved
+npm run check && npm test
+npx glyn-node send-command organisation acme Invite user=ann role=admin   # key=string, key:=JSON
+npx glyn-node events organisation acme
+npx glyn-node query portal members org=acme`,
+}
+
+type Template = keyof typeof commands
+
 /** Writes the guide into a project. Returns false, and changes nothing, if the project already has such a file. */
-export async function writeAgentsGuide(project: string): Promise<boolean> {
-  const packagePath = relative(project, findPackage(project) ?? join(project, installedPath))
-  return await writeNewFile(join(project, agentsFileName), guide(packagePath.replaceAll(sep, '/')))
+export async function writeAgentsGuide(project: string, template: Template): Promise<boolean> {
+  // A web project installs a copy of its own.
+  const found = template === 'web' ? null : findPackage(project)
+  const packagePath = relative(project, found ?? join(project, installedPath))
+  return await writeNewFile(join(project, agentsFileName), guide(packagePath.replaceAll(sep, '/'), template))
 }
 
 /** Searches upwards, as Node.js does, because `init my-bank` writes below the folder that has the package. */
@@ -21,7 +37,7 @@ function findPackage(directory: string): string | null {
   return parent === directory ? null : findPackage(parent)
 }
 
-function guide(packagePath: string): string {
+function guide(packagePath: string, template: Template): string {
   const page = (title: string, path: string): string => `[${title}](${packagePath}/docs/${path})`
   return `# Working on this project
 
@@ -45,10 +61,7 @@ Settings are in \`config/glyn.yaml\`. Start the name of a shared module in these
 ## Commands
 
 \`\`\`sh
-npx glyn-node dev                     # runs a node, and reloads files when they are saved
-npx glyn-node send-command bank_account acc-1 DepositMoney amount:=100   # key=string, key:=JSON
-npx glyn-node events bank_account acc-1
-npx glyn-node query balance get id=acc-1
+${commands[template]}
 npx glyn-node status                  # says what is wrong, and what to do
 \`\`\`
 

@@ -1,11 +1,14 @@
 // The React page of examples/subscriptions in a real Chromium, against `glyn-node dev --users` on another origin.
 // `SCREENSHOTS=<folder>` saves pictures of the page.
+
+import { once } from 'node:events'
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { build } from 'esbuild'
 import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
-import { servePage } from '../../examples/subscriptions/serve-page.ts'
 import { connect } from '../../src/client/connect.ts'
 import { createWorkplace, eventually, repository } from '../e2e/real-node.ts'
 import { freePort } from '../support/postgres-server.ts'
@@ -14,6 +17,28 @@ import { startBrowser } from './start-browser.ts'
 t.setTimeout(600_000)
 const soonMs = 90_000
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
+
+/** Serves the page from the source of the checkout. test/manual/react.edge.ts runs it with Vite. */
+async function servePage(nodeUrl: string) {
+  const web = join(repository, 'examples/subscriptions/web')
+  const { outputFiles } = await build({
+    entryPoints: [join(web, 'main.tsx')],
+    write: false,
+    bundle: true,
+    jsx: 'automatic',
+    define: { NODE_URL: JSON.stringify(nodeUrl) },
+  })
+  const files = {
+    '/main.tsx': ['text/javascript', outputFiles[0].text],
+    '/style.css': ['text/css', readFileSync(join(web, 'style.css'))],
+  }
+  const server = createServer(({ url }, response) => {
+    const [type, body] = files[url] ?? ['text/html', readFileSync(join(web, 'index.html'))]
+    response.writeHead(200, { 'content-type': type }).end(body)
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  return { url: `http://127.0.0.1:${server.address().port}`, close: () => void server.close() }
+}
 
 const workplace = createWorkplace()
 t.teardown(() => workplace.close())
@@ -24,7 +49,7 @@ const flags = ['--users', '--config', config, '--partitions', '4', '--http', add
 const [node, browser, site] = await Promise.all([
   workplace.start('node', flags, { command: 'dev' }),
   startBrowser(t),
-  servePage(`http://${address}`, await freePort()),
+  servePage(`http://${address}`),
 ])
 t.teardown(() => site.close())
 const operator = await connect(node.ready.control)
@@ -99,10 +124,28 @@ async function inspect(t: Test, page: Page, name: string): Promise<void> {
 
 const [ann, bob, gina] = (await Promise.all([openPage(t), openPage(t), openPage(t)])) as [Page, Page, Page]
 
-t.test('users sign in, and a command of an administrator reaches the pages of one tenant', async t => {
+t.test('users sign in, create organisations and invite members', async t => {
   await button(ann, 'Ann').waitFor()
   await inspect(t, ann, 'sign-in')
-  await Promise.all([signIn(ann, 'Ann'), signIn(bob, 'Bob'), signIn(gina, 'Gina')])
+  await button(bob, 'Bob').click()
+  await button(bob, 'Create').waitFor()
+  await inspect(t, bob, 'welcome')
+  for (const [page, name, org, invited] of [
+    [ann, 'Ann', 'acme', 'Bob'],
+    [gina, 'Gina', 'globex', 'Hank'],
+  ] as const) {
+    await button(page, name).click()
+    await page.getByLabel('New organisation').fill(org)
+    await button(page, 'Create').click()
+    await page.getByLabel('Person').selectOption(invited)
+    await button(page, 'Invite').click()
+    await row(page, invited).waitFor()
+  }
+  await row(bob, 'Ann').waitFor()
+  t.equal(await card(bob, 'Members').getByRole('button').count(), 0)
+})
+
+t.test('a command of an administrator reaches the pages of one tenant', async t => {
   // Record whether the button is ever enabled again before the page shows the new plan.
   await ann.evaluate(`{
     const plan = document.querySelector('[aria-label=Plan]')
@@ -138,10 +181,10 @@ t.test('the page shows rejections, and a title is unique only within its tenant'
   await inspect(t, bob, 'member')
 })
 
-t.test('twenty live answers share one request, and leave connections for commands', async t => {
+t.test('over twenty live answers share one request, and leave connections for commands', async t => {
   for (let number = 1; number <= 17; number += 1) await openAsSupport(`globex/${number}`, `Request ${number}`)
   const shared = gina.waitForRequest(
-    request => request.url().endsWith('/v1/watches') && request.postDataJSON()?.watches.length === 20,
+    request => request.url().endsWith('/v1/watches') && request.postDataJSON()?.watches.length === 22,
   )
   await gina.reload()
   await shared
@@ -209,7 +252,7 @@ t.test(
     const working = readFileSync(file, 'utf8')
     writeFileSync(file, working.replace('select period,', 'select secret_column,'))
     const alert = card(ann, 'Invoices').getByRole('alert')
-    await alert.getByText('QUERY_FAILED').waitFor()
+    await alert.getByText('Something went wrong').waitFor()
     t.notMatch(await ann.content(), 'secret_column')
     await openTicket(ann, 'The invoices do not load')
     await inspect(t, ann, 'broken')
@@ -219,5 +262,21 @@ t.test(
     t.match(await card(ann, 'Invoices').textContent(), /^InvoicesMonth from.*€35\.00$/)
   },
 )
+
+t.test('a second click after lost responses opens no second ticket', async t => {
+  await bob.route('**/commands', route => route.fetch().then(() => route.abort()))
+  await submitTicket(bob, 'Sent from a train')
+  await bob.getByText('could not be confirmed').waitFor()
+  await bob.unrouteAll({ behavior: 'wait' })
+  // A new ticket would be rejected for its title, and the form would stay filled.
+  await openTicket(bob, 'Sent from a train')
+  t.equal(await row(bob, 'Sent from a train').count(), 1)
+})
+
+t.test('the organisation disappears from the page of a removed member', async t => {
+  await button(ann, 'Remove Bob').click()
+  await bob.getByRole('heading', { name: 'Welcome' }).waitFor()
+  t.notMatch(await bob.getByRole('main').textContent(), /acme|train/)
+})
 
 t.test('the pages have reported no error', async t => t.same(pageErrors, []))

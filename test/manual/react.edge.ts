@@ -5,10 +5,11 @@ import t, { type Test } from 'tap'
 import { startBrowser } from '../edge/start-browser.ts'
 import { checkout } from '../support/test-files.ts'
 import { check, follow, type Rules } from './support/follow.ts'
+import { sharedInstallation } from './support/installation.ts'
 import { stepsOf } from './support/page.ts'
 import { createProject, type Project } from './support/project.ts'
 
-t.setTimeout(600_000)
+t.setTimeout(1_200_000)
 const browser = await startBrowser(t)
 
 const installed: Rules = {
@@ -28,6 +29,14 @@ async function createReactProject(t: Test): Promise<Project> {
     symlinkSync(join(checkout, 'node_modules', name), join(modules, name))
   symlinkSync(join(checkout, 'node_modules/.bin/esbuild'), join(project.folder, '../bin/esbuild'))
   return project
+}
+
+/** The new project must not depend on the copy in the cache of npx, and test runs should not fill that cache. */
+async function removeNpxCopy(project: Project): Promise<void> {
+  const { output } = await project.run("npx --yes --package glyn-node.tgz -c 'command -v glyn-node'", 400_000)
+  const [copy] = /^.*\/_npx\/\w+/m.exec(output) ?? []
+  if (copy === undefined) throw new Error(`npx has no copy of the package: ${output}`)
+  rmSync(copy, { recursive: true })
 }
 
 async function openPage(url: string) {
@@ -75,19 +84,48 @@ t.test('docs/connect/browsers.md builds a React page', async t => {
   await check(t, project, `${compiler} -p .`, { output: '', timeoutMs: 300_000 })
 })
 
-t.test('examples/subscriptions/README.md starts its page with one command', async t => {
-  const project = await createReactProject(t)
-  project.copy('examples/subscriptions')
-  const url = project.adapt('http://127.0.0.1:3000')
-  await project.succeed(`export PORT=${new URL(url).port} TMPDIR="$PWD"`)
-  await follow(t, project, stepsOf('examples/subscriptions/README.md', 'Run the page'), {
-    ...installed,
-    'start.ts': { background: true },
-  })
-  const page = await openPage(url)
-  await page.getByRole('button', { name: 'Ann' }).click()
-  await page.getByRole('button', { name: 'Choose Basic' }).click()
-  await t.resolves(page.getByRole('cell', { name: '€12.00' }).waitFor(), 'the first invoice is shown')
-  t.equal(await project.job('start.ts').stop(), 0)
-  await check(t, project, 'find . -maxdepth 1 -name "subscriptions-*"', { output: '' })
-})
+t.test(
+  'docs/connect/browsers.md creates a web application in an empty folder',
+  { timeout: 900_000 },
+  async t => {
+    const project = await createProject(t, { isInstalled: false })
+    project.replace(/\S+\.tgz/g, (await sharedInstallation()).tarball)
+    const [url, dashboard] = [3000, 8080].map(port => project.adapt(`http://127.0.0.1:${port}`))
+    await project.succeed(`export PORT=${new URL(url).port} GLYN_HTTP=${new URL(dashboard).host}`)
+    const timeoutMs = 400_000
+    await follow(t, project, stepsOf('docs/connect/browsers.md', 'Create a web application'), {
+      'init --web': { timeoutMs, after: () => removeNpxCopy(project) },
+      // A background command has too little time for a first installation on a slow machine.
+      'npm run dev': { background: true, before: () => check(t, project, 'npm install', { timeoutMs }) },
+    })
+    const [, token] = /access token (\w{32})/.exec(project.job('npm run dev').output())
+
+    async function signIn(name: string) {
+      const page = await openPage(url)
+      await page.getByRole('button', { name }).click()
+      return page
+    }
+    async function invite(ann, name: string) {
+      const invited = await signIn(name)
+      await ann.getByLabel('Person').selectOption(name)
+      await ann.getByRole('button', { name: 'Invite' }).click()
+      await t.resolves(invited.getByRole('heading', { name: 'acme' }).waitFor(), `${name} is a member`)
+      await Promise.all([ann.close(), invited.close()])
+    }
+    const ann = await signIn('Ann')
+    await ann.getByLabel('New organisation').fill('acme')
+    await ann.getByRole('button', { name: 'Create' }).click()
+    await invite(ann, 'Bob')
+    t.equal((await fetch(`${url}/@fs${project.folder}/data/dev-token`)).status, 403, 'Vite serves no data')
+    await project.job('npm run dev').stop()
+    await check(t, project, 'npm run check && npm test && npm run build', { output: /built in/, timeoutMs })
+
+    t.comment('After a restart, the project has the same data and token. It also works with React 18.')
+    const older = 'npm install react@18 react-dom@18 @types/react@18 @types/react-dom@18'
+    await check(t, project, `${older} && npm run check`, { timeoutMs })
+    await project.background('npm run dev').waitFor('with the access token')
+    const headers = { authorization: `Bearer ${token}` }
+    t.equal((await fetch(`${dashboard}/v1/access`, { headers })).status, 200)
+    await invite(await signIn('Ann'), 'Gina')
+  },
+)

@@ -1,8 +1,7 @@
 // The plan and the invoices of an organisation.
 import { useAnswer, useCommand } from 'glyn-node/react'
 import { Card, Problem } from './card.tsx'
-import { glyn, invoices, portal, subscription } from './glyn.ts'
-import type { User } from './sign-in.ts'
+import { glyn, invoices, type Membership, portal, subscription } from './glyn.ts'
 
 const plans = [
   { plan: 'basic', name: 'Basic', text: 'For small teams. Support answers within two days.' },
@@ -12,7 +11,7 @@ const plans = [
 const euros = new Intl.NumberFormat('en', { style: 'currency', currency: 'EUR' })
 const days = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeZone: 'UTC' })
 
-export function Plans({ user: { org, role } }: { user: User }) {
+export function Plans({ org, role }: Membership) {
   const overview = useAnswer(glyn, portal, 'overview', { org })
   const { send, isPending, rejection, error } = useCommand(glyn, subscription, org)
   const current = overview.answer?.plan
@@ -46,7 +45,7 @@ export function Plans({ user: { org, role } }: { user: User }) {
           type="button"
           className="cancel"
           disabled={isPending}
-          onClick={() => send({ type: 'Cancel', data: {} })}
+          onClick={() => send({ type: 'Cancel' })}
         >
           Cancel subscription
         </button>
@@ -55,7 +54,7 @@ export function Plans({ user: { org, role } }: { user: User }) {
   )
 }
 
-export function Invoices({ user: { org } }: { user: User }) {
+export function Invoices({ org }: Membership) {
   const list = useAnswer(glyn, invoices, 'list', { customer: org })
   return (
     <Card title="Invoices" of={list}>

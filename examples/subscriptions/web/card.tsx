@@ -1,5 +1,5 @@
 // A section of the page that shows a live answer, and says when that answer is missing or out of date.
-import type { AnswerState } from 'glyn-node/react'
+import type { AnswerState, CommandState } from 'glyn-node/react'
 import type { ReactNode } from 'react'
 
 export function Card({
@@ -18,11 +18,16 @@ export function Card({
         {title}
         <span role="status">{isStale && <span className="badge warning">Out of date</span>}</span>
       </h2>
-      <Problem text={error && `This section cannot be loaded (${error.code}). The page keeps trying.`} />
+      <Problem text={error?.message} />
       {answer !== undefined ? children : !error && <p className="note">Loading…</p>}
     </section>
   )
 }
+
+/** After a lost response, the user can press the same button again. The hook then retries, so the command counts once. */
+export const CommandProblem = ({ of }: { of: CommandState }) => (
+  <Problem text={(of.rejection ?? of.error)?.message} />
+)
 
 export const Problem = ({ text }: { text: string | undefined }) =>
   text && (

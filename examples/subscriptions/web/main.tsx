@@ -1,12 +1,9 @@
 // The frame of the page, and the choice of the user.
 import { StrictMode, useState } from 'react'
 import { createRoot } from 'react-dom/client'
-import { Invoices, Plans } from './billing.tsx'
 import { glyn } from './glyn.ts'
+import { Organisations } from './organisations.tsx'
 import { signedInUser, signIn, users } from './sign-in.ts'
-import { Tickets } from './tickets.tsx'
-
-const roles = { admin: 'administrator', member: 'member' }
 
 function App() {
   const [user, setUser] = useState(signedInUser)
@@ -25,9 +22,9 @@ function App() {
         {user && (
           <nav aria-label="Account">
             <select aria-label="User" value={user.id} onChange={event => changeUser(event.target.value)}>
-              {users.map(({ id, name, company }) => (
+              {users.map(({ id, name }) => (
                 <option key={id} value={id}>
-                  {name} · {company}
+                  {name}
                 </option>
               ))}
             </select>
@@ -38,33 +35,18 @@ function App() {
         )}
       </header>
       {user ? (
-        <main>
-          <h1>{user.company}</h1>
-          <p className="lead">
-            Signed in as {user.name}, {roles[user.role]}.
-          </p>
-          <div className="columns">
-            <div className="column">
-              <Plans user={user} />
-              {user.role === 'admin' && <Invoices user={user} />}
-            </div>
-            <Tickets user={user} />
-          </div>
-        </main>
+        <Organisations key={user.id} user={user} />
       ) : (
         <main className="narrow">
           <h1>Sign in</h1>
           <p className="lead">Open two tabs as different users to see live changes.</p>
           <div className="users">
-            {users.map(({ id, name, org, company, role }) => (
+            {users.map(({ id, name }) => (
               <button type="button" key={id} onClick={() => changeUser(id)}>
-                <span className={`avatar ${org}`} aria-hidden>
+                <span className="avatar" aria-hidden>
                   {name[0]}
                 </span>
                 <strong>{name}</strong>
-                <small>
-                  {company}, {roles[role]}
-                </small>
               </button>
             ))}
           </div>

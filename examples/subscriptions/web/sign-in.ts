@@ -6,15 +6,16 @@ declare const NODE_URL: string
 export const nodeUrl = NODE_URL
 
 export const users = [
-  { id: 'ann', name: 'Ann', org: 'acme', company: 'Acme', role: 'admin' },
-  { id: 'bob', name: 'Bob', org: 'acme', company: 'Acme', role: 'member' },
-  { id: 'gina', name: 'Gina', org: 'globex', company: 'Globex', role: 'admin' },
-  { id: 'hank', name: 'Hank', org: 'globex', company: 'Globex', role: 'member' },
+  { id: 'ann', name: 'Ann' },
+  { id: 'bob', name: 'Bob' },
+  { id: 'gina', name: 'Gina' },
+  { id: 'hank', name: 'Hank' },
 ] as const
 
 export type User = (typeof users)[number]
 
-export const findUser = (id: string | null): User | undefined => users.find(user => user.id === id)
+const findUser = (id: string | null): User | undefined => users.find(user => user.id === id)
+export const nameOf = (id: string): string => findUser(id)?.name ?? id
 
 /** Each tab has its own user. */
 export const signedInUser = (): User | undefined => findUser(sessionStorage.getItem('user'))
@@ -27,14 +28,10 @@ export const getJwt: GetJwt = async ({ renew, signal }) => {
   if (user === undefined) return null
   const cached = jwts.get(user)
   if (cached !== undefined && !renew) return cached
-  const response = await fetch(`${nodeUrl}/v1/dev/sign-in`, {
+  const response = await fetch(`${nodeUrl.replace(/\/$/, '')}/v1/dev/sign-in`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({
-      subject: user.id,
-      claims: { org: user.org, role: user.role },
-      validForMs: 300_000,
-    }),
+    body: JSON.stringify({ subject: user.id, validForMs: 300_000 }),
     signal,
   })
   if (!response.ok) throw new Error(await response.text())

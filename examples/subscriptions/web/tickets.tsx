@@ -1,11 +1,11 @@
 // The support tickets of an organisation. Each row has a live answer of its own, and all of them share one request.
 import { useAnswer, useCommand } from 'glyn-node/react'
-import { type SubmitEvent, useState } from 'react'
+import { type SyntheticEvent, useState } from 'react'
 import { Card, Problem } from './card.tsx'
-import { glyn, portal, ticket } from './glyn.ts'
-import { findUser, type User } from './sign-in.ts'
+import { glyn, type Membership, portal, ticket } from './glyn.ts'
+import { nameOf } from './sign-in.ts'
 
-export function Tickets({ user: { org } }: { user: User }) {
+export function Tickets({ org, role }: Membership) {
   const overview = useAnswer(glyn, portal, 'overview', { org })
   return (
     <Card title="Support tickets" of={overview}>
@@ -13,7 +13,7 @@ export function Tickets({ user: { org } }: { user: User }) {
       {overview.answer?.tickets.length === 0 && <p className="note">There are no tickets yet.</p>}
       <ul>
         {overview.answer?.tickets.map(id => (
-          <Ticket key={id} org={org} id={id} />
+          <Ticket key={id} org={org} role={role} id={id} />
         ))}
       </ul>
     </Card>
@@ -21,18 +21,14 @@ export function Tickets({ user: { org } }: { user: User }) {
 }
 
 function NewTicket({ org }: { org: string }) {
-  const [id, setId] = useState(() => crypto.randomUUID())
   const [title, setTitle] = useState('')
-  const { send, isPending, rejection, error } = useCommand(glyn, ticket, `${org}/${id}`)
+  // The hook keeps the new id until it has an outcome, so sending the form again cannot open a second ticket.
+  const { send, isPending, rejection, error } = useCommand(glyn, ticket, { idPrefix: `${org}/` })
 
-  async function submit(event: SubmitEvent) {
+  async function submit(event: SyntheticEvent) {
     event.preventDefault()
     const outcome = await send({ type: 'Open', data: { title } })
-    // After an error the id stays the same, so that sending the form again cannot open a second ticket.
-    if (outcome === undefined) return
-    if (outcome.type === 'rejected' && outcome.code !== 'already_opened') return
-    setId(crypto.randomUUID())
-    setTitle('')
+    if (outcome?.type === 'accepted') setTitle('')
   }
 
   return (
@@ -62,18 +58,22 @@ function NewTicket({ org }: { org: string }) {
   )
 }
 
-function Ticket({ org, id }: { org: string; id: string }) {
+function Ticket({ org, role, id }: Membership & { id: string }) {
   const { answer, error: answerError } = useAnswer(glyn, portal, 'ticket', { org, id })
   const { send, isPending, rejection, error } = useCommand(glyn, ticket, id)
   return (
     <li className={answer?.status}>
       <div>
         <strong>{answer?.title ?? '…'}</strong>
-        <small>{answer && `Opened by ${findUser(answer.author)?.name ?? answer.author}`}</small>
+        <small>{answer && `Opened by ${nameOf(answer.author)}`}</small>
       </div>
       {answer?.status === 'closed' && <span className="badge">Closed</span>}
       {answer?.status === 'open' && (
-        <button type="button" disabled={isPending} onClick={() => send({ type: 'Close', data: {} })}>
+        <button
+          type="button"
+          disabled={isPending}
+          onClick={() => send({ type: role === 'admin' ? 'Resolve' : 'Close' })}
+        >
           Close
         </button>
       )}

@@ -1,13 +1,15 @@
-// `init` creates a starter config folder with the bank example from the manual.
-import { access, readFile } from 'node:fs/promises'
+// `init` creates a starter config folder with the bank example from the manual, or a whole web application.
+import { access, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
 import { Command } from 'commander'
 import { GlynError } from '../../core/errors.ts'
+import { makeDirectory } from '../../platform/make-directory.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import { agentsFileName, writeAgentsGuide } from '../agents-guide.ts'
 import { asCalled } from '../as-called.ts'
 import { copyTemplate, templateFiles } from '../config-template.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
+import { webTemplate } from '../web-template.ts'
 
 const examples = `
 Examples:
@@ -17,8 +19,20 @@ Examples:
   # Create ./my-bank/config
   $ glyn-node init my-bank
 
+  # Create a web application in ./portal
+  $ glyn-node init --web portal
+
 \`init\` also writes AGENTS.md, a guide for coding assistants, unless that file
 exists. It never overwrites your files.`
+
+const nextSteps = {
+  bank: `glyn-node dev
+and in another terminal:
+  glyn-node send-command bank_account acc-1 OpenAccount
+  glyn-node send-command bank_account acc-1 DepositMoney amount:=100
+  glyn-node query balance get id=acc-1`,
+  web: 'npm install && npm run dev',
+}
 
 export function createInitCommand({ io }: CommandContext): Command {
   return new Command('init')
@@ -26,42 +40,59 @@ export function createInitCommand({ io }: CommandContext): Command {
       'Creates an example config directory, with a bank account aggregate, two queries and glyn.yaml.',
     )
     .argument('[dir]', 'the project directory', '.')
+    .option(
+      '--web',
+      'create a whole project instead: a billing portal with users, tests, and a Vite and React page',
+    )
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
-    .action(async (dir: string, flags: { readonly json?: boolean }) => {
-      const target = join(resolve(io.cwd, dir), 'config')
-      const files = await templateFiles()
-      const existing = await filterExisting(files.map(file => join(target, file)))
-      if (existing.length > 0) {
-        const names = existing.map(file => relative(io.cwd, file))
-        throw new GlynError(
-          'INVALID_ARGUMENT',
-          `nothing was written, because these files exist: ${names.join(', ')}; move them away or name another folder`,
-          { details: { existing: names } },
-        )
-      }
-      await copyTemplate(target, files)
-      if (!(await isModule(target)) && (await writeNewFile(join(target, 'package.json'), moduleMark)))
-        files.push('package.json')
-      const shown = files.map(file => join(relative(io.cwd, target) || '.', file))
-      const project = dirname(target)
-      if (await writeAgentsGuide(project)) shown.push(relative(io.cwd, join(project, agentsFileName)))
-      if (flags.json === true) return await writeJson(io.stdout, { config: target, files: shown })
+    .action(async (dir: string, flags: { readonly web?: boolean; readonly json?: boolean }) => {
+      const project = resolve(io.cwd, dir)
+      const config = join(project, 'config')
+      const template = flags.web === true ? 'web' : 'bank'
+      const paths = template === 'web' ? await writeWeb(io.cwd, project) : await writeBank(io.cwd, config)
+      if (await writeAgentsGuide(project, template)) paths.push(join(project, agentsFileName))
+      const files = paths.map(path => relative(io.cwd, path))
+      if (flags.json === true) return await writeJson(io.stdout, { config, files })
+      const enter = dir === '.' ? '' : `cd ${dir.includes(' ') ? `"${dir}"` : dir} && `
       await writeLine(
         io.stdout,
-        asCalled(
-          io,
-          `wrote ${shown.join('\n      ')}
-
-Next:
-  ${dir === '.' ? '' : `cd ${dir} && `}glyn-node dev
-and in another terminal:
-  glyn-node send-command bank_account acc-1 OpenAccount
-  glyn-node send-command bank_account acc-1 DepositMoney amount:=100
-  glyn-node query balance get id=acc-1`,
-        ),
+        asCalled(io, `wrote ${files.join('\n      ')}\n\nNext:\n  ${enter}${nextSteps[template]}`),
       )
     })
+}
+
+/** Returns the paths of the new files. */
+async function writeBank(cwd: string, config: string): Promise<string[]> {
+  const files = await templateFiles()
+  const paths = files.map(file => join(config, file))
+  await refuseExisting(cwd, paths)
+  await copyTemplate(config, files)
+  const manifest = join(config, 'package.json')
+  if (!(await isModule(config)) && (await writeNewFile(manifest, moduleMark))) paths.push(manifest)
+  return paths
+}
+
+/** Returns the paths of the new files. */
+async function writeWeb(cwd: string, project: string): Promise<string[]> {
+  const files = await webTemplate(project)
+  const paths = [...files.keys()].map(file => join(project, file)).sort()
+  await refuseExisting(cwd, paths)
+  for (const [file, text] of files) {
+    makeDirectory(dirname(join(project, file)), { what: 'the folder' })
+    await writeFile(join(project, file), text)
+  }
+  return paths
+}
+
+async function refuseExisting(cwd: string, paths: readonly string[]): Promise<void> {
+  const existing = (await filterExisting(paths)).map(path => relative(cwd, path))
+  if (existing.length > 0)
+    throw new GlynError(
+      'INVALID_ARGUMENT',
+      `nothing was written, because these files exist: ${existing.join(', ')}; move them away or name another folder`,
+      { details: { existing } },
+    )
 }
 
 /** A node always loads plugins as ES modules, but TypeScript and editors need this package.json. */

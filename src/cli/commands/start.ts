@@ -1,6 +1,5 @@
 // `start` and `dev` run a node until it receives a stop signal.
 import { execFile } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
 import { flushCompileCache } from 'node:module'
 import { join, resolve } from 'node:path'
 import { Command } from 'commander'
@@ -21,6 +20,7 @@ import { installResolveHook } from '../../plugin/resolve-hook.ts'
 import { isLoopback } from '../../server/loopback.ts'
 import { type ServedNode, serveNode } from '../../server/serve-node.ts'
 import type { TlsFiles } from '../../server/tls-files.ts'
+import { developmentToken } from '../development-token.ts'
 import { exitProcess } from '../exit-process.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { readSecret, readToken } from '../secret-files.ts'
@@ -69,7 +69,8 @@ whose code has changed are replayed, and an event that the new code cannot read
 is reported with the file and the line.
 
 With --users, \`dev\` signs users in without an identity provider, and prints an
-access token for the dashboard. See docs/connect/users.md.`
+access token for the dashboard. It keeps that token in <data-dir>/dev-token.
+See docs/connect/users.md.`
 
 /** The terminal and npx may both forward one Ctrl-C, so a second signal within this time is a duplicate. */
 const sameSignalMs = 1000
@@ -130,17 +131,17 @@ async function runNode(
   const secret = await readSecret(io, settings['secret-file'])
   const nextSecret = await readSecret(io, settings['next-secret-file'], 'next-secret-file')
   const configured = await readToken(io, settings['http-token-file'])
+  const dataDirectory = resolve(io.cwd, settings['data-dir'])
   // A node with users has no anonymous access, so a developer needs a token for the dashboard.
   const generated =
     run.isDev &&
     settings.users &&
     configured === undefined &&
     isLoopback(splitHostPort(settings.http ?? '').host)
-      ? randomBytes(16).toString('hex')
+      ? await developmentToken(dataDirectory)
       : undefined
   const token = configured ?? generated
   const tls = tlsFilesOf(io, settings)
-  const dataDirectory = resolve(io.cwd, settings['data-dir'])
   const { unknownVariables, notes } = run.loaded
   for (const note of notes) log.warn({}, note)
   if (unknownVariables.length > 0)

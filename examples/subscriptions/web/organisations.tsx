@@ -1,0 +1,87 @@
+// The organisations of the signed-in user. The list is live, so an invitation or a removal shows at once.
+import { useAnswer, useCommand } from 'glyn-node/react'
+import { type SyntheticEvent, useState } from 'react'
+import { Invoices, Plans } from './billing.tsx'
+import { Card, CommandProblem } from './card.tsx'
+import { glyn, organisation, portal } from './glyn.ts'
+import { Members, roleNames } from './members.tsx'
+import type { User } from './sign-in.ts'
+import { Tickets } from './tickets.tsx'
+
+export function Organisations({ user }: { user: User }) {
+  const list = useAnswer(glyn, portal, 'organisations', { user: user.id })
+  const [chosen, choose] = useState('')
+  const current = list.answer?.find(({ org }) => org === chosen) ?? list.answer?.[0]
+  return (
+    <main className={current ? '' : 'narrow'}>
+      <h1>{current?.org ?? 'Welcome'}</h1>
+      <p className="lead">
+        Signed in as {user.name}
+        {current && `, ${roleNames[current.role].toLowerCase()}`}.
+      </p>
+      <div className="columns">
+        {current && (
+          <div className="column" key={current.org}>
+            <Plans {...current} />
+            {current.role === 'admin' && <Invoices {...current} />}
+            <Tickets {...current} />
+          </div>
+        )}
+        <div className="column">
+          {current && <Members key={current.org} {...current} />}
+          <Card title="Your organisations" of={list}>
+            <div className="choices">
+              {!current && (
+                <p className="note">Create an organisation, or ask its administrator to invite you.</p>
+              )}
+              {list.answer?.map(({ org }) => (
+                <button
+                  type="button"
+                  key={org}
+                  aria-pressed={org === current?.org}
+                  onClick={() => choose(org)}
+                >
+                  {org}
+                </button>
+              ))}
+            </div>
+            <NewOrganisation onCreated={choose} />
+          </Card>
+        </div>
+      </div>
+    </main>
+  )
+}
+
+function NewOrganisation({ onCreated }: { onCreated: (org: string) => void }) {
+  const [org, setOrg] = useState('')
+  const command = useCommand(glyn, organisation, org)
+
+  async function submit(event: SyntheticEvent) {
+    event.preventDefault()
+    const outcome = await command.send({ type: 'Create' })
+    if (outcome?.type !== 'accepted') return
+    onCreated(org)
+    setOrg('')
+  }
+
+  return (
+    <>
+      <form onSubmit={submit}>
+        <input
+          aria-label="New organisation"
+          placeholder="A name, such as acme"
+          required
+          maxLength={40}
+          readOnly={command.isPending}
+          value={org}
+          onChange={event => setOrg(event.target.value.toLowerCase().replaceAll(' ', '-'))}
+        />
+        <button type="submit" className="primary" disabled={command.isPending}>
+          Create
+        </button>
+      </form>
+      <CommandProblem of={command} />
+    </>
+  )
+}
