@@ -6,7 +6,7 @@
 import { useCallback, useEffect, useLayoutEffect, useMemo, useReducer, useSyncExternalStore } from 'react'
 import type { ExecuteOptions } from '../../api/node-api.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
-import type { CommandNamed, CommandOf, OutcomeOf } from '../../core/aggregate-types.ts'
+import type { CommandOf, OutcomeOf } from '../../core/aggregate-types.ts'
 import type { Command } from '../../core/command.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Outcome, Rejected } from '../../core/outcome.ts'
@@ -97,6 +97,13 @@ export interface CommandSender<Sent = Command, Result extends Outcome = Outcome>
   readonly send: (command: Sent, options?: ExecuteOptions) => Promise<Result | undefined>
 }
 
+/** The types of the commands for which the default data, `{}`, is valid. */
+export type TypeWithoutData<Sent> = Sent extends Command
+  ? Record<never, never> extends Sent['data']
+    ? Sent['type']
+    : never
+  : never
+
 /** What {@link useCommand} returns. */
 export interface RetryingSender<Sent = Command, Result extends Outcome = Outcome>
   extends CommandSender<Sent, Result> {
@@ -119,7 +126,11 @@ export function useCommand<Definition extends AnyAggregate>(
   client: FetchClient,
   aggregate: Definition,
   id: string | NewAggregate,
-): RetryingSender<CommandOf<Definition> | CommandNamed<Definition, string>, OutcomeOf<Definition>>
+): RetryingSender<
+  | CommandOf<Definition>
+  | { readonly type: TypeWithoutData<CommandOf<Definition>>; readonly data?: undefined },
+  OutcomeOf<Definition>
+>
 /** The same, by the name of the aggregate type. */
 export function useCommand(
   client: FetchClient,

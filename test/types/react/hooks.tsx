@@ -4,6 +4,7 @@ import type { CommandOf, OutcomeOf } from 'glyn-node'
 import { aggregateNamed, createClient, type GlynError, queryNamed } from 'glyn-node/client'
 import { type AnswerState, type CommandSender, useAnswer, useCommand } from 'glyn-node/react'
 import type subscriptionAggregate from '../../../examples/subscriptions/config/aggregates/subscription.ts'
+import type ticket from '../../../examples/subscriptions/config/aggregates/ticket.ts'
 import type invoicesQuery from '../../../examples/subscriptions/config/queries/invoices.ts'
 import type { Invoice } from '../../../examples/subscriptions/config/queries/invoices.ts'
 import { same } from '../same.ts'
@@ -49,6 +50,12 @@ export async function useCommands(): Promise<void> {
   await useCommand(glyn, 'subscription', 'acme').send({ type: 'Anything' })
   const retried = await useCommand(glyn, subscription, { idPrefix: '' }).retry()
   same<typeof retried, typeof outcome>()
+}
+
+export function useEither(definition: typeof ticket, type: 'Close' | 'Resolve'): void {
+  const { send } = useCommand(glyn, definition, 'acme/1')
+  void send({ type })
+  void send({ type, data: {} })
 }
 
 // A page may name the types of 0.6.0, and construct their values in its tests.
