@@ -263,11 +263,20 @@ t.test(
   },
 )
 
-t.test('a second click after lost responses opens no second ticket', async t => {
-  await bob.route('**/commands', route => route.fetch().then(() => route.abort()))
+t.test('after lost responses, a second click and a retry act once', async t => {
+  for (const page of [ann, bob])
+    await page.route('**/commands', route => route.fetch().then(() => route.abort()))
   await submitTicket(bob, 'Sent from a train')
-  await bob.getByText('could not be confirmed').waitFor()
-  await bob.unrouteAll({ behavior: 'wait' })
+  await ann.getByLabel('Person').selectOption('Gina')
+  await button(ann, 'Invite').click()
+  for (const page of [ann, bob]) {
+    await page.getByText('could not be confirmed').waitFor()
+    await page.unrouteAll({ behavior: 'wait' })
+  }
+  await button(ann, 'Try again').click()
+  await button(ann, 'Try again').waitFor({ state: 'detached' })
+  await row(ann, 'Gina').waitFor()
+  t.same([await ann.getByRole('alert').count(), await ann.getByLabel('Person').inputValue()], [0, ''])
   // A new ticket would be rejected for its title, and the form would stay filled.
   await openTicket(bob, 'Sent from a train')
   t.equal(await row(bob, 'Sent from a train').count(), 1)

@@ -26,7 +26,9 @@ export function Members({ org, role }: Membership) {
     <Card title="Members" of={members}>
       {role === 'admin' && others.length > 0 && (
         <form onSubmit={invite}>
-          <select name="user" aria-label="Person">
+          <select name="user" aria-label="Person" required>
+            {/* Without this entry, a second click would invite the next person in the list. */}
+            <option value="">Who?</option>
             {others.map(({ id, name }) => (
               <option key={id} value={id}>
                 {name}
@@ -46,6 +48,11 @@ export function Members({ org, role }: Membership) {
         </form>
       )}
       <CommandProblem of={command} />
+      {command.isOutcomeUnknown && (
+        <button type="button" disabled={command.isPending} onClick={command.retry}>
+          Try again
+        </button>
+      )}
       <ul>
         {members.answer?.map(member => (
           <li key={member.user}>
