@@ -132,10 +132,12 @@ t.test('the rules of consensus that the code cites are explained, with checks th
 
 t.test('npm scripts that documents name are there', async t => {
   const { scripts } = JSON.parse(read('package.json')) as Package
+  const web = JSON.parse(read('examples/subscriptions/project/package.json')) as Package
   // The scripts of the tutorial are those of its own project.
   for (const document of documents.filter(name => !name.endsWith('tutorial.md'))) {
     for (const [, script = ''] of read(document).matchAll(/npm run ([a-z:-]+)/g)) {
-      t.ok(script in scripts, `${document}: npm run ${script}`)
+      const isOfWebProject = read(document).includes('init --web') && script in web.scripts
+      t.ok(script in scripts || isOfWebProject, `${document}: npm run ${script}`)
     }
   }
 })

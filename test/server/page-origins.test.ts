@@ -1,5 +1,7 @@
 // CORS for pages in mobile apps, for tracing libraries, and while a node starts.
 import t from 'tap'
+import { loadSettings } from '../../src/cli/settings.ts'
+import { sourcesOf } from '../../src/cli/sources-of.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { defineUsers } from '../../src/features/users/define-users.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
@@ -14,7 +16,9 @@ const rules = {
 const { users, signIn } = withTestProvider(defineUsers({ ...rules, origins: [app] }))
 const authorization = `Bearer ${await signIn({ sub: 'ann' })}`
 const tcp = { host: '127.0.0.1', port: 0 }
-const server = await createControlServer({ tcp, users: 'production', ticketOrigins: [kiosk], log: silentLog })
+const sources = sourcesOf({ cwd: import.meta.dirname, env: {} }, { httpTicketOrigin: [kiosk] })
+const ticketOrigins = loadSettings(['http-ticket-origin'], sources).settings['http-ticket-origin']
+const server = await createControlServer({ tcp, users: 'production', ticketOrigins, log: silentLog })
 t.teardown(() => server.close())
 
 async function ask(method: string, sent: Record<string, string>) {

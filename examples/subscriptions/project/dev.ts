@@ -12,10 +12,10 @@ const node = spawn(process.execPath, [executable, 'dev', '--json', ...process.ar
 const exited = once(node, 'exit')
 for (const event of ['SIGINT', 'SIGTERM', 'exit']) process.on(event, () => node.kill())
 
-// The node prints one line when it is ready, or why it cannot start.
+// The node prints one line when it is ready. Other lines come from your own code.
 for await (const line of createInterface({ input: node.stdout })) {
   if (!line.startsWith('{"event":"ready"')) {
-    console.error(line)
+    console.log(line)
     continue
   }
   const { http, token } = JSON.parse(line) as { http: string; token?: string }
