@@ -77,6 +77,23 @@ t.test('a build commits rarely, but within a second even if a read hangs', async
   t.equal(commits(), 3)
 })
 
+t.test('the larger cache of a build is returned when the build is complete', async t => {
+  let cacheMiB = (): number => 0
+  const { finish } = await build(t, (_id, db) => {
+    cacheMiB = () => db.pragma('cache_size', { simple: true }) / -1024
+  })
+  t.equal(cacheMiB(), 64)
+  await finish()
+  t.equal(cacheMiB(), 16)
+})
+
+t.test('a temporary table survives the build', async t => {
+  const { finish } = await build(t, (id, db) =>
+    db.exec(id === 1 ? 'create temp table own (id)' : 'delete from own'),
+  )
+  t.same(await finish(), all)
+})
+
 t.test('a partial answer contains only committed rows', async t => {
   const { ids, progress } = await build(t)
   t.same([await ids(), progress()], [all.slice(0, 100), [100, 100, 100]])

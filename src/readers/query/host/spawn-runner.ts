@@ -70,7 +70,7 @@ export function spawnInline(query: NormalQuery, clock: Clock, connect?: ConnectR
       soon: action => void clock.soon(action),
       after: (delayMs, action) => clock.after(delayMs, action),
       // A larger commit would delay the node's commands.
-      buildTransactionMs: 200,
+      buildLimits: { openMs: 200, logPages: 2000 },
       now: () => clock.now(),
       wallTime: () => clock.wallTime(),
       connect,

@@ -43,7 +43,7 @@ export async function applyBatch(run: Run, batch: Batch): Promise<Applied> {
 
 export interface FullRun extends Run {
   readonly definition: AnyQuery
-  /** If true, the batches continue any open transaction, and the caller commits it. */
+  /** If true, the caller has begun the transaction, and commits it. */
   readonly leavesOpen?: boolean
 }
 
@@ -73,7 +73,7 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
   let failure: BatchFailure | null = null
   assertExactlyOnce(batches, model.positions)
   try {
-    if (run.leavesOpen !== true || !db.inTransaction) transaction.begin()
+    if (run.leavesOpen !== true) transaction.begin()
     const untilMs = budget.now() + budget.batchMs
     for (const batch of batches) {
       const { partition, throughIndex } = batch

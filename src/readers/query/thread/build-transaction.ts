@@ -9,13 +9,20 @@ import type { ReadModel } from './read-model.ts'
 
 type Progress = Extract<FromRunner, { type: 'progress' }>
 
-export interface BuildTransactionInit extends Pick<Clock, 'after'> {
+export interface BuildLimits {
   /** How long a transaction stays open. */
   readonly openMs: number
+  /** The write-ahead log is copied into the database when it has this many pages. */
+  readonly logPages: number
+}
+
+export interface BuildTransactionInit extends Pick<Clock, 'after'>, BuildLimits {
+  /** The size of the page cache outside a build. */
+  readonly cacheBytes: number
   /** The runner's first events get short transactions, because a small read model has nothing to gain. */
   readonly afterEvents: number
   post(progress: Progress): void
-  /** The read model was closed, because its checkpoints in memory were ahead of its file. It must be reopened. */
+  /** The read model was closed, because its checkpoints in memory may be ahead of its file. It must be reopened. */
   onLost(partition: number, error: unknown): void
 }
 
@@ -41,10 +48,18 @@ export class BuildTransaction {
     return model.mark !== null && this.#eventsToWait <= 0
   }
 
-  /** Call this before a batch that leaves its transaction open. */
-  include(model: ReadModel, partition: number): void {
-    const { after, openMs } = this.#init
-    this.#open ??= { model, partition, progress: new Map(), cancel: after(openMs, () => this.commit()) }
+  /** Begins a transaction, unless one is open. Returns false if that has failed. */
+  begin(model: ReadModel, partition: number): boolean {
+    if (this.#open !== undefined) return true
+    const { after, openMs, logPages, cacheBytes } = this.#init
+    try {
+      model.tuneForBuild({ cacheBytes, logPages })
+      model.transaction.begin()
+    } catch (error) {
+      return this.#giveUp(model, partition, error)
+    }
+    this.#open = { model, partition, progress: new Map(), cancel: after(openMs, () => this.commit()) }
+    return true
   }
 
   /** Posts the progress once it is committed. */
@@ -74,13 +89,17 @@ export class BuildTransaction {
     try {
       model.transaction.commit()
     } catch (error) {
-      // Short transactions find the entry that is to blame.
-      this.#eventsToWait = Number.POSITIVE_INFINITY
-      model.close()
-      this.#init.onLost(partition, cause ?? error)
-      return false
+      return this.#giveUp(model, partition, cause ?? error)
     }
     for (const one of progress.values()) this.#init.post(one)
     return true
+  }
+
+  #giveUp(model: ReadModel, partition: number, error: unknown): false {
+    // Short transactions find the entry that is to blame.
+    this.#eventsToWait = Number.POSITIVE_INFINITY
+    model.close()
+    this.#init.onLost(partition, error)
+    return false
   }
 }

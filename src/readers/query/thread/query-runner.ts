@@ -17,7 +17,7 @@ import { describeQuestions } from './answer-question.ts'
 import { applyBatch, applyInTurn, type FullRun, parkBatch } from './apply-batch.ts'
 import { applyMessage } from './apply-message.ts'
 import { type Batch, type BatchFailure, handledOf, traceparentsOf } from './batch.ts'
-import { BuildTransaction } from './build-transaction.ts'
+import { type BuildLimits, BuildTransaction } from './build-transaction.ts'
 import { type ClusterOrder, createClusterOrder, turnsMax } from './cluster-order.ts'
 import type { ParkedFailure } from './parked-entries.ts'
 import { nameOf } from './parked-operations.ts'
@@ -38,8 +38,7 @@ export interface RunnerInit {
   /** Runs the action after pending messages and I/O have been processed. */
   soon(action: () => void): void
   after(delayMs: number, action: () => void): Cancel
-  /** How long the batches of a read model that is being built share a transaction. */
-  readonly buildTransactionMs: number
+  readonly buildLimits: BuildLimits
   now(): number
   /** Milliseconds since 1970. */
   wallTime(): number
@@ -155,7 +154,8 @@ class Runner {
     const staysShort = settings.path === ':memory:' || settings.suspects.length > 0
     this.#build = new BuildTransaction({
       after: init.after,
-      openMs: init.buildTransactionMs,
+      ...init.buildLimits,
+      cacheBytes: settings.cacheBytes,
       afterEvents: staysShort ? Number.POSITIVE_INFINITY : settings.batchEventsMax,
       post,
       onLost: (partition, error) => this.#failAt(partition, { by: 'read-model', error }),
@@ -433,10 +433,10 @@ class Runner {
   #applyTogether(run: FullRun, first: Batch, others: readonly Batch[]): void {
     const batches = [first, ...others]
     const { partition, throughIndex } = first
+    if (run.leavesOpen === true && !this.#build.begin(run.model, partition)) return
     const end = this.#begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
     const { parked, db } = run.model
     const { held } = parked.counts()
-    if (run.leavesOpen === true) this.#build.include(run.model, partition)
     const { reached, failure, lastPartition } = applyInTurn(run, batches)
     end()
     for (const [id, index] of reached) {

@@ -46,7 +46,7 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
       return () => clearTimeout(timer)
     },
     // With the last batch and the commit itself, the checkpoint is then stored once a second.
-    buildTransactionMs: 800,
+    buildLimits: { openMs: 800, logPages: 16_000 },
     now: () => performance.now(),
     wallTime: () => Date.now(),
     async openReader({ path, readerModule }) {

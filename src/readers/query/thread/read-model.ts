@@ -5,6 +5,7 @@ import Sqlite, { type Database } from 'better-sqlite3'
 import { messageOf } from '../../../core/errors.ts'
 import type { EntryRef } from '../../../core/record.ts'
 import { type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
+import { useBuildSettings } from './build-settings.ts'
 import {
   type BuildingMark,
   hasTable,
@@ -32,6 +33,8 @@ export interface ReadModel {
   readonly scrubber: Scrubber
   /** Null if the read model is complete. */
   readonly mark: BuildingMark | null
+  /** Changes SQLite's settings until the read model is complete. Later calls do nothing. */
+  tuneForBuild(limits: Parameters<typeof useBuildSettings>[1]): void
   /** Removes the building mark. If the write fails, this throws, and the mark returns when the file is reopened. */
   complete(): void
   /** Records the code that continues with this read model. Call it once that code's `init` has succeeded. */
@@ -233,6 +236,7 @@ function prepare(
     const parked = createParkedEntries(db)
     const scrubber = new Scrubber(db)
     let mark = readMark(db)
+    let restoreSettings: (() => void) | undefined
     const rollBack = statement(db, 'rollback')
     const rollBackToGroup = statement(db, 'rollback to glyn_group')
     const releaseGroup = statement(db, 'release glyn_group')
@@ -277,10 +281,14 @@ function prepare(
       get mark() {
         return mark
       },
+      tuneForBuild(limits) {
+        if (mark !== null) restoreSettings ??= useBuildSettings(db, limits)
+      },
       complete() {
         if (mark === null) return
         mark = null
         removeMark(db)
+        restoreSettings?.()
       },
       recordIdentity: () => recordIdentity(db, identity),
       transaction,
