@@ -136,6 +136,8 @@ t.test('an index that has shrunk to one page loses its deleted words', async t =
   db.exec('create virtual table names using fts5 (name)')
   for (const name of ['ann '.repeat(9000), word(2), word(3)])
     db.prepare('insert into names values (?)').run(name)
+  // This merge and the next one add levels, which are empty once the large row is gone.
+  scrub()
   for (const id of [1, 2]) {
     db.exec(`delete from names where rowid = ${id}`)
     scrub()
