@@ -32,6 +32,8 @@ export const tableHeadings = {
   'fan-out': 'commands',
   users: 'commands per second',
   'users-cpu': 'CPU time of the server per command',
+  tenants: 'ten users',
+  grants: 'granted commands per second',
   isolation: 'isolation',
   streams: 'sequential commands',
   followers: 'followers of the event stream',

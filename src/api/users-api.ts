@@ -3,6 +3,9 @@
 import type { Rights, UserCall } from '../core/rights.ts'
 import type { User } from '../core/user.ts'
 
+/** A URL or a body up to this size costs no more than its request, and does not count towards `bytesPerSecond`. */
+export const smallInputBytes = 2048
+
 /** The limits that apply to each user on each node. */
 export interface UserLimits {
   /** The sustained rate of requests. Each command of a batch counts as a request. Defaults to 50. */
@@ -15,6 +18,13 @@ export interface UserLimits {
   readonly watches: number
   /** The size of a request's body, or of one line of a batch. Defaults to 65,536. */
   readonly bodyBytes: number
+  /**
+   * The sustained rate of the bytes in batches, and in URLs and bodies above 2,048 bytes. After a pause, a user can send ten
+   * times as many. Defaults to 2,048 times `requestsPerSecond`, and at least `bodyBytes`.
+   */
+  readonly bytesPerSecond?: number
+  /** The size of a JWT, up to 65,536. Defaults to 8,192. */
+  readonly jwtBytes?: number
   /** The longest `timeoutMs`. A longer one is shortened. Defaults to 10,000. */
   readonly timeoutMs: number
 }
@@ -42,9 +52,13 @@ export interface UserSession {
   inTurn<Result>(wait: TurnWait, work: (timeoutMs: number) => Promise<Result>): Promise<Result>
   /** Counts a request. Throws OVERLOADED with `details.retryAfterMs`. */
   countRequest(): void
+  /** Counts work without refusing it, and returns the milliseconds until the user's rate has paid for it. */
+  charge(quota: Quota, amount: number): number
   /** Counts an open stream until the returned function is called. Throws OVERLOADED. */
   countStream(): () => void
 }
+
+export type Quota = 'requests' | 'bytes' | 'watchStarts'
 
 export interface TurnWait {
   readonly timeoutMs: number

@@ -14,6 +14,8 @@ export const packedLevel = 2
 const listedMax = 8
 /** The number of changed positions that are appended to the cached string before it is rebuilt. */
 const changesMax = 8
+/** The character code of `0`. */
+const zero = 48
 
 /** The token of one position, for `after` and `from`: `3:17`. */
 export const tokenOf = (position: Position): string => `${position.partition}:${position.index}`
@@ -93,13 +95,24 @@ export function parseToken(token: string): Positions {
   const positions = new Map<number, number>()
   const body = token.slice(0, token.length - orderOf(token).length)
   if (body === '') return positions
-  const parts = body.split(',')
-  if (token.startsWith('p:')) unpack((parts.shift() ?? '').slice(2), positions, token)
-  for (const part of parts) {
-    const match = /^(\d{1,6}):(\d{1,15})$/.exec(part)
-    if (match === null) throw noToken(token)
-    const partition = Number(match[1])
-    positions.set(partition, Math.max(Number(match[2]), positions.get(partition) ?? 0))
+  let at = 0
+  if (token.startsWith('p:')) {
+    at = `${body},`.indexOf(',') + 1
+    unpack(body.slice(2, at - 1), positions, token)
+  }
+  // Users send tokens of any length, so this creates no string for each position.
+  function readUpTo(ending: string, digitsMax: number): number {
+    const start = at
+    let number = 0
+    for (; body.charCodeAt(at) >= zero && body.charCodeAt(at) <= zero + 9; at += 1)
+      number = number * 10 + (body.charCodeAt(at) - zero)
+    if (at === start || at - start > digitsMax || (body[at] ?? ',') !== ending) throw noToken(token)
+    at += 1
+    return number
+  }
+  while (at <= body.length) {
+    const partition = readUpTo(':', 6)
+    positions.set(partition, Math.max(readUpTo(',', 15), positions.get(partition) ?? 0))
   }
   return positions
 }

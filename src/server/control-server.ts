@@ -36,6 +36,7 @@ import {
   refuseOtherType,
   refuseUnknownParameters,
 } from './call-routes.ts'
+import { isDisconnect } from './call-signal.ts'
 import { createCallers } from './callers.ts'
 import { addClusterRoutes } from './cluster-routes.ts'
 import { addCommandsRoute } from './commands-route.ts'
@@ -55,6 +56,7 @@ import { createTickets } from './tickets.ts'
 import { readTlsFiles, type TlsFiles, type TlsWatch, watchTlsFiles } from './tls-files.ts'
 import { createServerUsers, type UsersMode } from './users/server-users.ts'
 import { addSignInRoute } from './users/sign-in-route.ts'
+import { admitBytes, checkNesting } from './users/user-input.ts'
 import { limitBody } from './users/user-requests.ts'
 import { addWatchRoute } from './watch-route.ts'
 
@@ -296,7 +298,7 @@ function createApp(
   logCalls(app, { log: context.log, isOn: access.isLogged })
   app.setErrorHandler((error, request, reply) => {
     const known = toKnownError(error, request.headers['content-type'])
-    if (known.code === 'INTERNAL') {
+    if (known.code === 'INTERNAL' && !isDisconnect(request, known)) {
       context.log.error({ ...fieldsOf(request), err: error }, 'an HTTP call failed')
     }
     const status = isOtherType(known) ? 415 : statusOfError[known.code]
@@ -336,7 +338,9 @@ function createApp(
   const parseBody = app.getDefaultJsonParser('error', 'error')
   app.addContentTypeParser('application/json', { parseAs: 'buffer' }, (request, body, done) => {
     try {
+      admitBytes(request, body.length)
       const text = decodeText(body as Buffer, 'the body')
+      checkNesting(request, text)
       if (mayBeRounded(text)) parseJson(text, 'the body')
       parseBody(request, text, (error, value) => {
         if (error === null) return done(null, value)

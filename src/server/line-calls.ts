@@ -1,4 +1,5 @@
 // Bidirectional NDJSON calls of any length. Responses are streamed while request lines still arrive.
+
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { inOrder, ndjson, prefers, streamHeaders, streamHeartbeatMs } from '../api/media-types.ts'
 import type { CommandUnderWay, NodeApi } from '../api/node-api.ts'
@@ -14,6 +15,7 @@ import { type Caller, callerOf } from './callers.ts'
 import type { ClientStream } from './client-stream.ts'
 import { createKeyedScheduler } from './keyed-scheduler.ts'
 import type { ServerContext } from './server-context.ts'
+import { checkNesting, paced } from './users/user-input.ts'
 import { createStreamSignal } from './users/user-streams.ts'
 
 /** The number of lines per connection that are processed concurrently. It is enough to fill group commits. */
@@ -83,7 +85,7 @@ export function addLineRoute(
     try {
       const body = request.raw.iterator({ destroyOnReturn: false })
       const lines = readLineGroups(
-        body,
+        caller.session === undefined ? body : paced(body, caller.session, access),
         Math.min(lineBytesMax, caller.session?.current().limits.bodyBytes ?? lineBytesMax),
       )
       await runLines(lines, { node, request, context, answers, signal, access, isStrict, ...route })
@@ -142,6 +144,7 @@ async function runLines(
       for (const line of group.value) {
         lineNumber += 1
         if (line.trim() === '') continue
+        checkNesting(request, line)
         const asked = call.parse(line, lineNumber)
         const work = async (before: CommandUnderWay | undefined): Promise<object> =>
           (await refuse(asked)) ??

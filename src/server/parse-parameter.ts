@@ -2,17 +2,16 @@
 import type { Parameter } from '../api/operation.ts'
 import { GlynError } from '../core/errors.ts'
 
-/**
- * Converts a value according to its schema. A repeated string parameter stays a list. Throws INVALID_ARGUMENT or
- * NON_POSITIVE_ARGUMENT.
- */
+/** Converts a value according to its schema. Throws INVALID_ARGUMENT or NON_POSITIVE_ARGUMENT. */
 export function parseParameter(
   { name, schema }: Pick<Parameter, 'name' | 'schema'>,
   value: string | readonly string[],
 ): unknown {
   if (schema['type'] === 'integer') return parsePositive(name, value.toString())
   if (schema['type'] === 'boolean') return parseBoolean(name, value.toString())
-  return schema['type'] === 'array' ? [value].flat() : value
+  if (schema['type'] === 'array') return [value].flat()
+  if (typeof value === 'string') return value
+  throw new GlynError('INVALID_ARGUMENT', `${name} appears ${value.length} times; allowed: once`)
 }
 
 /** Parses a positive integer, or returns undefined if omitted. Throws NON_POSITIVE_ARGUMENT that names the field. */

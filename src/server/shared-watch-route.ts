@@ -1,6 +1,8 @@
 // Serves many live queries in one response, because a browser opens only six connections to a host. The node keeps nothing
 // between requests: a client whose watches change sends the whole list again, to any node.
+
 import { setMaxListeners } from 'node:events'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { parseJson } from '../api/command-request.ts'
 import { eventStream, streamHeaders } from '../api/media-types.ts'
@@ -15,6 +17,7 @@ import { callerOf } from './callers.ts'
 import type { ClientStream } from './client-stream.ts'
 import { openWatch } from './open-watch.ts'
 import type { ServerContext } from './server-context.ts'
+import { checkNesting } from './users/user-input.ts'
 import { describeFailure, keepAlive, type RunningWatches, writeAnswer } from './watch-stream.ts'
 
 /** A client's new request can overtake the end of its previous one, whose watches still count against the limits. */
@@ -51,6 +54,7 @@ export function addSharedWatchRoute(
           `a user may have ${shared.watchesMax} watches open on a node. End some of them`,
           { details: { limit: 'watches' } },
         )
+      checkNesting(request, wanted.parameters ?? '')
       // The watch itself checks that the parameters are an object.
       const parameters = parseJson(wanted.parameters ?? '{}', 'parameters') as Record<string, unknown>
       answers = joinWatchers(name, question, parameters)
@@ -82,6 +86,30 @@ export function addSharedWatchRoute(
     }
   }
 
+  /**
+   * A user's watches start one by one at that user's rate, so that other requests are served in between. Those for which the
+   * page has no answer yet come first.
+   */
+  async function serveAll(watches: readonly RequestedWatch[], shared: SharedStream): Promise<void> {
+    const { session } = callerOf(shared.request)
+    const { signal } = shared.stop
+    const rank = ({ digest }: RequestedWatch): number => Number(session !== undefined && digest !== undefined)
+    const served: Promise<void>[] = []
+    try {
+      for (const [index, watch] of [...watches.entries()].sort(([, a], [, b]) => rank(a) - rank(b))) {
+        if (session !== undefined && index < shared.watchesMax) {
+          const waitMs = session.charge('watchStarts', 1)
+          await (waitMs > 0 ? pause(realTimers, waitMs, signal) : nextTurn())
+        }
+        if (signal.aborted) break
+        served.push(serve(watch, index, shared))
+      }
+    } catch (error) {
+      shared.stop.abort(error)
+    }
+    await Promise.all(served)
+  }
+
   app.post(sharedWatchRoute, async (request, reply) => {
     const watches = readWatches(request.body)
     const watchesMax = chargeUser(request, watches.length)
@@ -93,9 +121,7 @@ export function addSharedWatchRoute(
       const stopHeartbeat = keepAlive(response, node, stop)
       // The comment sends the headers, although the first answer may take long.
       response.write(':\n\n')
-      await Promise.all(
-        watches.map((watch, index) => serve(watch, index, { request, response, stop, watchesMax })),
-      )
+      await serveAll(watches, { request, response, stop, watchesMax })
       stopHeartbeat()
       if (stop.signal.aborted) {
         const error = describeFailure(request, context, stop.signal.reason)

@@ -130,7 +130,7 @@ t.test('the rotation of a key, and an outage', { timeout: 120_000 }, async t => 
   const unpublished = await signIn()
   await startProvider(first)
   const old = await signIn()
-  t.same(await statusesOf(old, unpublished), [200, 401])
+  t.same([await statusesOf(unpublished), await statusesOf(old)], [[401], [200]])
 
   await startProvider(second, first)
   const [rotated, unseen] = [await signIn(), await signIn()]

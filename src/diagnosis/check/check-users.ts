@@ -1,11 +1,10 @@
 // Checks that the rules for users load, because a node refuses every user otherwise.
 import { randomBytes } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
 import { basename, dirname, relative } from 'node:path'
 import {
   erasableMembers,
+  findRules,
   findSelectedTypes,
-  findUsersFiles,
   type LoadedUsers,
   levelForUsers,
   loadUsersFile,
@@ -16,13 +15,6 @@ import { finding, type ReleaseFinding, risk, type Subject } from './finding.ts'
 import { asUserCode } from './user-code.ts'
 
 const users = { name: '`defineUsers`', level: levelForUsers }
-
-/** An application may have an unrelated `users.ts`, which must not be imported. `check` does not know the nodes' flags. */
-async function findRules(directory: string | null): Promise<string | undefined> {
-  for (const { file } of directory === null ? [] : await findUsersFiles(directory))
-    if (/\bdefineUsers\b[^'"]*from\s*['"]glyn-node['"]/.test(await readFile(file, 'utf8'))) return file
-  return undefined
-}
 
 const load = (directory: string | null): Promise<LoadedUsers> =>
   asUserCode(() => loadUsersFile(directory, randomBytes(8).toString('hex')))

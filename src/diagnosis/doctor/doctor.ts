@@ -30,6 +30,7 @@ import { checkConfiguredDatabase, checkReportedDatabase } from './doctor-databas
 import { checkConfig, checkDisk, checkNodeVersion, checkPermissions } from './doctor-files.ts'
 import { checkChains, checkClock, checkCoverage, checkReplay, type EndIndexes } from './doctor-history.ts'
 import { checkThreads } from './doctor-threads.ts'
+import { checkProvider } from './doctor-users.ts'
 
 export type { DoctorCheck, DoctorOptions, DoctorProgress } from './doctor-check.ts'
 
@@ -47,6 +48,7 @@ export async function examine(
     ...checkPermissions(options),
     ...(await checkConfig(options, loaded)),
     ...(await checkThreads(options, running instanceof Error ? undefined : running)),
+    ...(await checkProvider(options)),
     checkDisk(options),
     ...(await checkDatabase(options, running)),
     ...(await checkStore(options, { loaded, running })),

@@ -1,6 +1,6 @@
 // The definition in `config/users.ts`, and its validation.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { UserLimits } from '../../api/users-api.ts'
+import { smallInputBytes, type UserLimits } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
 import { pageOriginOf } from '../../core/page-origin.ts'
@@ -14,8 +14,13 @@ export type JwtAlgorithm = `${'RS' | 'PS' | 'ES'}${256 | 384 | 512}` | 'EdDSA' |
 export interface JwtOptions {
   /** The required `iss` claim. Without `jwks`, the node finds the keys through OpenID Connect discovery at this URL. */
   readonly issuer: string
-  /** The required `aud` claim. With a list, any of its values is enough. */
+  /** The required value of `aud`, or of `audienceClaim`. With a list, any of its values is enough. */
   readonly audience: string | readonly string[]
+  /**
+   * The claim that binds a JWT to this application, for a provider that sends no `aud`: for example `client_id` or `azp`.
+   * Use `iss` only if the keys sign the JWTs of no other application. Defaults to `aud`.
+   */
+  readonly audienceClaim?: string
   /** The URL of the provider's JSON Web Key Set, or the public keys themselves. */
   readonly jwks?: string | { readonly keys: readonly object[] }
   /** The accepted algorithms. Defaults to RS256, PS256, ES256, EdDSA and Ed25519. */
@@ -63,6 +68,7 @@ const definitionFields: FieldNames<UsersDefinition> = {
 const jwtFields: FieldNames<JwtOptions> = {
   issuer: true,
   audience: true,
+  audienceClaim: true,
   jwks: true,
   algorithms: true,
   type: true,
@@ -73,14 +79,20 @@ const defaultLimits: Required<UserLimits> = {
   concurrentRequests: 20,
   watches: 100,
   bodyBytes: 64 * 1024,
+  bytesPerSecond: 50 * smallInputBytes,
   timeoutMs: 10_000,
+  jwtBytes: 8192,
 }
+/** Half of what the server allows for all headers. */
+const jwtBytesMax = 65_536
 
 export function limitsOf({ limits = {} }: UsersDefinition): Required<UserLimits> {
   const set = Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined))
+  const { requestsPerSecond, bodyBytes } = { ...defaultLimits, ...set }
   return {
     ...defaultLimits,
-    burst: 4 * (limits.requestsPerSecond ?? defaultLimits.requestsPerSecond),
+    burst: 4 * requestsPerSecond,
+    bytesPerSecond: Math.max(bodyBytes, requestsPerSecond * smallInputBytes),
     ...set,
   }
 }
@@ -115,16 +127,31 @@ export function checkUsers(value: unknown): UsersDefinition {
   for (const [name, limit] of Object.entries(fieldsOf('limits', limits, defaultLimits)))
     if (limit !== undefined && !(Number.isSafeInteger(limit) && Number(limit) >= 1))
       refuse(`limits.${name}`, limit, 'a whole number of 1 or more')
+  const { jwtBytes } = limitsOf(value as UsersDefinition)
+  if (jwtBytes > jwtBytesMax) refuse('limits.jwtBytes', jwtBytes, `up to ${jwtBytesMax}`)
   return value as UsersDefinition
 }
 
 function checkJwt(value: unknown): void {
-  const { issuer, audience, jwks, algorithms: names, type } = fieldsOf('jwt', value, jwtFields)
+  const {
+    issuer,
+    audience,
+    audienceClaim = 'aud',
+    jwks,
+    algorithms: names,
+    type,
+  } = fieldsOf('jwt', value, jwtFields)
   const safeUrl = 'an https URL (http only on loopback)'
   if (!isText(issuer)) refuse('jwt.issuer', issuer, 'the iss claim, such as https://login.example.org')
   if (jwks === undefined && !isSafeUrl(issuer)) refuse('jwt.issuer', issuer, `${safeUrl}, unless jwks is set`)
   if (!isText(audience) && !isListOf(audience, isText))
-    refuse('jwt.audience', audience, 'the aud claim, or a list of them')
+    refuse(
+      'jwt.audience',
+      audience,
+      'the aud claim, or a list of them. For another claim, also set audienceClaim',
+    )
+  if (!isText(audienceClaim))
+    refuse('jwt.audienceClaim', audienceClaim, 'the name of a claim, such as client_id')
   if (names !== undefined && !isListOf(names, name => isText(name) && algorithms.test(name)))
     refuse('jwt.algorithms', names, 'a list of public-key algorithms, such as RS256, PS256, ES256 or EdDSA')
   if (type !== undefined && !isText(type)) refuse('jwt.type', type, 'the typ header, such as at+jwt')

@@ -1,5 +1,7 @@
 // The keys that JWTs are verified with. A provider's keys are fetched when the first of its JWTs arrives, and then
 // regularly in the background, so that requests neither wait for the provider nor fail with it.
+import { hash } from 'node:crypto'
+import { LRUCache } from 'lru-cache'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
@@ -30,18 +32,35 @@ export interface ProviderOutage {
 export interface KeySet {
   /** Returns the keys that may be used now. */
   usable(): Keys
-  /** Call it if no usable key fits a JWT. Fetches the keys unless it has just done so. Throws UNAVAILABLE in an outage. */
-  refresh(): Promise<void>
+  /**
+   * Call it if no usable key fits a JWT. Fetches the keys unless it has just done so. Returns 0 if they were fetched after this
+   * JWT first arrived, and otherwise the milliseconds until they can be. Throws UNAVAILABLE in an outage.
+   */
+  refresh(jwt: string): Promise<number>
+  /** Whether this node has seen a key with this id, even if it was withdrawn since. */
+  hasSeen(kid: unknown): boolean
+  /** Starts the regular fetches, if no JWT has done so yet. */
+  begin(): void
   outage(): ProviderOutage | null
   close(): void
 }
+
+/** The number of key ids, and of JWTs with unknown keys, that are remembered. */
+const rememberedMax = 1000
 
 const none: Keys = new Map()
 const toKeys = (keys: readonly object[]): Keys => new Map(keys.map(key => [JSON.stringify(key), key]))
 
 export function fixedKeys(list: readonly object[]): KeySet {
   const keys = toKeys(list)
-  return { usable: () => keys, async refresh() {}, outage: () => null, close() {} }
+  return {
+    usable: () => keys,
+    refresh: async () => 0,
+    hasSeen: () => true,
+    begin() {},
+    outage: () => null,
+    close() {},
+  }
 }
 
 export function fetchedKeys(init: {
@@ -55,6 +74,10 @@ export function fetchedKeys(init: {
   let failure: Omit<ProviderOutage, 'cachedUntilMs'> | null = null
   let attempt = { startedMs: Number.NEGATIVE_INFINITY, done: Promise.resolve() }
   let cancelNext: Cancel = () => {}
+  let fetches = 0
+  /** The value of `fetches` when each JWT first arrived, by its hash. */
+  const arrivals = new LRUCache<string, number>({ max: rememberedMax })
+  const seenIds = new LRUCache<string, true>({ max: rememberedMax })
 
   async function fetchOnce(): Promise<void> {
     const late = (): Error => new Error(`the provider did not respond within ${keyTimes.fetchMsMax} ms`)
@@ -64,6 +87,7 @@ export function fetchedKeys(init: {
         outer: closed.signal,
       })
       cached = { keys: toKeys(keys), untilMs: clock.now() + keyTimes.cachedMsMax }
+      for (const key of keys) if ('kid' in key) seenIds.set(String(key.kid), true)
       if (failure !== null) log.info({}, 'users: the keys of the identity provider were fetched again')
       failure = null
     } catch (error) {
@@ -77,15 +101,24 @@ export function fetchedKeys(init: {
 
   function start(): void {
     cancelNext()
+    fetches += 1
     attempt = { startedMs: clock.now(), done: fetchOnce() }
   }
 
   return {
     usable: () => (clock.now() < cached.untilMs ? cached.keys : none),
-    async refresh() {
+    hasSeen: kid => typeof kid === 'string' && seenIds.has(kid),
+    begin() {
+      if (fetches === 0) start()
+    },
+    async refresh(jwt) {
+      const digest = hash('sha256', jwt)
+      const arrival = arrivals.get(digest) ?? fetches
+      arrivals.set(digest, arrival)
       if (clock.now() - attempt.startedMs >= keyTimes.cooldownMs) start()
       await attempt.done
-      if (failure === null) return
+      const leftMs = Math.max(1, Math.ceil(attempt.startedMs + keyTimes.cooldownMs - clock.now()))
+      if (failure === null) return arrival < fetches ? 0 : leftMs
       const text = `the JWT cannot be verified, because its key is not cached: ${failure.reason}`
       throw new GlynError('UNAVAILABLE', text)
     },

@@ -2,7 +2,7 @@
 // use: the time, the key and the rules.
 
 import { hash } from 'node:crypto'
-import type { TurnWait, UserSession } from '../../api/users-api.ts'
+import type { Quota, TurnWait, UserSession } from '../../api/users-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { coversCall, type Rights, type UserCall } from '../../core/rights.ts'
@@ -75,14 +75,14 @@ export class Session implements UserSession {
   }
 
   rightsFor(call: UserCall, { isOptional } = { isOptional: false }): Rights | Promise<Rights> {
-    const { rights, conditional, limits } = this.current()
+    const { rights, conditional } = this.current()
     if (conditional.length === 0 || coversCall(rights, call)) return rights
-    const { states, quotas, rules } = this.#parts
+    const { states, rules } = this.#parts
     return checkConditions({
       candidates: candidatesFor(conditional, call),
       states,
       isOptional,
-      onRead: () => quotas.charge(this.commandIdScope, limits, 1),
+      onRead: () => this.charge('requests', 1),
       onConditionFailed: error => rules.reportFailure(error, this.subject),
     })
   }
@@ -93,6 +93,10 @@ export class Session implements UserSession {
 
   countRequest(): void {
     this.#parts.quotas.countRequest(this.commandIdScope, this.#parts.rules.get().limits)
+  }
+
+  charge(quota: Quota, amount: number): number {
+    return this.#parts.quotas.charge(this.commandIdScope, this.#parts.rules.get().limits, quota, amount)
   }
 
   countStream(): () => void {

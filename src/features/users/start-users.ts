@@ -16,7 +16,7 @@ import { Session, type SessionParts } from './session.ts'
 import { createUserQuotas } from './user-quotas.ts'
 import { createUserTurns } from './user-turns.ts'
 import { type LoadedUsers, watchUsersFile } from './users-file.ts'
-import { type Verifier, verifyJwt } from './verify-jwt.ts'
+import { invalidJwt, type Verifier, verifyJwt } from './verify-jwt.ts'
 
 /** An older member would decide a command without its user, and answer a question without checking its fixed parameters. */
 export const levelForUsers = 6
@@ -86,6 +86,9 @@ export function startUsers(needs: UsersNeeds, fetch: typeof fetchKeys = fetchKey
             'UNAVAILABLE',
             `users are refused until the cluster has reached level ${levelForUsers}. See glyn-node status`,
           )
+        const { jwtBytes } = rules.get().limits
+        if (jwt.length > jwtBytes)
+          throw invalidJwt(`it has ${jwt.length} bytes; limits.jwtBytes allows ${jwtBytes}`)
         const known = sessions.get(jwt)
         return known?.isVerified === true ? known : verify(jwt)
       },

@@ -1,57 +1,67 @@
-// Counts the requests and open streams of each user on this node. All JWTs of a user share the counts.
+// Counts the requests, bytes and open streams of each user on this node. All JWTs of a user share the counts.
 import { LRUCache } from 'lru-cache'
-import type { UserLimits } from '../../api/users-api.ts'
+import type { Quota, UserLimits } from '../../api/users-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 
 /** The least recently active user is forgotten first. That user's bucket has usually been refilled by then. */
 const usersMax = 100_000
 
-/** A token bucket: `left` requests were available at `atMs`. */
+type Limits = Required<UserLimits>
+
+/** A token bucket: `left` units were available at `atMs`. It is negative while the user is in debt. */
 interface Bucket {
   left: number
   atMs: number
 }
 
+const rates: Readonly<Record<Quota, (limits: Limits) => readonly [perSecond: number, burst: number]>> = {
+  requests: ({ requestsPerSecond, burst }) => [requestsPerSecond, burst],
+  bytes: ({ bytesPerSecond }) => [bytesPerSecond, 10 * bytesPerSecond],
+  // Starting a watch costs about half as much as a request.
+  watchStarts: ({ requestsPerSecond, watches }) => [2 * requestsPerSecond, watches],
+}
+
+/** See `UserSession`. */
 export interface UserQuotas {
-  countRequest(user: string, limits: UserLimits): void
-  /** Counts work that is already being done. The user's next requests are refused until the rate has paid for it. */
-  charge(user: string, limits: UserLimits, requests: number): void
-  countStream(user: string, limits: UserLimits): () => void
+  countRequest(user: string, limits: Limits): void
+  charge(user: string, limits: Limits, quota: Quota, amount: number): number
+  countStream(user: string, limits: Limits): () => void
 }
 
 export function createUserQuotas(clock: Pick<Clock, 'now'>): UserQuotas {
   // With `maxSize` instead of `max`, the cache allocates its memory as it fills.
-  const buckets = new LRUCache<string, Bucket>({ maxSize: usersMax, sizeCalculation: () => 1 })
+  const buckets = new LRUCache<string, { [Name in Quota]?: Bucket }>({
+    maxSize: usersMax,
+    sizeCalculation: () => 1,
+  })
   const streams = new Map<string, number>()
 
-  function refilled(user: string, { requestsPerSecond, burst }: UserLimits): Bucket {
+  function charge(user: string, limits: Limits, quota: Quota, amount: number): number {
+    const [perSecond, burst] = rates[quota](limits)
     const nowMs = clock.now()
-    let bucket = buckets.get(user)
-    if (bucket === undefined) {
-      bucket = { left: burst, atMs: nowMs }
-      buckets.set(user, bucket)
+    let own = buckets.get(user)
+    if (own === undefined) {
+      own = {}
+      buckets.set(user, own)
     }
-    bucket.left = Math.min(burst, bucket.left + ((nowMs - bucket.atMs) * requestsPerSecond) / 1000)
+    own[quota] ??= { left: burst, atMs: nowMs }
+    const bucket = own[quota]
+    bucket.left = Math.min(burst, bucket.left + ((nowMs - bucket.atMs) * perSecond) / 1000) - amount
     bucket.atMs = nowMs
-    return bucket
+    return Math.max(0, Math.ceil((-bucket.left * 1000) / perSecond))
   }
 
   return {
-    charge(user, limits, requests) {
-      refilled(user, limits).left -= requests
-    },
+    charge,
     countRequest(user, limits) {
-      const { requestsPerSecond } = limits
-      const bucket = refilled(user, limits)
-      if (bucket.left >= 1) {
-        bucket.left -= 1
-        return
-      }
-      const retryAfterMs = Math.ceil(((1 - bucket.left) * 1000) / requestsPerSecond)
+      const retryAfterMs = charge(user, limits, 'requests', 1)
+      if (retryAfterMs === 0) return
+      // A refused request is free.
+      charge(user, limits, 'requests', -1)
       throw new GlynError(
         'OVERLOADED',
-        `a user may make ${requestsPerSecond} requests per second. Retry in ${retryAfterMs} ms`,
+        `a user may make ${limits.requestsPerSecond} requests per second. Retry in ${retryAfterMs} ms`,
         { details: { limit: 'requestsPerSecond', retryAfterMs } },
       )
     },

@@ -1,4 +1,5 @@
 // Loads `config/users.ts`, and loads it again whenever it or one of its imports changes.
+import { readFile } from 'node:fs/promises'
 import { basename, extname, join } from 'node:path'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
@@ -17,8 +18,15 @@ export type LoadedUsers = { readonly parts: readonly CodePart[] } & (
 const isUsersFile = ({ file }: PluginFile): boolean => basename(file, extname(file)) === 'users'
 
 /** Returns `users.ts`, `users.js` and the like. */
-export const findUsersFiles = async (directory: string): Promise<readonly PluginFile[]> =>
+const findUsersFiles = async (directory: string): Promise<readonly PluginFile[]> =>
   (await listPluginFiles(directory)).files.filter(isUsersFile)
+
+/** An application may have an unrelated `users.ts`, which must not be imported. `check` and `doctor` do not know the nodes' flags. */
+export async function findRules(directory: string | null): Promise<string | undefined> {
+  for (const { file } of directory === null ? [] : await findUsersFiles(directory))
+    if (/\bdefineUsers\b[^'"]*from\s*['"]glyn-node['"]/.test(await readFile(file, 'utf8'))) return file
+  return undefined
+}
 
 /** Returns undefined if users are switched off. A released application may have its own `users.ts`, which is then not imported. */
 export async function loadUsers(options: {

@@ -1,12 +1,13 @@
-// Verifies JWTs as RFC 8725 recommends. No message quotes the JWT, because messages are logged.
+// Verifies JWTs as RFC 8725 recommends. Messages are logged, so they quote nothing of a JWT but its issuer.
+
 import type { JWK, JWTPayload, ProtectedHeaderParameters } from 'jose'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
+import { showValue } from '../../core/format.ts'
 import type { JwtClaims } from './apply-rules.ts'
 import type { JwtOptions } from './define-users.ts'
 import type { KeySet } from './key-set.ts'
 
-export const jwtBytesMax = 8192
 const defaultAlgorithms = ['RS256', 'PS256', 'ES256', 'EdDSA', 'Ed25519']
 /** The provider's clock may be ahead, so that a new JWT is not valid yet. Expiry has no such tolerance. */
 const notBeforeSeconds = 30
@@ -42,7 +43,6 @@ export async function verifyJwt(
   verifiers: readonly Verifier[],
   clock: Pick<Clock, 'wallTime'>,
 ): Promise<VerifiedJwt> {
-  if (jwt.length > jwtBytesMax) throw invalidJwt(`it has ${jwt.length} bytes; allowed: ${jwtBytesMax}`)
   const jose = await import('jose')
   let header: ProtectedHeaderParameters
   let unverified: JWTPayload
@@ -53,8 +53,13 @@ export async function verifyJwt(
     throw invalidJwt('it cannot be decoded')
   }
   const verifier = verifiers.find(({ options }) => options.issuer === unverified.iss)
-  if (verifier === undefined) throw invalidJwt('its issuer (iss) is not the configured one')
-  const { issuer, audience, type, algorithms = defaultAlgorithms } = verifier.options
+  if (verifier === undefined) {
+    // If the configured issuer is misspelt, its discovery document shows that, and `status` reports it.
+    if (typeof unverified.iss === 'string' && unverified.iss.startsWith('http'))
+      for (const { keys } of verifiers) keys.begin()
+    throw invalidJwt(`its issuer (iss) is ${showValue(unverified.iss)}, which is not the configured one`)
+  }
+  const { issuer, audience, audienceClaim = 'aud', type, algorithms = defaultAlgorithms } = verifier.options
   // This check precedes the search for a key, so that a JWT with another algorithm causes no fetch.
   if (!algorithms.some(name => name === header.alg))
     throw invalidJwt(`its algorithm is not allowed; allowed: ${algorithms.join(', ')}`)
@@ -65,13 +70,15 @@ export async function verifyJwt(
       try {
         const { payload } = await jose.jwtVerify(jwt, resolverOf(jose, jwk), {
           issuer,
-          audience: [audience].flat(),
           algorithms: [...algorithms],
           requiredClaims: ['exp', 'sub'],
           currentDate: new Date(clock.wallTime()),
           clockTolerance: notBeforeSeconds,
           ...(type === undefined ? {} : { typ: type }),
         })
+        const bound: readonly unknown[] = [payload[audienceClaim]].flat()
+        if (![audience].flat().some(value => bound.includes(value)))
+          throw new Error(`its claim ${audienceClaim} is missing, or is not the configured audience`)
         if (typeof payload.sub !== 'string' || !subjectPattern.test(payload.sub))
           throw new Error('its subject (sub) is not a string of 1 to 255 characters')
         return { payload: payload as JwtClaims, expiresAtMs: Number(payload.exp) * 1000, verifier, key }
@@ -88,10 +95,15 @@ export async function verifyJwt(
 
   const known = await verifyWithKnownKeys()
   if (known !== null) return known
-  await verifier.keys.refresh()
+  const retryAfterMs = await verifier.keys.refresh(jwt)
   const verified = await verifyWithKnownKeys()
-  if (verified === null) throw invalidJwt('no key of its issuer matches its signature')
-  return verified
+  if (verified !== null) return verified
+  if (retryAfterMs === 0 || verifier.keys.hasSeen(header.kid))
+    throw invalidJwt('no key of its issuer matches its signature')
+  // A provider may sign with a key as soon as it has created it.
+  throw new GlynError('UNAVAILABLE', `the key of the JWT is not known yet. Retry in ${retryAfterMs} ms`, {
+    details: { reason: 'unknown-key', retryAfterMs },
+  })
 }
 
 type Jose = typeof import('jose')

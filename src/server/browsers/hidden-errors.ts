@@ -1,5 +1,6 @@
 // Hides the details of server-side errors from end users, who have a restricted ticket or a JWT. Such a message may quote
 // SQL, file names or the data of others. They get a request id instead, under which the log has the message.
+
 import type { FastifyRequest } from 'fastify'
 import { statusOfError } from '../../api/status-of-error.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -7,22 +8,27 @@ import { type ErrorBody, type ErrorCode, isErrorCode, toErrorBody } from '../../
 import { concealIdentity } from '../../core/history-identity.ts'
 import type { Log } from '../../core/log.ts'
 import { fieldsOf } from '../call-log.ts'
+import { isDisconnect } from '../call-signal.ts'
 import { hasJwt } from '../users/user-requests.ts'
 import { restrictedTicketOf } from './ticket-requests.ts'
 
-/** Each line has its own request id, so lines cannot be merged. Those beyond this limit are logged at debug level. */
+/**
+ * Each line has its own request id, so lines cannot be merged. Those beyond this limit are logged at debug level. Each error
+ * code has its own count, because any user can cause some of them.
+ */
 const linesPerMinuteMax = 60
 
 /** Returns the body that the caller of this request may see. */
 export type ErrorBodyFor = (request: FastifyRequest, error: unknown) => ErrorBody
 
 export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>): ErrorBodyFor {
-  let minute = { startedMs: Number.NEGATIVE_INFINITY, lines: 0 }
+  let minute = { startedMs: Number.NEGATIVE_INFINITY, lines: new Map<string, number>() }
 
   function logHidden(request: FastifyRequest, { code, message }: ErrorBody): void {
-    if (clock.now() - minute.startedMs >= 60_000) minute = { startedMs: clock.now(), lines: 0 }
-    minute.lines += 1
-    log[minute.lines <= linesPerMinuteMax ? 'warn' : 'debug'](
+    if (clock.now() - minute.startedMs >= 60_000) minute = { startedMs: clock.now(), lines: new Map() }
+    const lines = (minute.lines.get(code) ?? 0) + 1
+    minute.lines.set(code, lines)
+    log[lines <= linesPerMinuteMax ? 'warn' : 'debug'](
       { ...fieldsOf(request), code },
       `http: a request with ${hasJwt(request) ? 'a JWT' : 'a restricted ticket'} failed: ${message}`,
     )
@@ -34,7 +40,7 @@ export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>): ErrorBo
       return JSON.parse(concealIdentity(JSON.stringify(body))) as ErrorBody
     if (hasJwt(request) ? isShownToUsers(body) : !isHidden(body) || restrictedTicketOf(request) === undefined)
       return body
-    logHidden(request, body)
+    if (!isDisconnect(request, error)) logHidden(request, body)
     const { code, retryable } = body
     const forUser = hasJwt(request) ? textsForUsers[code] : undefined
     const advice = retryable ? 'Retry it. If it keeps failing, report' : 'Report'
@@ -67,9 +73,11 @@ const codesForUsers: readonly string[] = [
   'SHUTTING_DOWN',
 ] satisfies readonly ErrorCode[]
 
-/** Only the user's own limits have `details.limit`. */
+/** Only the user's own limits have `details.limit`, and only the user's own JWT can have an unknown key. */
 const isShownToUsers = ({ code, details }: ErrorBody): boolean =>
-  codesForUsers.includes(code) || (code === 'OVERLOADED' && 'limit' in Object(details))
+  codesForUsers.includes(code) ||
+  (code === 'OVERLOADED' && 'limit' in Object(details)) ||
+  (code === 'UNAVAILABLE' && Object(details).reason === 'unknown-key')
 
 const textsForUsers: Readonly<Record<string, string>> = {
   AGGREGATE_ENDED: 'the aggregate, or another one that the command changes, has ended or was deleted',

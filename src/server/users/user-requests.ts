@@ -9,6 +9,7 @@ import { type Caller, findCaller, setCaller } from '../callers.ts'
 import { type Pending, whenReady } from '../pending.ts'
 import { routeOf } from '../request-route.ts'
 import { callerOfSession } from './user-caller.ts'
+import { admitParameters } from './user-input.ts'
 
 /** A JWT is JSON in base64url, so it begins with the encoding of `{` and has a dot. */
 export const isLikeJwt = (bearer: string | undefined): bearer is string =>
@@ -31,6 +32,7 @@ export function admitUser(request: UserRequest, jwt: string, users: () => Signed
     if (url === undefined) return
     if (operation?.isForUsers !== true)
       throw new GlynError('FORBIDDEN', `${key} is not for signed-in users. It needs an access token`)
+    admitParameters(request)
     const query = request.query as { timeoutMs?: unknown }
     const { timeoutMs } = query
     const limited = limitTimeout(session, timeoutMs === undefined ? undefined : Number(timeoutMs))
@@ -63,7 +65,7 @@ export function limitBody(request: FastifyRequest, payload: Readable): Readable 
   const timer = setTimeout(late, limits.timeoutMs).unref()
   // The parser reports the error. A route without a parser has none to listen for it.
   counted.on('error', () => {}).once('close', () => clearTimeout(timer))
-  return payload.pipe(counted)
+  return payload.once('error', error => counted.destroy(error)).pipe(counted)
 }
 
 /** Shortens a timeout, or the default one, to the user's limit. */

@@ -30,6 +30,7 @@ t.test('discovery and key sets are validated', async t => {
   await t.rejects(discover('/other'), /names the issuer/)
   await t.rejects(discover('/unsafe'), /allowed: an https URL/)
   await t.rejects(from('/moved'), /the status is 302/)
-  await t.rejects(from('/empty'), /has 0 public keys/)
+  t.same(await from('/empty'), [])
+  await t.rejects(from('/good'), /has 0 public keys/)
   await t.rejects(from('/large'), /exceeds/)
 })

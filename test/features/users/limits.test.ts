@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { request } from 'node:http'
 import t from 'tap'
 import { packToken } from '../../../src/core/token.ts'
+import { realTimers } from '../../../src/time/waiting.ts'
 import { eventually } from '../../support/eventually.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
 import { ann, application, bob } from './help-desk.ts'
@@ -175,4 +176,89 @@ t.test("further requests wait in the user's own queue, even if the running ones 
   for (const release of held) release()
   t.same(await served(), [200, 200, 200, 429])
   t.equal(held.length, 2)
+})
+
+t.test('large bodies, URLs and batches share a rate of bytes, which small requests do not need', async t => {
+  const { ask, send, advance } = await serveUsers(t, node, { limits: { bytesPerSecond: 1000 } })
+  const data = { text: 'x'.repeat(4000) }
+  const large = (as: string) => send(as, 'ticket/acme/1', 'Open', { data })
+  t.match((await ask('POST /v1/batch', { as: asAnn, lines: [{ ...command, data }] })).text, 'accepted')
+  t.equal((await ask(`${question}&text=${data.text}`, { as: asAnn })).status, 200)
+  t.equal((await large(asAnn)).status, 200)
+  t.match(await large(asAnn), { status: 429, json: { error: { details: { limit: 'bytesPerSecond' } } } })
+  t.same([(await ask(question, { as: asAnn })).status, (await large(asBob)).status], [200, 200])
+  await advance(3000)
+  t.equal((await large(asAnn)).status, 200)
+})
+
+t.test('JSON may have 256 levels, wherever a user sends it', async t => {
+  const { ask, send } = await serveUsers(t, node)
+  const nested = (levels: number) => ({
+    org: 'acme',
+    deep: JSON.parse('['.repeat(levels) + ']'.repeat(levels)),
+  })
+  const data = nested(256)
+  const parameters = JSON.stringify(data)
+  for (const [route, sent] of Object.entries({
+    'POST /v1/queries/desk/list': { body: data },
+    [`GET /v1/queries/desk/list?parameters=${parameters}`]: {},
+    'POST /v1/batch': { lines: [{ ...command, data }] },
+    'POST /v1/watches': { body: { watches: [{ name: 'desk', question: 'list', parameters }] } },
+  }))
+    t.match((await ask(route, { as: asAnn, ...sent })).text, 'nested too deeply', route.slice(0, 30))
+  const allowed = { ...nested(254), text: `"${'['.repeat(300)}` }
+  t.equal((await send(asAnn, 'ticket/acme/1', 'Open', { data: allowed })).status, 200)
+  t.equal((await send('master', 'ticket/acme/1', 'Open', { data })).status, 200)
+})
+
+t.test('disconnects log no warning, and the timeouts of one user hide no real failure', async t => {
+  const { ask, follow, url, logged } = await serveUsers(t, node)
+  const parameters = '{"org":"acme"}'
+  for (const [route, body] of [
+    [`GET /v1/watch/desk/list?parameters=${parameters}`],
+    ['POST /v1/watches', { watches: [{ name: 'desk', question: 'list', parameters }] }],
+    ['GET /v1/events?aggregateType=ticket&aggregateId=acme/1'],
+  ])
+    (await follow(route, { as: asAnn, body })).close()
+  for (const [path, type] of Object.entries({ commands: 'json', batch: 'x-ndjson' })) {
+    const headers = { authorization: `Bearer ${asAnn}`, 'content-type': `application/${type}` }
+    const sent = request(`${url}/v1/${path}`, { method: 'POST', headers }).on('error', () => {})
+    await new Promise(resolve => sent.write('{', resolve))
+    await ask(question, { as: asAnn })
+    sent.destroy()
+  }
+  await eventually(() => logged.filter(line => line.startsWith('info')).length === 7, 'all calls have ended')
+  await ask(question, { as: asAnn })
+  t.same(
+    logged.filter(line => !line.startsWith('info')),
+    [],
+  )
+
+  for (let count = 0; count < 61; count += 1)
+    await ask(`${question}&after=1:999999&timeoutMs=1`, { as: asAnn })
+  const { requestId } = (await ask('GET /v1/queries/desk/broken?org=acme', { as: asBob })).json.error.details
+  t.ok(logged.some(line => line.startsWith('warn') && line.includes(requestId)))
+})
+
+t.test("watches that are reopened start at the user's rate, and the new ones first", async t => {
+  const started: number[] = []
+  const watchJson = (...input) => started.push(input[2].page) && node.watchJson(...input)
+  const { follow } = await serveUsers(
+    t,
+    { ...node, watchJson },
+    { limits: { watches: 3, requestsPerSecond: 1 } },
+  )
+  const pauses = t.capture(realTimers, 'after', () => () => {})
+  const watch = (page: number, digest?: string) => ({
+    name: 'desk',
+    question: 'list',
+    parameters: JSON.stringify({ org: 'acme', page }),
+    digest,
+  })
+  const open = async (...watches) =>
+    (await follow('POST /v1/watches', { as: asAnn, body: { watches } })).until(/"answer"/)
+  await open(watch(1))
+  await open(watch(2, 'known'), watch(3, 'known'), watch(4))
+  await eventually(() => pauses.calls.some(({ args }) => args[0] === 500), 'the fourth start waits')
+  t.same(started, [1, 4, 2])
 })

@@ -116,7 +116,7 @@ t.test('a read that began earlier refuses no new member, and fills no cache afte
       const [hasRead, released] = [Promise.withResolvers(), Promise.withResolvers()]
       remote.load = (...input) => load(...input).finally(() => hasRead.resolve() ?? released.promise)
       const early = bob.enter('acme')
-      await hasRead.promise
+      await Promise.race([hasRead.promise, early])
       await action()
       released.resolve()
       return await early

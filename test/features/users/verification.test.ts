@@ -99,11 +99,17 @@ t.test('unknown key ids cause one fetch per cooldown, and a withdrawn key stops 
   const statusOf = async (as: string): Promise<number> => (await ask(question, { as })).status
   const second = createSigner('second')
   const [old, renewed] = [await provider.sign(ann), await second.sign(ann)]
-  t.equal(await statusOf(await provider.sign({ ...ann, iss: 'https://other.example.org' })), 401)
+  t.equal(await statusOf(await provider.sign({ ...ann, iss: 'other' })), 401)
   t.equal(fake.fetches, 0)
-  t.same(await Promise.all([old, old, renewed].map(statusOf)), [200, 200, 401])
-  await advance(30_000)
-  for (const kid of ['a', 'b', 'c']) t.equal(await statusOf(await second.sign(ann, { kid })), 401)
+  t.same(await Promise.all([old, old].map(statusOf)), [200, 200])
+  await advance(10_000)
+  const early = await ask(question, { as: renewed })
+  t.same([early.status, early.headers.get('retry-after')], [503, '20'], 'the key may be newer than the fetch')
+  t.equal(await statusOf(await second.sign(ann, { kid: 'first' })), 401, 'a known key has not signed it')
+  await advance(20_000)
+  t.equal(await statusOf(await second.sign(ann, { kid: 'a' })), 401)
+  t.equal(await statusOf(await second.sign(ann, { kid: 'b' })), 503)
+  t.equal(await statusOf(renewed), 401, 'a later fetch has not found its key')
   t.equal(fake.fetches, 2)
 
   fake.keys = [provider.jwk, second.jwk]
@@ -112,6 +118,9 @@ t.test('unknown key ids cause one fetch per cooldown, and a withdrawn key stops 
   fake.keys = [second.jwk]
   await advance(10 * minute)
   t.same([await statusOf(renewed), await statusOf(old), fake.fetches], [200, 401, 4])
+  fake.keys = []
+  await advance(10 * minute)
+  t.equal(await statusOf(renewed), 401)
 })
 
 t.test('during an outage, cached keys work for a day, and other JWTs get 503', async t => {

@@ -1,0 +1,66 @@
+// Bounds what it costs to parse the input of a user: its bytes per second, and the nesting of its JSON.
+import type { FastifyRequest } from 'fastify'
+import { smallInputBytes, type UserSession } from '../../api/users-api.ts'
+import { GlynError } from '../../core/errors.ts'
+import { pause, realTimers } from '../../time/waiting.ts'
+import { findCaller } from '../callers.ts'
+import { routeOf } from '../request-route.ts'
+
+/** Deeper values could be stored, and then overflow the stack or SQLite's JSON functions in a reader that all tenants share. */
+const depthMax = 256
+
+/** Admits a URL or a body. Throws OVERLOADED while earlier ones exceed the user's rate. */
+export function admitBytes(request: FastifyRequest, bytes: number): void {
+  const session = findCaller(request)?.session
+  if (session === undefined || bytes <= smallInputBytes) return
+  const retryAfterMs = session.charge('bytes', 0)
+  if (retryAfterMs > 0)
+    throw new GlynError(
+      'OVERLOADED',
+      `a user may send ${session.current().limits.bytesPerSecond} bytes per second. Retry in ${retryAfterMs} ms`,
+      { details: { limit: 'bytesPerSecond', retryAfterMs } },
+    )
+  session.charge('bytes', bytes)
+}
+
+/** Admits the URL, and the headers that the route parses. */
+export function admitParameters(request: FastifyRequest): void {
+  let bytes = request.url.length
+  for (const { name, in: location } of routeOf(request).operation?.parameters ?? [])
+    if (location === 'header') bytes += request.headers[name.toLowerCase()]?.length ?? 0
+  admitBytes(request, bytes)
+  checkNesting(request, String((request.query as { readonly parameters?: unknown }).parameters ?? ''))
+}
+
+/** A batch has no end, so it is read more slowly instead of being refused. */
+export async function* paced(
+  body: AsyncIterable<Uint8Array>,
+  session: UserSession,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  for await (const chunk of body) {
+    const waitMs = session.charge('bytes', chunk.length)
+    if (waitMs > 0) await pause(realTimers, waitMs, signal)
+    yield chunk
+  }
+}
+
+/** Throws INVALID_ARGUMENT if the caller is a user, and the JSON text is nested too deeply. */
+export function checkNesting(request: FastifyRequest, json: string): void {
+  if (json.length <= depthMax || findCaller(request)?.session === undefined) return
+  let depth = 0
+  let isInString = false
+  for (let index = 0; index < json.length; index += 1) {
+    const character = json[index]
+    if (character === '\\') index += 1
+    else if (character === '"') isInString = !isInString
+    else if (isInString) continue
+    else if (character === '[' || character === '{') depth += 1
+    else if (character === ']' || character === '}') depth -= 1
+    if (depth > depthMax)
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `the JSON is nested too deeply; allowed for a user: ${depthMax} levels`,
+      )
+  }
+}
