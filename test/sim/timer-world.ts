@@ -22,6 +22,7 @@ export const kindsOfTimers = Object.keys(timerKinds)
 export function timerWorld(seed: number): SimulateOptions {
   const dice = createDice(seed).apart('world')
   const kind = kindsOfTimers[seed % kindsOfTimers.length]
+  const attempts = new Map<string, number>()
   const racing = defineProcess({
     name: 'racing',
     filter: { aggregateTypes: ['counter'] },
@@ -31,6 +32,9 @@ export function timerWorld(seed: number): SimulateOptions {
     emptyState: { events: 0 },
     react({ events }, event, timer) {
       if (timer !== undefined) return [cancel(timer)]
+      // The retries keep these events undelivered for longer than a timer takes.
+      attempts.set(event.id, (attempts.get(event.id) ?? 0) + 1)
+      if (event.position.index % 3 === 0 && attempts.get(event.id) <= 3) throw new Error('not yet')
       return { state: { events: events + 1 }, do: [timerKinds[kind](event, `${kind}-${events % 8}`)] }
     },
   })
@@ -52,7 +56,7 @@ export function timerWorld(seed: number): SimulateOptions {
     processes: [racing],
     async workload(client) {
       await addEverywhere(client)
-      await client.pause(60)
+      await client.pause(30)
     },
   }
 }

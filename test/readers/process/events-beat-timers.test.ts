@@ -62,7 +62,9 @@ t.test('orders that were paid before an outage do not expire after it', t =>
     await sendAll(first, paid, 'Paid')
     await first.close()
     await world.advance(20_000)
-    const node = await world.start('a', application())
+    // Each payment needs a second attempt, so the overdue timers would come first.
+    let attempts = 0
+    const node = await world.start('a', application({ isBroken: () => ++attempts <= paid.length }))
     await world.advance(5000)
     t.same(await expiredOf(node), unpaid)
   }),
