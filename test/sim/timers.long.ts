@@ -6,11 +6,14 @@ import { optionsOf } from './worlds.ts'
 
 t.setTimeout(600_000)
 
+/** The faults that depose a leader or delay its answers. */
+const faults = ['crash', 'power-failure', 'pause', 'partition', 'one-way', 'slow-link'] as const
+
 for (const engine of ['raft', 'database'] as const)
   t.test(`each kind of timer waits for earlier events, with the engine ${engine}`, async t => {
     let fired = 0
     for (let seed = 1; seed <= kindsOfTimers.length; seed += 1) {
-      const report = await simulate(optionsOf('timers', seed, engine))
+      const report = await simulate({ ...optionsOf('timers', seed, engine), faults })
       t.equal(report.violation, null, `seed ${seed}`, { story: report.story })
       fired += report.timersFired
     }
