@@ -8,7 +8,6 @@ import { nameLinkedCode } from '../../aggregates/name-linked-code.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
-import type { Log } from '../../core/log.ts'
 import { createFolderReader } from '../../plugin/folder-view.ts'
 import { type CodePart, hashBytes } from '../../plugin/plugin-parts.ts'
 import { findSkippedDefinitions, type SkippedDefinition } from '../../plugin/skipped-definitions.ts'
@@ -66,10 +65,7 @@ export interface ReloadNeeds extends ReplayNeeds {
   readonly clock: Clock
   readonly host: Pick<AggregateHost, 'load' | 'codeChanged'>
   readonly upcaster: Pick<EventUpcaster, 'codeChanged'>
-  readonly reactions: Pick<
-    Reactions,
-    'reloadProcess' | 'reloadHandler' | 'handlerDeleted' | 'setUnloadedProcesses'
-  >
+  readonly reactions: Pick<Reactions, 'reloadProcess' | 'reloadHandler' | 'unload' | 'setUnloadedProcesses'>
   readonly store: LocalStore
   /** All parts of the node share this map, so changes take effect immediately. */
   readonly bindings: Map<string, AggregateBinding>
@@ -241,26 +237,23 @@ async function reloadProcesses(needs: ReloadNeeds, { generation, deleted }: Code
   }
   reactions.setUnloadedProcesses(unloaded)
   needs.onReactionProblems(problems)
-  warnDeleted(log, deleted)
+  await unloadDeleted(needs, deleted)
   return files
 }
 
-function reloadHandlers({ reactions, log }: ReloadNeeds, { changed, deleted, view }: CodeChange): Files {
-  for (const file of deleted) reactions.handlerDeleted(file)
+async function reloadHandlers(needs: ReloadNeeds, { changed, deleted, view }: CodeChange): Promise<Files> {
+  const { reactions, log } = needs
+  // A renamed file needs the handler's name.
+  await unloadDeleted(needs, deleted)
   for (const plugin of view.files) {
     if (!changed.some(file => view.sources.get(plugin.file)?.has(file))) continue
     reactions.reloadHandler(plugin)
     log.info({}, `handler ${basename(plugin.file)}: the new code is live`)
   }
-  warnDeleted(log, deleted)
   return []
 }
 
-/** Warns about deleted handler and process files. */
-function warnDeleted(log: Log, deleted: readonly string[]): void {
-  for (const file of deleted)
-    log.warn(
-      {},
-      `${file} was deleted. Its code runs until another file defines the same name, or the node is restarted`,
-    )
+async function unloadDeleted({ reactions, log }: ReloadNeeds, deleted: readonly string[]): Promise<void> {
+  await Promise.all(deleted.map(file => reactions.unload(file)))
+  for (const file of deleted) log.info({}, `${file} was deleted, so its code no longer runs`)
 }

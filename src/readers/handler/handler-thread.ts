@@ -27,10 +27,8 @@ const leftBehindMax = 5
 /** The status reports unhandled rejections until there has been none for this long. */
 const unhandledShownMs = 900_000
 
-export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start'> {
+export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | 'reload'> {
   readonly file: string
-  /** Terminates the thread, and loads the current contents of the file, which may have been renamed. */
-  reload(plugin?: PluginFile): void
   /** Returns undefined until the file has loaded once. */
   settings(): HandlerSettings | undefined
   /** The hash of the code that was loaded last, or of the file if it has never loaded. Null during the first attempt. */
@@ -70,9 +68,8 @@ export function createHandlerThread(init: {
   readonly onSent: (handler: string, aggregateType: string) => void
   readonly read: Read
 }): HandlerThread {
-  const { clock, log } = init
-  let { plugin } = init
-  let { file } = plugin
+  const { plugin, clock, log } = init
+  const { file } = plugin
   const calls = new Map<number, Call>()
   /** The calls that were running together when the thread was lost. Each is retried alone, until all have finished. */
   const suspects = new Set<Call>()
@@ -87,17 +84,11 @@ export function createHandlerThread(init: {
   let generation = 0
   const name = (): string => settings?.name ?? stemOf(file)
 
-  const code = { name: 'glyn-handler', entry: 'readers/handler/handler-worker' } as const
+  const code = { name: 'glyn-handler', entry: 'readers/handler/handler-worker', plugin } as const
   const thread = createPluginThread<ToHandler, FromHandler>({
-    owner: {
-      get file() {
-        return file
-      },
-      label: () => `handler ${name()}`,
-      fields: () => ({ handler: name(), file }),
-    },
+    owner: { file, label: () => `handler ${name()}`, fields: () => ({ handler: name(), file }) },
     failure: 'PLUGIN_FAILED',
-    start: events => (init.startThread ?? startThread)({ ...code, plugin, limits: threadLimits }, events),
+    start: events => (init.startThread ?? startThread)({ ...code, limits: threadLimits }, events),
     turns: startTurns,
     limits: threadLimits,
     leftBehindMax,
@@ -132,8 +123,6 @@ export function createHandlerThread(init: {
           thread.failToLoad(toErrorText(error))
           return
         }
-        // `onLoaded` may have closed this handler.
-        if (thread.phase === 'stopped') return
         settings = message.facts
         codeHash = message.codeHash
         thread.becomeOpen()
@@ -262,9 +251,7 @@ export function createHandlerThread(init: {
   }
 
   return {
-    get file() {
-      return file
-    },
+    file,
     settings: () => settings,
     codeHash: () => codeHash ?? (lastError.last === null ? null : plugin.contentHash),
     state: () => thread.state,
@@ -300,11 +287,7 @@ export function createHandlerThread(init: {
       })
     },
     start: () => thread.start(),
-    reload(next = plugin) {
-      plugin = next
-      file = next.file
-      thread.reload()
-    },
+    reload: () => thread.reload(),
     async close() {
       const reason = new GlynError('SHUTTING_DOWN', 'the node is stopping')
       const closed = thread.stop(reason)

@@ -69,8 +69,8 @@ export interface HostedReactions {
   reactionsOfFiles(files: ReadonlySet<string>): readonly Reaction[]
   /** Loads or reloads a handler file on its thread. */
   loadHandler(file: PluginFile): void
-  /** Forgets a file that has never loaded. Otherwise its handler keeps running, and another file may take it over. */
-  handlerDeleted(file: string): void
+  /** Forgets the definition of a deleted file at once. Its thread ends after `drain` has stopped the reactions with these keys. */
+  unload(file: string, drain: (keys: readonly string[]) => Promise<unknown>): Promise<void>
   /** Returns `known` if this replaces the code of an existing process. Throws INVALID_ARGUMENT if the name is taken. */
   addProcess(process: HostedProcess): 'new' | 'known'
   /** Looks the process up by its original name. */
@@ -148,7 +148,6 @@ export function createHostedReactions(init: {
   const inline: { readonly settings: HandlerSettings; readonly reaction: Reaction; readonly hash: string }[] =
     []
   const threads: HandlerThread[] = []
-  const deletedFiles = new Set<string>()
   /**
    * Keyed by the original name, which the definition here also carries because all data is stored under it. `name` is
    * the current name.
@@ -157,6 +156,8 @@ export function createHostedReactions(init: {
     string,
     HostedProcess & { readonly name: string; readonly codeHash: string; readonly notices: TimerNotices }
   >()
+  /** Loaded instances still refer to these definitions, so a process whose file returns must reuse its own. */
+  const deletedProcesses: typeof processes = new Map()
   // Any node may lead a process's list of refused commands, even one without its file.
   const aggregates = new Map<string, AnyAggregate>(
     [refusedAggregate, resumedAggregate, checkpointAggregate, consumersAggregate, parkedAggregate].map(
@@ -204,7 +205,6 @@ export function createHostedReactions(init: {
       startThread: init.startThread,
       read,
       onLoaded(info) {
-        if (thread.settings() === undefined && takeOver(info, plugin)) return removeThread(thread)
         claim('handler', info, thread.file)
         index('handler', info, handlerKey(info))
         init.onHandlerLoaded(info, thread.file)
@@ -215,18 +215,30 @@ export function createHostedReactions(init: {
     return thread
   }
 
-  /** If the file was renamed, the handler's existing thread loads it, because the running reactions call that thread. */
-  function takeOver({ formerly }: HandlerSettings, plugin: PluginFile): boolean {
-    const known = threads.find(one => deletedFiles.has(one.file) && one.settings()?.formerly === formerly)
-    if (known === undefined) return false
-    for (const [key, file] of names) if (file === known.file) names.set(key, plugin.file)
-    known.reload(plugin)
-    return true
+  function releaseNames(file: string): void {
+    for (const [key, by] of names) {
+      if (by !== file) continue
+      names.delete(key)
+      found.delete(key)
+    }
   }
 
-  function removeThread(thread: HandlerThread): void {
-    threads.splice(threads.indexOf(thread), 1)
-    void thread.close()
+  async function unload(file: string, drain: (keys: readonly string[]) => Promise<unknown>): Promise<void> {
+    releaseNames(file)
+    const thread = threads.find(one => one.file === file)
+    if (thread !== undefined) {
+      threads.splice(threads.indexOf(thread), 1)
+      const settings = thread.settings()
+      if (settings !== undefined) await drain([handlerKey(settings)])
+      return await thread.close()
+    }
+    const [formerly, process] = [...processes].find(([, one]) => one.file === file) ?? []
+    if (formerly === undefined || process === undefined) return
+    processes.delete(formerly)
+    deletedProcesses.set(formerly, process)
+    // Tracking the timers runs no code of the process, and keeps their count right.
+    const { timers: _, ...keys } = processKeys(formerly)
+    await drain(Object.values(keys))
   }
 
   function addInline(hosted: Exclude<HostedHandler, PluginFile>): void {
@@ -245,9 +257,11 @@ export function createHostedReactions(init: {
   function addProcess(hosted: HostedProcess): 'new' | 'known' {
     const { name, formerly = name } = hosted.definition
     const { codeHash = hashOfDefinition(hosted.definition) } = hosted
-    const known = processes.get(formerly)
+    const known = processes.get(formerly) ?? deletedProcesses.get(formerly)
     // The loader refuses two files with the same process, so another path means that the file was renamed.
     if (known !== undefined && known.file !== null && hosted.file !== null) {
+      deletedProcesses.delete(formerly)
+      for (const each of [name, formerly]) names.set(`process ${each}`, hosted.file)
       Object.setPrototypeOf(known.definition, hosted.definition)
       processes.set(formerly, { ...known, file: hosted.file, name, codeHash })
       found.delete(`process ${known.name}`)
@@ -383,15 +397,10 @@ export function createHostedReactions(init: {
     reactionsOfFiles: files => threads.filter(({ file }) => files.has(file)).flatMap(threadReaction),
     loadHandler(plugin) {
       const known = threads.find(({ file }) => file === plugin.file)
-      deletedFiles.delete(plugin.file)
       if (known === undefined) void addThread(plugin).start()
-      else known.reload(plugin)
+      else known.reload()
     },
-    handlerDeleted(file) {
-      const unloaded = threads.find(one => one.file === file && one.settings() === undefined)
-      if (unloaded === undefined) deletedFiles.add(file)
-      else removeThread(unloaded)
-    },
+    unload,
     addProcess,
     hasProcess: name => processes.has(name),
     processes: loadedProcesses,

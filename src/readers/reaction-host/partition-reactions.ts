@@ -72,6 +72,8 @@ export interface PartitionReactions {
    * all reactions, unless `only` lists some.
    */
   refresh(only?: readonly Reaction[]): void
+  /** Stops these reactions until a refresh includes them again, and waits for their current work. */
+  unload(reactions: readonly string[]): Promise<void>
   /** Called when the environment's `isServerUnconfirmed` has changed. */
   reviewPauses(): void
   /** Returns undefined until all positions are known. */
@@ -178,6 +180,10 @@ class LedPartition implements PartitionReactions {
     cursors.refresh(
       only ?? this.#init.reactionsOf({ partition: this.partition, timers: this.#timers, checkpointer }),
     )
+  }
+
+  async unload(reactions: readonly string[]): Promise<void> {
+    await this.#running?.cursors.unload(reactions)
   }
 
   reviewPauses(): void {

@@ -121,8 +121,8 @@ export interface Reactions
   close(): Promise<void>
   /** Loads a new or changed handler file on its thread. */
   reloadHandler(file: PluginFile): void
-  /** Lets another file take over the handler of this one. */
-  handlerDeleted(file: string): void
+  /** Stops the handler or process manager of a deleted file. If it returns, it continues from its checkpoint. */
+  unload(file: string): Promise<void>
   /**
    * Adds a process, or replaces its code while its instances continue. Throws INVALID_ARGUMENT if the name is taken.
    */
@@ -387,7 +387,10 @@ export function createReactions(init: ReactionsInit): Reactions {
       need()
       hosted.loadHandler(plugin)
     },
-    handlerDeleted: hosted.handlerDeleted,
+    unload: file =>
+      hosted.unload(file, keys =>
+        within(clock, callsFinishMs, Promise.all([...led.values()].map(partition => partition.unload(keys)))),
+      ),
     reloadProcess(process) {
       need()
       const { name, formerly = name } = process.definition

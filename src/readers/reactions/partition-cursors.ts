@@ -17,6 +17,8 @@ import { RoutedCursor } from './routed-cursor.ts'
 
 /** How soon after a commit the checkpointer learns that the other reactions have skipped it. */
 const recordSkippedMs = 5000
+/** Replaces the filter of a reaction whose file was deleted. It differs from every filter, so a refresh reopens the reaction. */
+const unloaded = 'unloaded'
 
 /** The slowest handler or process manager of a partition. All others are done up to its position. */
 export interface LastReader {
@@ -52,6 +54,8 @@ export interface PartitionCursorsInit {
 export interface PartitionCursors {
   /** Opens the reactions that are new or whose filter has changed, and their stand-ins. Resumes those that are no longer held. */
   refresh(reactions: readonly Reaction[]): void
+  /** Drains these reactions and their stand-ins. They keep their positions. */
+  unload(reactions: readonly string[]): Promise<unknown>
   /** Returns undefined until the reaction's position is known. */
   get(reaction: string): Cursor | undefined
   /** Returns the index up to which all entries are done or unwanted, or undefined until that is known. */
@@ -98,14 +102,14 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
   }
 
   /** Restarts a reaction whose reloaded file wants other events, as a new leader would. */
-  async function reopen(reaction: Reaction): Promise<void> {
+  async function reopen(reaction: Reaction, standIn?: Parameters<typeof open>[2]): Promise<void> {
     const { key } = reaction
     const cursor = cursors.get(key)
     opened.set(key, wantsOf(reaction))
     await cursor?.drain()
     // Work that has just finished is recorded first.
     await nextTurn(clock)
-    if (!isEnding()) await open(reaction, checkpointer.positions())
+    if (!isEnding() && opened.get(key) !== unloaded) await open(reaction, checkpointer.positions(), standIn)
   }
 
   async function open(
@@ -212,7 +216,17 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
         if (reaction.insteadOf === undefined) continue
         for (const { key, of, through } of standInsOf(checkpointer.standIns(), reaction.key))
           if (!opened.has(key)) void open(reaction.insteadOf(of), init.positions, { through, by: reaction })
+          else if (opened.get(key) === unloaded)
+            void reopen(reaction.insteadOf(of), { through, by: reaction })
       }
+    },
+    unload(reactions) {
+      const standIns = reactions.flatMap(one =>
+        standInsOf(checkpointer.standIns(), one).map(({ key }) => key),
+      )
+      const keys = [...reactions, ...standIns].filter(key => opened.has(key))
+      for (const key of keys) opened.set(key, unloaded)
+      return Promise.all(keys.map(key => cursors.get(key)?.drain()))
     },
     get: key => cursors.get(key)?.cursor,
     positionOf: key => cursors.get(key)?.position,

@@ -68,8 +68,6 @@ function createProject(root: string, dice) {
     },
     delete(kind: string) {
       remove(fileOf(kind))
-      // A deleted handler or process manager keeps running, so it comes back, as in a checkout.
-      if (kind === 'handlers' || kind === 'processes') save(kind)
     },
     recreate: replacing((folder, copy) => {
       remove(folder)
@@ -111,16 +109,17 @@ t.test(`the loaded code is what is on disk (SEED=${seed})`, async t => {
   let running = []
   async function runsWhatIsOnDisk() {
     await node.execute('counter', 'c', { type: 'Add', data: { by: 1 } })
+    const { reactions, queries } = await node.status()
+    const has = (kind: string) => reactions.some(one => one.kind === kind)
     running = [
       await node
         .execute('teller', 't', { type: 'Tell', data: {} })
         .then(({ events }) => events[0].data.word, nullIfUnknown),
       await node.query('teller', 'word', {}).catch(nullIfUnknown),
-      wordOfHandler,
-      globalThis.wordOfProcess,
+      has('handler') ? wordOfHandler : null,
+      has('process') ? globalThis.wordOfProcess : null,
     ]
     if (!isDeepStrictEqual(running, words())) return false
-    const { reactions, queries } = await node.status()
     return [...reactions, ...queries].every(({ file }) => fs.existsSync(file))
   }
 
@@ -139,5 +138,9 @@ t.test(`the loaded code is what is on disk (SEED=${seed})`, async t => {
     )
     t.strictSame(running, words(), `round ${round}: ${steps.join(', ')}`)
   }
-  t.equal((await node.status()).reactions.length, 2, 'no renamed file has left a second reaction')
+  t.equal(
+    (await node.status()).reactions.length,
+    words().slice(2).filter(Boolean).length,
+    'no renamed file has left a second reaction',
+  )
 })

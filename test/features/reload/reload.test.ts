@@ -190,3 +190,26 @@ t.test(
     t.match(await node.execute('late', 'x', { type: 'Add', data: { by: 1 } }), { type: 'accepted' })
   },
 )
+
+t.test('a deleted handler or process manager stops, and misses no event if it returns', async t => {
+  const { node, lines, write, remove, told } = await startNode(t, true)
+  const add = (by: number) => node.execute('counter', 'watched', { type: 'Add', data: { by } })
+  const isCopied = (id: string, total: number) => async () =>
+    (await node.loadAggregate('counter', id).catch(() => null))?.state.total === total
+  const calls = () => lines.filter(line => /^(first|second) \d/.test(line))
+  await add(1)
+  await eventually(() => calls().length === 2, 'the event and its copy are handled')
+  remove('handlers/teller.ts')
+  remove('processes/copier.ts')
+  await told('teller.ts was deleted')
+  await told('copier.ts was deleted')
+  t.same((await node.status()).reactions, [])
+  await add(2)
+  write('handlers/renamed.ts', handler('second'))
+  await told('second 2')
+  write('processes/renamed.ts', process('later'))
+  await eventually(isCopied('later', 2), 'the new code gets the event')
+  await eventually(() => calls().length >= 4, 'the second copy is handled')
+  t.same(calls(), ['first 1', 'first 1', 'second 2', 'second 2'])
+  t.ok(await isCopied('copy', 1)(), 'the deleted code has not run')
+})
