@@ -77,16 +77,20 @@ export class CursorReader {
 
   /** Records new events that the cursor could not take, and will find in the log. */
   declined(rows: number): void {
-    this.#freeRows = Math.min(pageRows, this.#freeRows + rows)
+    this.#freeRows = Math.min(pageRows, this.#freeRows) + rows
   }
 
   /** Returns undefined if the row may be performed at once. See {@link BacklogCommands.admit}. */
-  admit({ index }: StoredEvent): Promise<() => void> | undefined {
+  admit({ index }: StoredEvent): Promise<(() => void) | undefined> | undefined {
     const { reaction, environment } = this.#init
-    if (reaction.sendsCommands !== true || index > this.#backlogIndex) return undefined
-    if (this.#freeRows === 0) return environment.backlogCommands.admit(this.#urgency)
-    this.#freeRows -= 1
-    return undefined
+    if (index > this.#backlogIndex) return undefined
+    if (this.#freeRows > 0) {
+      this.#freeRows -= 1
+      return undefined
+    }
+    if (reaction.sendsCommands === true) return environment.backlogCommands.admit(this.#urgency)
+    // Node.js takes up to a thousand messages of a thread in one turn, and each reply of a handler starts its next call.
+    return reaction.isAwaited === true ? undefined : nextTurn(environment.clock).then(() => undefined)
   }
 
   awaitedThrough(index: number): void {

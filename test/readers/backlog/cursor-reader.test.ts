@@ -6,7 +6,7 @@ import { ReadWindow } from '../../../src/readers/reactions/read-window.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 import { createPromptClock } from '../reactions/one-partition.ts'
 
-function setUp(head: number) {
+function setUp(head: number, kind: object = { sendsCommands: true }) {
   const log = { head }
   const waits: string[] = []
   const window = new ReadWindow(0, {})
@@ -19,7 +19,7 @@ function setUp(head: number) {
       readPartition: async (_, { afterIndex, limit }) => ({ events: [], throughIndex: afterIndex + limit }),
     },
   }
-  const reaction = { sendsCommands: true, filter: () => ({ eventTypes: ['Ordered'] }) }
+  const reaction = { ...kind, filter: () => ({ eventTypes: ['Ordered'] }) }
   const reader = new CursorReader(
     { reaction, partition: 1, environment, commitIndex: () => log.head },
     { window, canRead: () => true, take: () => window.advance(false) },
@@ -58,6 +58,17 @@ t.test('keeping pace is free, but not making up for a pause', async t => {
     [1, 2, 3].map(index => reader.admit({ index }) === undefined),
     [true, true, false],
   )
+})
+
+t.test('each row of a handler with a backlog waits for the next turn, unless it keeps pace', async t => {
+  const { reader, readPages } = setUp(10_000, {})
+  await readPages(1)
+  let hasTurned = false
+  setImmediate(() => (hasTurned = true))
+  await reader.admit({ index: 1 })
+  t.ok(hasTurned)
+  reader.declined(500)
+  t.ok(Array.from({ length: 500 }, () => reader.admit({ index: 1 })).every(wait => wait === undefined))
 })
 
 t.test('a page is read again if an event type was renamed during the read', async t => {
