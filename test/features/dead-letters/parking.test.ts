@@ -92,7 +92,7 @@ function lead(facts: Facts, position = 0, more: Partial<Reaction> = {}) {
         () => handler,
         async ({ event }) => void (await handler.handle(event, {} as never)),
         { renamed: new Map() },
-        { gateOf: () => ({}) },
+        { gateOf: () => ({}), handlerCalls: { running: 0 } },
       ),
       more,
     ),
