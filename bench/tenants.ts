@@ -28,6 +28,7 @@ const rulesWith = (key: object): string => `import { z } from 'glyn-node/zod'
 import rules from './_rules.ts'
 export default {
   jwt: ${JSON.stringify({ issuer: 'bench', audience: 'bench', jwks: { keys: [key] } })},
+  limits: rules.limits,
   claims: z.object({ org: z.string().optional() }),
   may: (user, allow) => rules.may(user, user.org === undefined ? allow : { ...allow, idsWhere: () => user.org }),
 }`

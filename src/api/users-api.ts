@@ -20,7 +20,7 @@ export interface UserLimits {
   readonly bodyBytes: number
   /**
    * The sustained rate of the bytes in batches, and in URLs and bodies above 2,048 bytes. After a pause, a user can send ten
-   * times as many. Defaults to 2,048 times `requestsPerSecond`, and at least `bodyBytes`.
+   * times as many. There is no limit by default. 102,400 keeps large requests from slowing other tenants.
    */
   readonly bytesPerSecond?: number
   /** The size of a JWT, up to 65,536. Defaults to 8,192. */

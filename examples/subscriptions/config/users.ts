@@ -11,6 +11,8 @@ export default defineUsers({
   // These stand for your identity provider and your site. `glyn-node dev` needs neither.
   jwt: { issuer: 'https://login.example.org', audience: 'billing' },
   origins: ['https://billing.example.org'],
+  // Without this, the large requests of a few users could slow other organisations.
+  limits: { bytesPerSecond: 102_400 },
   may({ sub }, allow) {
     const member = allow.idsWhere(organisation, ({ members }) => Object.hasOwn(members, sub))
     const admin = allow.idsWhere(organisation, ({ members }) => members[sub] === 'admin')

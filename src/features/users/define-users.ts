@@ -1,6 +1,6 @@
 // The definition in `config/users.ts`, and its validation.
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { smallInputBytes, type UserLimits } from '../../api/users-api.ts'
+import type { UserLimits } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import { showValue } from '../../core/format.ts'
 import { pageOriginOf } from '../../core/page-origin.ts'
@@ -79,7 +79,8 @@ const defaultLimits: Required<UserLimits> = {
   concurrentRequests: 20,
   watches: 100,
   bodyBytes: 64 * 1024,
-  bytesPerSecond: 50 * smallInputBytes,
+  // A default rate would refuse requests that earlier releases accept.
+  bytesPerSecond: Number.MAX_SAFE_INTEGER,
   timeoutMs: 10_000,
   jwtBytes: 8192,
 }
@@ -88,11 +89,10 @@ const jwtBytesMax = 65_536
 
 export function limitsOf({ limits = {} }: UsersDefinition): Required<UserLimits> {
   const set = Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined))
-  const { requestsPerSecond, bodyBytes } = { ...defaultLimits, ...set }
+  const { requestsPerSecond } = { ...defaultLimits, ...set }
   return {
     ...defaultLimits,
     burst: 4 * requestsPerSecond,
-    bytesPerSecond: Math.max(bodyBytes, requestsPerSecond * smallInputBytes),
     ...set,
   }
 }

@@ -7,7 +7,7 @@ import { findCaller } from '../callers.ts'
 import { routeOf } from '../request-route.ts'
 
 /** Deeper values could be stored, and then overflow the stack or SQLite's JSON functions in a reader that all tenants share. */
-const depthMax = 256
+const depthMax = 1000
 
 /** Admits a URL or a body. Throws OVERLOADED while earlier ones exceed the user's rate. */
 export function admitBytes(request: FastifyRequest, bytes: number): void {

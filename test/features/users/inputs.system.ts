@@ -64,7 +64,7 @@ const values = [
     '{',
   ],
   ...['{"toString":1,"toJSON":1}', '{"__proto__":{}}', '{"org":["acme"]}', '{"org":"acme","glyn.fixed":7}'],
-  ...[nested(250), nested(20_000), `{"org":"acme","deep":${nested(10_000)}}`],
+  ...[nested(994), nested(20_000), `{"org":"acme","deep":${nested(10_000)}}`],
   ...[
     ...[
       '',

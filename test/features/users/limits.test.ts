@@ -191,13 +191,23 @@ t.test('large bodies, URLs and batches share a rate of bytes, which small reques
   t.equal((await large(asAnn)).status, 200)
 })
 
-t.test('JSON may have 256 levels, wherever a user sends it', async t => {
+t.test('without bytesPerSecond, a burst of the largest bodies is accepted', async t => {
+  const { send } = await serveUsers(t, node)
+  const statuses = new Set()
+  for (let count = 0; count < 25; count += 1)
+    statuses.add(
+      (await send(asAnn, 'ticket/acme/large', 'Open', { data: { text: 'x'.repeat(65_000) } })).status,
+    )
+  t.same([...statuses], [200])
+})
+
+t.test('JSON may have 1,000 levels, wherever a user sends it', async t => {
   const { ask, send } = await serveUsers(t, node)
   const nested = (levels: number) => ({
     org: 'acme',
     deep: JSON.parse('['.repeat(levels) + ']'.repeat(levels)),
   })
-  const data = nested(256)
+  const data = nested(1000)
   const parameters = JSON.stringify(data)
   for (const [route, sent] of Object.entries({
     'POST /v1/queries/desk/list': { body: data },
@@ -206,7 +216,7 @@ t.test('JSON may have 256 levels, wherever a user sends it', async t => {
     'POST /v1/watches': { body: { watches: [{ name: 'desk', question: 'list', parameters }] } },
   }))
     t.match((await ask(route, { as: asAnn, ...sent })).text, 'nested too deeply', route.slice(0, 30))
-  const allowed = { ...nested(254), text: `"${'['.repeat(300)}` }
+  const allowed = { ...nested(998), text: `"${'['.repeat(1100)}` }
   t.equal((await send(asAnn, 'ticket/acme/1', 'Open', { data: allowed })).status, 200)
   t.equal((await send('master', 'ticket/acme/1', 'Open', { data })).status, 200)
 })
