@@ -36,6 +36,8 @@ t.test('each fault of the database is injected when it is asked for, and no othe
     outage: /the database is (closed|silent) for all/,
     refusal: /the database refuses statements for/,
     wipe: /all machines are lost/,
+    'blocked-commits': /commits are blocked/,
+    'lost-commits': /the database loses the entries/,
   }
   for (const kind of databaseFaultKinds) {
     const trace: string[] = []

@@ -81,6 +81,13 @@ export const plantedDatabaseBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'lost-commits-unnoticed',
+    what: 'a running node does not compare its cache with the ends that a heartbeat returns',
+    seedsMax: 20,
+    world: { ...small, seconds: 2, faults: [], databaseFaults: ['lost-commits'] },
+    changes: [{ file: 'src/log-engine/heartbeats.ts', find: 'checkRow(row, confirmed)', replace: '' }],
+  },
+  {
     name: 'key-only-in-the-cache',
     what: 'a new key is not written to the key database',
     seedsMax: 5,

@@ -49,6 +49,7 @@ export async function runSimulation(init: SimulationInit): Promise<Report> {
     backups = await injectFaults(simulation, setClocksRight)
     await checkHealedCluster(simulation, watches)
     if (init.plan.recovers && !run.isViolated()) await loseQuorum(simulation)
+    await checks.database?.loseCommits(cluster.phases)
   } finally {
     for (const node of [...fleet.nodes, ...fleet.copies]) node.crash()
   }

@@ -26,6 +26,8 @@ export function createDatabaseFaults(init: {
   readonly wipe: () => void
 }): DatabaseFaults {
   const { time, dice, trace, active, fleet } = init
+  // No cluster resumes after that fault, so it has a phase of its own.
+  const kinds = init.kinds.filter(kind => kind !== 'lost-commits')
   let isOver = false
   let wipes = 0
 
@@ -47,7 +49,8 @@ export function createDatabaseFaults(init: {
     const type = dice.pick(['closed', 'silent'] as const)
     inject(`the database is ${type}`, { type }, whom)
   }
-  const faults: Readonly<Record<DatabaseFaultKind, () => void>> = {
+  const faults: Readonly<Record<(typeof kinds)[number], () => void>> = {
+    'blocked-commits': () => inject('commits are blocked', { type: 'silent', only: 'commit' }, anyone()),
     'slow-statements'() {
       const delayMsMax = dice.pick([20, 200, 2000])
       inject(`statements and replies take up to ${delayMsMax} ms`, { type: 'slow', delayMsMax }, anyone())
@@ -67,7 +70,7 @@ export function createDatabaseFaults(init: {
 
   function injectNext(): void {
     if (isOver) return
-    faults[dice.pick(init.kinds)]()
+    faults[dice.pick(kinds)]()
     time.after(dice.between(0, 2 * init.paceMs), injectNext)
   }
 
@@ -81,7 +84,7 @@ export function createDatabaseFaults(init: {
   return {
     start() {
       supervise()
-      if (init.kinds.length > 0) time.after(dice.between(0, init.paceMs), injectNext)
+      if (kinds.length > 0) time.after(dice.between(0, init.paceMs), injectNext)
     },
     heal() {
       isOver = true

@@ -17,6 +17,10 @@ export const databaseFaultKinds = [
   'refusal',
   /** All machines are lost with their disks, and empty ones take their place. */
   'wipe',
+  /** Commits hang, although heartbeats succeed. */
+  'blocked-commits',
+  /** At the end of the run, the database loses confirmed entries, which must halt the cluster. */
+  'lost-commits',
 ] as const
 
 /** A kind of fault: one of `databaseFaultKinds`. */

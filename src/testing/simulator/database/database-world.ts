@@ -19,6 +19,7 @@ import { createLogWatch, type LogWatch } from './log-watch.ts'
 import { createSimulatedConnections } from './simulated-connections.ts'
 
 const startMsMax = 2000
+const haltMsMax = 10_000
 
 export interface DatabaseWorld extends DatabaseFaults {
   /** What the nodes need to use the database. */
@@ -31,6 +32,8 @@ export interface DatabaseWorld extends DatabaseFaults {
   restore(backup: TakenBackup): Promise<void>
   /** Wipes the healed cluster, and waits until the new nodes have converged. Returns false if the plan has no wipes. */
   wipeAgain(): Promise<boolean>
+  /** If the plan says so, drops entries that a cache has, and expects a halt. The oracle reports any entry that replaces one. */
+  loseCommits(phases: Pick<Phases, 'runUntil'>): Promise<void>
 }
 
 export function createDatabaseWorld(
@@ -49,7 +52,15 @@ export function createDatabaseWorld(
   const tables = createMemoryLogTables()
   const keyTables = createMemoryKeyTables()
   const hasSubjects = run.init.aggregates.some(({ subject }) => subject !== undefined)
-  const watch = createLogWatch({ tables, oracle, trace, violated, elected: init.elected })
+  let hasLostCommits = false
+  const watch = createLogWatch({
+    tables,
+    oracle,
+    trace,
+    violated,
+    elected: init.elected,
+    hasLostCommits: () => hasLostCommits,
+  })
   const connections = createSimulatedConnections({
     time,
     dice: dice.apart('connections'),
@@ -126,6 +137,26 @@ export function createDatabaseWorld(
       })
       for (const [partition, { log, term }] of tables.partitions.entries())
         oracle.committed(partition, log, { term, by: 'the upload' })
+    },
+    async loseCommits({ runUntil }) {
+      if (!plan.faults.includes('lost-commits') || run.isViolated()) return
+      const nodes = fleet().present()
+      // The nodes keep running through a failover, and are down during a restore.
+      const stopped = dice.chance(0.5) ? nodes : []
+      for (const node of stopped) node.crash()
+      const cached = nodes.flatMap(({ disk }) => disk.durable.recover())
+      const { partition, lastIndex } = dice.pick(cached.filter(one => one.lastIndex > 1))
+      const kept = Math.max(1, lastIndex - dice.pick([1, 3, 50]))
+      trace.record(`the database loses the entries after ${kept}`, { partition })
+      hasLostCommits = true
+      tables.partitions[partition]?.log.splice(kept)
+      if (dice.chance(0.5)) tables.currentServer = 'memory/2'
+      for (const node of stopped) fleet().start(node)
+      const cancel = time.after(haltMsMax, () =>
+        violated('the database has lost confirmed entries, and the cluster is not halted', { partition }),
+      )
+      await runUntil(() => tables.cluster?.halt != null)
+      cancel()
     },
     async wipeAgain() {
       if (!plan.faults.includes('wipe') || run.isViolated()) return false

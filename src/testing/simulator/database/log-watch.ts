@@ -25,6 +25,7 @@ export function createLogWatch(init: {
   readonly oracle: CommitOracle
   readonly trace: Trace
   readonly violated: (text: string, about?: TraceSubject) => void
+  readonly hasLostCommits: () => boolean
   /** Called when a node has taken over a partition. */
   readonly elected: (peerId: string) => void
 }): LogWatch {
@@ -59,7 +60,7 @@ export function createLogWatch(init: {
           checkWriter(`entry ${entry.index}`, { partition, term: entry.term, leader: args[0] as ReplicaId })
       oracle.committed(partition, added, { term, by: 'the database' })
     }
-    if (tables.cluster?.halt != null)
+    if (tables.cluster?.halt != null && !init.hasLostCommits())
       violated(`the cluster is halted, although the database has lost nothing: ${tables.cluster.halt}`)
     return result
   }

@@ -14,8 +14,8 @@ export interface LinkFault {
     | { readonly type: 'slow'; readonly delayMsMax: number }
     /** The share of the statements whose reply is lost, or that arrive after their connection has broken. */
     | { readonly type: 'lost-replies' | 'late'; readonly chance: number }
-    /** `closed` fails at once, `silent` only at the deadline, and `refused` with a permanent error. */
-    | { readonly type: 'closed' | 'silent' | 'refused' }
+    /** `closed` fails at once, `silent` only at the deadline, and `refused` with a permanent error. `only` names one method. */
+    | { readonly type: 'closed' | 'silent' | 'refused'; readonly only?: string }
 }
 
 /** Sees the statements of one connection. */
@@ -52,10 +52,11 @@ export function createSimulatedConnections(init: {
   const { time, dice, deadlineMs } = init
   const faults = new Set<LinkFault>()
 
-  function drawFate(peerId: string): Fate {
+  function drawFate(peerId: string, method: string): Fate {
     let type: 'answered' | 'reply-lost' | 'late' = 'answered'
     let delayMsMax = 1.5
     for (const { effect } of [...faults].filter(({ strikes }) => strikes(peerId))) {
+      if ('only' in effect && effect.only !== method) continue
       if (effect.type === 'slow') delayMsMax = Math.max(delayMsMax, effect.delayMsMax)
       else if (!('chance' in effect)) return effect
       else if (dice.chance(effect.chance)) type = effect.type === 'late' ? 'late' : 'reply-lost'
@@ -97,7 +98,7 @@ export function createSimulatedConnections(init: {
           reply(delayMs, () => fail(unavailable('the connection broke')))
         pending.add(fail)
 
-        const fate = drawFate(peerId())
+        const fate = drawFate(peerId(), method)
         if (!('delayMs' in fate)) {
           if (fate.type === 'closed') breakAfter(1)
           if (fate.type === 'refused')
