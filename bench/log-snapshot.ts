@@ -1,5 +1,5 @@
 // Measures one node whose log is in PostgreSQL while another session keeps a snapshot open, as `pg_dump` does. PostgreSQL
-// then keeps every version of a partition's row, and each commit has to pass them. The load never pauses.
+// then keeps every version of each row that is updated. The load never pauses.
 import { Client } from 'pg'
 import { formatDuration } from '../src/core/format.ts'
 import { createDriver } from './load/driver.ts'

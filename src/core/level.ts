@@ -33,6 +33,9 @@ export interface ReleaseLevels {
  */
 export const thisRelease: ReleaseLevels = { understood: 7, needed: 6, wayBackMs: 3_600_000 }
 
+/** From this level on, a commit to PostgreSQL updates no row. Other stores do not need it, and keep their way back. */
+export const levelForLockingCommits = 7
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

@@ -1,5 +1,5 @@
 // Notices that this node cannot commit although its heartbeats succeed. Heartbeats have their own connection and never
-// touch the log, so they reveal neither a lock on it nor a lack of connections. Like silence, the time is counted in
+// write the log, so they reveal neither a share lock nor a lack of connections. Like silence, the time is counted in
 // successful heartbeats, so an outage or a paused process blocks nothing.
 import { messageOf } from '../core/errors.ts'
 import type { LogGroup } from './log-group.ts'

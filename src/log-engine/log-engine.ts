@@ -246,6 +246,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     knownAddresses = addresses
     announcements.probe()
     mirrorMembers()
+    if (controller().isLeader()) void database.useLevel?.(clusterId, controller().state().level)
   }
 
   function openGroup(partition: number, lastIndex: number): void {

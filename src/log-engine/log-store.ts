@@ -141,14 +141,14 @@ export interface LogStore {
   /**
    * Commits one turn of a leader, with at most one append for each partition. An append takes effect only if its
    * {@link Fence} holds and the row ends with `after`. Returns the partitions whose appends took effect. An append
-   * without entries must write its row too, because a replaced primary can still answer reads. A call without appends
+   * without entries must write too, because a replaced primary can still answer reads. A call without appends
    * writes nothing, and shows whether a commit could run. No other call may take the connection that this one needs.
    */
   commit(leader: ReplicaId, appends: readonly Append[]): Promise<ReadonlySet<number>>
   /**
    * Raises the term by one and sets the leader, which fences every statement of an earlier term. Returns the new row,
    * whose end is thereby confirmed. Returns undefined if the row has another term, or the cluster is halted or has
-   * another id. It must not wait indefinitely for a frozen client that has locked the row.
+   * another id, and also if a later assignment has overtaken this one. It must not wait indefinitely for a frozen client that has locked the row.
    */
   assign(assignment: Assignment): Promise<PartitionRow | undefined>
   /**
@@ -172,6 +172,11 @@ export interface LogStore {
   confirmServer(server: string): Promise<void>
   /** Records the id of the key store unless the cluster has one, and returns the recorded id. */
   bindKeyStore(id: string): Promise<string>
+  /**
+   * Switches to the newest format that the cluster's level allows. It is cheap unless the last view had an older one, and
+   * logs a failure instead of rejecting. An adapter with only one format omits it.
+   */
+  useLevel?(clusterId: string, level: number): Promise<void>
   /** Says in a sentence what the nodes' statements wait for on the server, such as a lock. Returns null if nothing is visible. */
   findObstacle(): Promise<string | null>
   /** Rejects the pending calls, and closes the connections. It is idempotent. */

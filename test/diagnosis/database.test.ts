@@ -153,7 +153,9 @@ t.test('a snapshot is reported after five minutes, with its age', async t => {
   t.match(problemsOf(sources({ database: database(420_000) })), [
     { text: /held a snapshot for 7 min.*end it/ },
   ])
-  t.match(checkReportedDatabase(database(420_000)), { state: 'warning', text: /7 min/ })
+  t.match(checkReportedDatabase(database(420_000), 6), { state: 'warning', text: /7 min.*commits/ })
+  t.match(checkReportedDatabase(database(420_000), 7), { state: 'ok' }, 'from level 7 on, only after an hour')
+  t.match(checkReportedDatabase(database(3_600_000), 7), { state: 'warning', text: /heartbeats/ })
   t.match(checkReportedDatabase(database(20_000)), { state: 'ok', text: /20 s old/ })
 })
 

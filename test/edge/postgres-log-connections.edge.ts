@@ -9,7 +9,7 @@ import { keyOf } from '../features/erasure/key-database-conformance.ts'
 import { clusterId, first, logOf, reportOf, settings, takeOver } from '../log-engine/log-store-conformance.ts'
 import { counter } from '../support/counter.ts'
 import { eventually } from '../support/eventually.ts'
-import { newSchema, openLogStore } from '../support/postgres-log.ts'
+import { inNewestFormat, newSchema, openLogStore } from '../support/postgres-log.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 
 t.setTimeout(600_000)
@@ -42,7 +42,10 @@ for (const [parameter, most] of [
     t.teardown(() => node.close())
     await Promise.all(Array.from({ length: 100 }, (_, id) => add(node, `c${id}`)))
     await eventually(
-      () => server.sql(`select count(note) from ${schema}.partitions`) === '16',
+      () =>
+        server.sql(
+          `select count(distinct greatest(partition, -1 - partition)) from ${schema}.partitions where note is not null`,
+        ) === '16',
       'all notes are saved',
     )
     const count = sessions(`application_name = '${schema}'`)
@@ -57,12 +60,13 @@ t.test('slow reads take neither the connection of commits nor that of heartbeats
   })
   await store.form(settings, first)
   const leader = await takeOver(store, 1)
-  // The policy makes every read of the log wait for the lock.
+  // The policy makes every read of a page wait for the lock.
   await admin.query(`select pg_advisory_lock(1); alter table slow.log enable row level security, force row level security;
-    create policy reads on slow.log for select using (pg_advisory_xact_lock_shared(1)::text = '');
+    create policy reads on slow.log for select using (
+      case when current_query() like '%as page%' then pg_advisory_xact_lock_shared(1)::text = '' else true end);
     create policy writes on slow.log for insert with check (true)`)
   let finished = 0
-  const range = { partition: 1, after: 0, through: 1 }
+  const range = { partition: 2, after: 0, through: 1 }
   const reads = Array.from({ length: 6 }, () => store.read([range], 1000).finally(() => (finished += 1)))
   await eventually(() => sessions(`wait_event = 'advisory'`) >= 2, 'reads wait')
   t.same([...(await store.commit('a', [leader.next()]))], [1])
@@ -103,7 +107,7 @@ t.test('a node warns once of each parameter that nothing reads', async t => {
 t.test('racing takeovers and commits leave one chain, with exactly the acknowledged entries', async t => {
   const schema = newSchema()
   const [old, next] = [1, 2].map(() => openLogStore(t, { connectionString, schema }))
-  await old.form(settings, first)
+  await inNewestFormat(old).form(settings, first)
   let row = (await old.confirm()).partitions[1]
   for (let round = 0; round < 40; round += 1) {
     const { term, end } = await old.assign({ clusterId, partition: 1, term: row.term, leader: 'a' })

@@ -161,9 +161,9 @@ t.test('a schema that holds something else', async t => {
   server.sql('create schema other; create table other.log (line text)')
   await checkStart(t, 'foreign tables', urlOf('glyn', 'mode=log&schema=other'), /tables of another program/)
   await formCluster('newer', postgresLog)
-  server.sql('update newer.store set format = 3; alter table newer.nodes rename to members')
+  server.sql('update newer.store set format = 4; alter table newer.nodes rename to members')
   const newer = urlOf('glyn', 'mode=log&schema=newer')
-  await checkStart(t, 'a newer format', newer, /format 3; this version reads format 2. Use a newer glyn-node/)
+  await checkStart(t, 'a newer format', newer, /format 4; this version reads format 3. Use a newer glyn-node/)
   server.sql(
     'update newer.store set format = 2; alter table newer.members rename to nodes; delete from newer.cluster',
   )
@@ -199,6 +199,6 @@ t.test(
     t.teardown(close)
     const start = () =>
       run(startArguments(urlOf('glyn', 'mode=log&schema=log')), { checkout, cwd: place.folder })
-    await checkRefused(t, 'start', start, /it has format 2; .* Use a newer glyn-node/)
+    await checkRefused(t, 'start', start, /it has format [23]; .* Use a newer glyn-node/)
   },
 )

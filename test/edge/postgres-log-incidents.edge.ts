@@ -50,7 +50,7 @@ const [node] = nodes as [GlynNode]
 const clients = Array.from({ length: partitions + 1 }, (_, partition) => ({ partition, accepted: 0 }))
 let isLoaded = true
 const load = clients.map(async client => {
-  for (let isOpen = false; isLoaded || isOpen; await pause(realTimers, 50)) {
+  for (let isOpen = false; isLoaded || (isOpen && t.passing()); await pause(realTimers, 50)) {
     const commandId = `${client.partition}-${client.accepted}`
     const [type, id] =
       client.partition === 0 ? ['customer', commandId] : ['counter', idIn(client.partition, partitions)]

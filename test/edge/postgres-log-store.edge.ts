@@ -4,7 +4,7 @@ import { decodeRecord } from '../../src/store/record-codec.ts'
 import { removedEntry } from '../../src/store/removed-entry.ts'
 import { checkLogStore, first, settings, takeOver } from '../log-engine/log-store-conformance.ts'
 import { startPgBouncer } from '../support/pgbouncer.ts'
-import { newSchema, openLogStore } from '../support/postgres-log.ts'
+import { inNewestFormat, newSchema, openLogStore } from '../support/postgres-log.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 
 t.setTimeout(600_000)
@@ -19,9 +19,27 @@ for (const [route, { connectionString }] of Object.entries({ directly: server, '
   t.test(route, t =>
     checkLogStore(t, t => {
       const schema = newSchema()
-      return () => openLogStore(t, { connectionString, schema })
+      return () => inNewestFormat(openLogStore(t, { connectionString, schema }))
     }),
   )
+
+t.test('in the format of release 0.6.0', t =>
+  checkLogStore(t, t => {
+    const schema = newSchema()
+    return () => openLogStore(t, { connectionString: server.connectionString, schema })
+  }),
+)
+
+t.test('commits and notes leave no old versions of the row that commits read', async t => {
+  const store = inNewestFormat(openLogStore(t, { connectionString: server.connectionString, schema: 'flat' }))
+  await store.form(settings, first)
+  const leader = await takeOver(store, 1)
+  const version = (): string => server.sql('select xmin, ctid from flat.partitions where partition = 1')
+  const before = version()
+  t.same([...(await store.commit('a', [leader.next()]))], [1])
+  t.ok(await store.saveNote({ partition: 1, term: 2, leader: 'a' }, 'note'))
+  t.equal(version(), before)
+})
 
 t.test('the view history has a row for each event, until the event is removed', async t => {
   const store = openLogStore(t, { connectionString: server.connectionString, schema: 'order' })

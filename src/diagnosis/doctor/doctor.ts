@@ -61,7 +61,9 @@ async function checkDatabase(
   running: NodeStatus | Error | undefined,
 ): Promise<DoctorCheck[]> {
   if (running !== undefined && !(running instanceof Error))
-    return running.database === undefined ? [] : [checkReportedDatabase(running.database)]
+    return running.database === undefined
+      ? []
+      : [checkReportedDatabase(running.database, running.cluster.level)]
   return database === undefined ? [] : [await checkConfiguredDatabase(database)]
 }
 

@@ -2,14 +2,18 @@
 import type { DatabaseStatus } from '../../api/cluster-status.ts'
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { formatDuration } from '../../core/format.ts'
+import { levelForLockingCommits } from '../../core/level.ts'
 import type { DatabaseHealth } from '../../replication/partition-engine.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 type Problem = NonNullable<DatabaseStatus['problem']>
 
 const runbook = 'docs/runbooks/postgresql.md'
-/** Most reports and dumps end sooner. */
-const snapshotMsMax = 5 * 60_000
+/** What a snapshot slows, and from which age on that is reported. Most reports and dumps end sooner. */
+const snapshotLimitAt = (level: number): { readonly slowed: string; readonly ageMsMax: number } =>
+  level < levelForLockingCommits
+    ? { slowed: 'commits', ageMsMax: 5 * 60_000 }
+    : { slowed: 'heartbeats and checkpoints', ageMsMax: 60 * 60_000 }
 
 const descriptions: Readonly<Record<Problem['kind'], { what(location: string): string; todo: string }>> = {
   unreachable: {
@@ -34,18 +38,19 @@ export function describeDatabaseProblem(
   return { what: what(location), because: message, todo }
 }
 
-/** Returns null unless the oldest snapshot is old enough to slow commits. */
-export function describeLongSnapshot({
-  location,
-  oldestSnapshotMs,
-}: Pick<DatabaseStatus, 'location' | 'oldestSnapshotMs'>): {
+/** Returns null unless the oldest snapshot is old enough to matter at this cluster level. */
+export function describeLongSnapshot(
+  { location, oldestSnapshotMs }: Pick<DatabaseStatus, 'location' | 'oldestSnapshotMs'>,
+  level: number,
+): {
   readonly what: string
   readonly todo: string
 } | null {
-  if (oldestSnapshotMs === null || oldestSnapshotMs < snapshotMsMax) return null
+  const { slowed, ageMsMax } = snapshotLimitAt(level)
+  if (oldestSnapshotMs === null || oldestSnapshotMs < ageMsMax) return null
   return {
-    what: `a session of the database ${location} has held a snapshot for ${formatDuration(oldestSnapshotMs)}, which makes commits slower and slower`,
-    todo: `let the dump or the transaction finish, or end it. See ${runbook}#a-long-snapshot-slows-commits`,
+    what: `a session of the database ${location} has held a snapshot for ${formatDuration(oldestSnapshotMs)}, which makes ${slowed} slower and slower`,
+    todo: `let the dump or the transaction finish, or end it. See ${runbook}#a-session-holds-a-long-snapshot`,
   }
 }
 
@@ -109,8 +114,8 @@ function checkServerLimits({ database, keyExposure }: StatusSources): Finding[] 
   return found
 }
 
-function checkSnapshots({ database }: StatusSources): Finding[] {
-  const found = database && describeLongSnapshot(database)
+function checkSnapshots({ database, state }: StatusSources): Finding[] {
+  const found = database && describeLongSnapshot(database, state.level)
   return found === null ? [] : [{ id: 'snapshot', ...found }]
 }
 
@@ -127,7 +132,7 @@ export const databaseCheck: HealthCheck<StatusSources> = {
 
 export const databaseSnapshotsCheck: HealthCheck<StatusSources> = {
   name: 'database-snapshots',
-  holds: 'No session of the database that holds the log keeps a snapshot for five minutes',
+  holds: 'No session of the database that holds the log keeps a snapshot long enough to slow the nodes',
   promisedIn: ['postgresql.md'],
   kind: 'store',
   severity: 'warning',

@@ -2,7 +2,9 @@
 import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { entryValues, insertEntriesSql } from '../../log-engine/postgres/entry-rows.ts'
+import { clusterIdSql } from '../../log-engine/postgres/log-format.ts'
 import { openLogSchema } from '../../log-engine/postgres/log-schema.ts'
+import { partitionEndsSql } from '../../log-engine/postgres/log-statements.ts'
 import { createPostgresLogStore } from '../../log-engine/postgres/postgres-log-store.ts'
 import { serverIdentitySql } from '../../log-engine/postgres/server-facts.ts'
 import { createConnections, type Session } from '../../store/postgres/connections.ts'
@@ -51,10 +53,12 @@ export function createPostgresLogAdmin(options: PostgresOptions, log: Log): LogA
   /** The locks make a commit or a takeover wait, which then finds another term. */
   async function lockAsExpected(session: Session, expected: Adoption['expected']): Promise<void> {
     const [cluster] = await session.query<{ id: string }>(
-      `select settings ->> 'clusterId' as id from ${schema}.cluster where id = 1 for update`,
+      `select ${clusterIdSql} as id from ${schema}.cluster where id = 1 for update`,
     )
+    await session.query(`select from ${schema}.partitions where partition >= 0 order by partition for update`)
+    // Only a new statement sees the entries of a commit that held one of the locks.
     const rows = await session.query<{ term: number; hash: Buffer }>(
-      `select term, last_hash as hash from ${schema}.partitions order by partition for update`,
+      `${partitionEndsSql(schema)} order by partition`,
     )
     const isSame = expected.partitions.every(
       ({ term, end }, at) => rows[at]?.term === term && rows[at].hash.equals(end.hash),

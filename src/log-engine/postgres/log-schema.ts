@@ -6,8 +6,7 @@ import { quoteSchema } from '../../store/postgres/postgres-options.ts'
 import { findStore, occupiedError } from '../../store/postgres/postgres-schema.ts'
 import { confirmsWhatItRead } from './durable-statements.ts'
 
-/** Format 1 is the shared store. Releases up to 0.5.0 read `store.format`, and refuse a higher number. */
-export const logFormat = 2
+import { lockingFormat, updatingFormat } from './log-format.ts'
 
 const tablesOf = (schema: string): readonly string[] => [
   // `scope` and `partitions` stay null. Older releases select them, and would otherwise report foreign tables.
@@ -64,7 +63,7 @@ const tablesOf = (schema: string): readonly string[] => [
       lateral (select l.record::json as record) r,
       lateral json_array_elements(r.record -> 4) with ordinality as e (event, number)
     where l.aggregate_id is not null`,
-  `insert into ${schema}.store (id, format, mode) values (1, ${logFormat}, 'log')`,
+  `insert into ${schema}.store (id, format, mode) values (1, ${updatingFormat}, 'log')`,
 ]
 
 /** What a node does with each table. */
@@ -89,11 +88,11 @@ export async function checkLogSchema(connections: Connections, schemaName: strin
         `store ${location}: the schema ${schemaName} holds a shared store, not a log. Remove mode=log from the URL (in a program, use postgresStore), or name an empty schema and move the events with export and import`,
       )
     }
-    if (found !== null && found.format > logFormat) {
+    if (found !== null && found.format > lockingFormat) {
       throw new GlynError(
         'STORE_FORMAT',
-        `store ${location}: it has format ${found.format}; this version reads format ${logFormat}. Use a newer glyn-node`,
-        { details: { found: found.format, newest: logFormat } },
+        `store ${location}: it has format ${found.format}; this version reads format ${lockingFormat}. Use a newer glyn-node`,
+        { details: { found: found.format, newest: lockingFormat } },
       )
     }
     await checkWritable(session, location)

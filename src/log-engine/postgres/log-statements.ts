@@ -2,6 +2,7 @@
 import { kindNumber } from '../../store/entry-codec.ts'
 import { confirmsWhatItRead, type StatementParts } from './durable-statements.ts'
 import { insertEntriesSql } from './entry-rows.ts'
+import { clusterIdSql, fenceSuffix, lockingFormat } from './log-format.ts'
 import { type OldestSnapshot, oldestSnapshotSql } from './server-facts.ts'
 
 /** A partition's row as JSON. The hash is in hexadecimal. */
@@ -16,6 +17,7 @@ export type PartitionJson = readonly [
 export interface ViewColumns {
   /** Null if the row of the cluster has been deleted. */
   readonly clusterId: string | null
+  readonly format: number
   readonly halt: string | null
   readonly recordedServer: string | null
   readonly currentServer: string | null
@@ -25,7 +27,16 @@ export interface ViewColumns {
   readonly nodes: readonly (readonly [id: string, counter: number, report: string])[] | null
 }
 
-const partitionJson = `json_build_array(partition, term, leader, last_idx, encode(last_hash, 'hex'))`
+/** Selects the term, the leader and the last entry of each partition. Only the log has that entry in every format. */
+export const partitionEndsSql = (schema: string): string => `
+  select p.partition, p.term, p.leader, last.idx, last.hash from ${schema}.partitions p,
+    lateral (select idx, hash from ${schema}.log where partition = p.partition order by idx desc limit 1) last
+  where p.partition >= 0`
+
+/** The row of `partitions` that has the note of partition $1 in format 3. Commits never read it. */
+export const noteRow = '-1 - $1::integer'
+
+const partitionJson = `json_build_array(partition, term, leader, idx, encode(hash, 'hex'))`
 
 export type StatementName =
   | 'form'
@@ -34,6 +45,8 @@ export type StatementName =
   | 'deleteNodes'
   | 'commit'
   | 'assign'
+  | 'confirmEnd'
+  | 'raiseFormat'
   | 'saveNote'
   | 'removeEntries'
   | 'halt'
@@ -43,14 +56,16 @@ export type StatementName =
 /** `schema` is a quoted identifier, and `server` the expression for the server's identity. */
 export function logStatements(schema: string, server: string): Record<StatementName, StatementParts> {
   const cluster = `from ${schema}.cluster where id = 1`
-  const isCluster = (parameter: string): string => `settings ->> 'clusterId' = ${parameter}`
+  const isCluster = (parameter: string): string => `${clusterIdSql} = ${parameter}`
+  const format = `(select format from ${schema}.store where id = 1)`
+  const ends = partitionEndsSql(schema)
   const isRunning = `exists (select ${cluster} and halt is null)`
   // $1 says whether to look for the oldest snapshot.
   const view = `
-    (select settings ->> 'clusterId' ${cluster}) as "clusterId", (select halt ${cluster}) as halt,
+    (select ${clusterIdSql} ${cluster}) as "clusterId", ${format} as format, (select halt ${cluster}) as halt,
     (select server ${cluster}) as "recordedServer", ${server} as "currentServer",
     case when $1::boolean then ${oldestSnapshotSql} end as "oldestSnapshot",
-    (select json_agg(${partitionJson}) from (select * from ${schema}.partitions order by partition) p) as partitions,
+    (select json_agg(${partitionJson}) from (${ends} order by partition) p) as partitions,
     (select json_agg(json_build_array(id, counter, report)) from (select * from ${schema}.nodes order by id) n) as nodes`
   return {
     /** $1 to $10 are the first entry of each partition, and $11 the settings. */
@@ -80,16 +95,28 @@ export function logStatements(schema: string, server: string): Record<StatementN
       with: `deleted as (delete from ${schema}.nodes where id = any($1::text[]))`,
       select: confirmsWhatItRead,
     },
-    /** $1 to $10 are the entries, and $11 the leader. $12 to $15 are the fences, and $16 their old and new hashes. */
+    /**
+     * $1 to $10 are the entries, and $11 the leader. $12 to $15 are the fences, and $16 their old and new hashes. Without
+     * `materialized`, the planner looks up each end once for every partition.
+     */
     commit: {
       with: `
-        advanced as (
-          update ${schema}.partitions p set last_idx = f.last, last_hash = substr($16::bytea, f.number::integer * 64 - 31, 32)
-          from unnest($12::integer[], $13::bigint[], $14::bigint[], $15::bigint[]) with ordinality
+        continued as materialized (
+          select * from unnest($12::integer[], $13::bigint[], $14::bigint[], $15::bigint[]) with ordinality
             as f (partition, term, after, last, number)
+          where (
+            select idx = f.after and hash = substr($16::bytea, f.number::integer * 64 - 63, 32)
+            from ${schema}.log where partition = f.partition order by idx desc limit 1)
+        ),
+        advanced as (
+          select p.partition, f.last, f.number from ${schema}.partitions p, continued f
           where p.partition = any($12::integer[]) and p.partition = f.partition and p.term = f.term and p.leader = $11
-            and p.last_idx = f.after and p.last_hash = substr($16::bytea, f.number::integer * 64 - 63, 32) and ${isRunning}
-          returning p.partition
+            and ${isRunning}
+          for no key update of p
+        ),
+        copied as (
+          update ${schema}.partitions p set last_idx = a.last, last_hash = substr($16::bytea, a.number::integer * 64 - 31, 32)
+          from advanced a where p.partition = any($12::integer[]) and p.partition = a.partition and ${format} < ${lockingFormat}
         ),
         added as (${insertEntriesSql(schema)} where e.partition in (select partition from advanced))`,
       select: '(select json_agg(partition) from advanced) as advanced',
@@ -100,16 +127,36 @@ export function logStatements(schema: string, server: string): Record<StatementN
         assigned as (
           update ${schema}.partitions set term = term + 1, leader = $4
           where partition = $2 and term = $3 and exists (select ${cluster} and halt is null and ${isCluster('$1')})
-          returning ${partitionJson} as assigned
+          returning partition
         )`,
-      select: '(select assigned from assigned) as assigned',
+      select: 'exists (select from assigned) as "isAssigned"',
+    },
+    /** $1 to $3 are the partition, its term and its leader. */
+    confirmEnd: {
+      select: `(
+        select ${partitionJson} from (${ends}) p where partition = $1 and term = $2 and leader is not distinct from $3
+      ) as assigned, ${confirmsWhatItRead}`,
+    },
+    /** $1 is the cluster's id. It no longer matches once another node has run this statement. */
+    raiseFormat: {
+      with: `
+        fenced as (
+          update ${schema}.cluster set settings = (settings::jsonb || jsonb_build_object('clusterId', $1 || '${fenceSuffix}'))::json
+          where id = 1 and settings ->> 'clusterId' = $1 returning id
+        ),
+        raised as (update ${schema}.store set format = ${lockingFormat} where id in (select id from fenced))`,
+      select: confirmsWhatItRead,
     },
     /** $1 to $3 are the fence, and $4 the note. */
     saveNote: {
       with: `
+        fenced as (
+          select from ${schema}.partitions where partition = $1 and term = $2 and leader = $3 and ${isRunning} for no key update
+        ),
         saved as (
-          update ${schema}.partitions set note = $4 where partition = $1 and term = $2 and leader = $3 and ${isRunning}
-          returning partition
+          insert into ${schema}.partitions (partition, term, last_idx, last_hash, note)
+          select case when ${format} < ${lockingFormat} then $1 else ${noteRow} end, 0, 0, '', $4 from fenced
+          on conflict (partition) do update set note = excluded.note returning partition
         )`,
       select: 'exists (select from saved) as "isSaved"',
     },

@@ -9,8 +9,15 @@ import type { ClusterRow, ConfirmedView, LogStore, NodeReport, PartitionRow } fr
 import { createDurableStatements, type DurableStatements, statementMarker } from './durable-statements.ts'
 import { decodePage, entryValues, numberArray, readPagesSql } from './entry-rows.ts'
 import { findObstacle } from './find-obstacle.ts'
+import { createFormatRaise, settingsSql } from './log-format.ts'
 import { checkLogSchema, openLogSchema } from './log-schema.ts'
-import { logStatements, type PartitionJson, type StatementName, type ViewColumns } from './log-statements.ts'
+import {
+  logStatements,
+  noteRow,
+  type PartitionJson,
+  type StatementName,
+  type ViewColumns,
+} from './log-statements.ts'
 import { createSnapshotAge, isFunctionRefused, serverIdentitySql } from './server-facts.ts'
 
 /** A heartbeat that hangs on a dead connection delays the next one, so it gets less time than other statements. */
@@ -40,6 +47,7 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
   }
   const readPages = readPagesSql(schema)
   const snapshotAge = createSnapshotAge()
+  const formatRaise = createFormatRaise(clusterId => write('raiseFormat', [clusterId]), log)
   /** Undefined until the first write, because the statements depend on the role's privileges. */
   let sql: ReturnType<typeof logStatements> | undefined
 
@@ -66,7 +74,7 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
 
   async function readCluster(): Promise<ClusterRow | undefined> {
     const [row] = await select<ClusterRow>(
-      `select settings, halt, key_store as "keyStore" from ${schema}.cluster where id = 1`,
+      `select ${settingsSql} as settings, halt, key_store as "keyStore" from ${schema}.cluster where id = 1`,
     )
     return row
   }
@@ -76,6 +84,7 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
     const columns = await write<ViewColumns>(name, [asksForSnapshot, ...values])
     const { clusterId, halt, partitions, nodes } = columns
     if (clusterId === null) throw noClusterError(location)
+    formatRaise.observe(columns.format)
     if (asksForSnapshot) snapshotAge.update(columns.oldestSnapshot)
     return {
       clusterId,
@@ -127,10 +136,17 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
       return new Set(advanced)
     },
     async assign({ clusterId, partition, term, leader }) {
-      const { assigned } = await write<{ assigned: PartitionJson | null }>('assign', [
+      const { isAssigned } = await write<{ isAssigned: boolean }>('assign', [
         clusterId,
         partition,
         term,
+        leader,
+      ])
+      if (!isAssigned) return undefined
+      // A statement that has waited for a commit's lock does not see that commit's entries, so this takes a second one.
+      const { assigned } = await write<{ assigned: PartitionJson | null }>('confirmEnd', [
+        partition,
+        term + 1,
         leader,
       ])
       return assigned === null ? undefined : toPartitionRow(assigned)
@@ -152,7 +168,8 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
       (await write<{ isSaved: boolean }>('saveNote', [partition, term, leader, note])).isSaved,
     async note(partition) {
       const [row] = await select<{ note: string | null }>(
-        `select note, pg_is_in_recovery() as "isStandby" from ${schema}.partitions where partition = $1`,
+        `select note, pg_is_in_recovery() as "isStandby" from ${schema}.partitions
+         where partition in ($1, ${noteRow}) order by partition limit 1`,
         [partition],
       )
       return row?.note ?? null
@@ -176,6 +193,7 @@ export function createPostgresLogStore(settings: PostgresSettings, log: Log): Lo
       if (keyStore === null) throw noClusterError(location)
       return keyStore
     },
+    useLevel: formatRaise.useLevel,
     findObstacle: () => connections.run(session => findObstacle(session, statementMarker(schemaName))),
     async close() {
       await Promise.all([pool.abandon(), heartbeatConnection.abandon()])
