@@ -50,7 +50,9 @@ export function createHealthRecord(init: {
   let lastView: ConfirmedView | undefined
 
   const hasStopped = (peerId: string): boolean =>
-    lastView?.nodes.some(({ report }) => report.node.peerId === peerId && report.phase === 'stopped') === true
+    lastView?.nodes.some(
+      ({ report }) => report.node.peerId === peerId && report.phase === 'stopped' && !report.hasFailed,
+    ) === true
 
   const problemOf = (
     kind: DatabaseProblem['kind'],

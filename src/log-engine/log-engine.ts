@@ -83,6 +83,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
   /** A `resigned` engine takes no partition any more. A `stopped` one does nothing, also after a fatal error. */
   let state: 'new' | 'running' | 'resigned' | 'stopped' = 'new'
   let stopping: Promise<void> | undefined
+  let hasStoreFailed = false
   let revision = 0
   let knownAddresses = ''
 
@@ -173,6 +174,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
 
   function failStore(error: unknown): void {
     if (error instanceof InvariantError || !(error instanceof Error)) throw error
+    hasStoreFailed = true
     resign('its cache cannot be written')
     init.onStoreFailed(error)
   }
@@ -220,6 +222,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
       isCutOff: announcements.isCutOff(),
       ...(refusal === undefined ? {} : { refusal }),
       ...(watch.isBlocked() && { isBlocked: true }),
+      ...(hasStoreFailed && { hasFailed: true }),
     }
   }
 

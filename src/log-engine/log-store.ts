@@ -43,6 +43,8 @@ export interface NodeReport {
   readonly refusal?: string
   /** Set if the node's commits or reads have not succeeded for seconds. Release 0.6.0 does not report it. */
   readonly isBlocked?: boolean
+  /** Set if the node stops because its disk has failed. */
+  readonly hasFailed?: boolean
 }
 
 export interface NodeRow {

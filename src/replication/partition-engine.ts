@@ -41,7 +41,7 @@ export interface DatabaseHealth {
   readonly oldestSnapshotMs: number | null
   /** True if the server refuses to reveal its identity, so that only a cache can show a restore. */
   readonly isServerUnknown: boolean
-  /** Whether the last heartbeat of this member said that it has stopped. */
+  /** Whether the last heartbeat of this member said that it has stopped, and not because of its disk. */
   hasStopped(peerId: string): boolean
 }
 

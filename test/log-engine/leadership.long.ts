@@ -193,6 +193,13 @@ for (const [what, write] of [
       t.equal(await totalOf(other, 'c'), 1)
       await world.advance(5000)
       t.match(errors, what === 'fails' ? [{ code: 'STORE_FULL' }] : { length: 0 })
+      if (what === 'hangs') return
+      const { problems } = await (await start(world, 'later')).status({ own: true })
+      t.match(
+        problems.join(),
+        `(${old.peerId}) cannot be reached`,
+        'a later member does not take it for a scale-down',
+      )
     }),
   )
 
