@@ -14,6 +14,7 @@ import type { AllEvents } from '../reactions/all-events.ts'
 import { type CheckpointPositions, formatCheckpointKey } from '../reactions/checkpoint-keys.ts'
 import type { Checkpointer } from '../reactions/checkpointer.ts'
 import { type ReactionEnvironment, type ReactionLog, whyUnclear } from '../reactions/reaction.ts'
+import { readFilter } from '../reactions/read-filter.ts'
 import { type Restores, readRestored, restoresIn } from '../reactions/restores.ts'
 import { consumerKey, type StoredConsumer } from './consumer.ts'
 import {
@@ -59,8 +60,7 @@ export function createOrderedConsumerReader(init: {
   let nextPollMs = 0
   const restores = new Map<number, Restores>()
 
-  const isUnread = filter.aggregateTypes?.some(type => environment.whyUnread?.(type) !== undefined) === true
-  const stored = isUnread ? { aggregateTypes: filter.aggregateTypes ?? [] } : filter
+  const stored = readFilter(filter, environment)
   const reader = createOrderedReader({
     readCuts: afterIndex => all.readCuts(afterIndex, { signal }),
     read: (partition, range) => all.read(partition, { ...range, filter: stored }, { signal }),

@@ -117,7 +117,8 @@ export function assembleReactions(init: {
       ...(shared === undefined ? { all: readAll(init) } : {}),
       renamed: upcaster.renamed,
       isServerUnconfirmed: init.engine.isServerUnconfirmed,
-      whyUnread: type => (init.aggregates.has(type) ? undefined : init.aggregateProblems?.()[0]),
+      whyUnread: type =>
+        type !== undefined && init.aggregates.has(type) ? undefined : init.aggregateProblems?.()[0],
       reasons: createReasons(cipher, init.isPersonal),
       level: init.level,
       ...(shared === undefined ? {} : { checkpointScope: () => `${init.clusterId()}/` }),

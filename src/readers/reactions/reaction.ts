@@ -169,8 +169,8 @@ export interface ReactionEnvironment {
   readonly renamed: RenamedTypes
   /** True while the log's database may have been restored. It pauses all handlers and activities. */
   readonly isServerUnconfirmed?: () => boolean
-  /** Returns why the current names of this aggregate type's events are unknown. If omitted, they are always known. */
-  readonly whyUnread?: (aggregateType: string) => string | undefined
+  /** Returns why the current names of this aggregate type's events are unknown. Without a type, it asks about any. */
+  readonly whyUnread?: (aggregateType?: string) => string | undefined
   readonly clock: Clock
   readonly log: Log
   /** Throws NOT_LEADER unless this node leads the partition. */
@@ -261,7 +261,7 @@ export const mayBeUnclear = (
   { whyUnread }: Pick<ReactionEnvironment, 'whyUnread'>,
 ): boolean =>
   eventTypes?.includes(type) === false &&
-  aggregateTypes?.includes(aggregateType) === true &&
+  (aggregateTypes?.includes(aggregateType) ?? !isSystemType(aggregateType)) &&
   whyUnread?.(aggregateType) !== undefined
 
 /** Wraps a reaction so that such events wait until the aggregate's file has loaded. */

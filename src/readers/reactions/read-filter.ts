@@ -8,6 +8,6 @@ export function readFilter(
   { whyUnread }: Pick<ReactionEnvironment, 'whyUnread'>,
 ): EventFilter {
   const { aggregateTypes } = filter
-  const isUnread = aggregateTypes?.some(type => whyUnread?.(type) !== undefined) === true
-  return isUnread ? { aggregateTypes } : filter
+  if (aggregateTypes === undefined) return whyUnread?.() === undefined ? filter : {}
+  return aggregateTypes.some(type => whyUnread?.(type) !== undefined) ? { aggregateTypes } : filter
 }

@@ -25,38 +25,39 @@ function readersOf(filter, seen: Set<string>) {
 }
 const allSaw = (type: string) => ['concurrent', 'ordered', 'process'].map(name => `${name} ${type}`)
 
-t.test('an event with a former name is not skipped while the file that renames it is broken', t =>
-  onVirtualTime(t, async world => {
-    await happen(await world.start('a', { aggregates, partitions: 1 }), ['order', 'Placed'], 1)
-    await world.stop('a')
-    const seen = new Set<string>()
-    const readers = readersOf({ aggregateTypes: ['order'], eventTypes: ['Ordered'] }, seen)
+for (const filter of [{ aggregateTypes: ['order'], eventTypes: ['Ordered'] }, { eventTypes: ['Ordered'] }])
+  t.test(`a renamed event is not skipped while its file is broken, with ${Object.keys(filter)}`, t =>
+    onVirtualTime(t, async world => {
+      await happen(await world.start('a', { aggregates, partitions: 1 }), ['order', 'Placed'], 1)
+      await world.stop('a')
+      const seen = new Set<string>()
+      const readers = readersOf(filter, seen)
 
-    const configDirectory = t.testdir({ aggregates: { 'order.mjs': 'throw new Error("broken")' } })
-    const loaded = Promise.withResolvers<void>()
-    const ports = ({ openDirectory }) => ({
-      openDirectory(request) {
-        loaded.resolve()
-        return openDirectory(request)
-      },
-    })
-    let starting: ReturnType<typeof world.start>
-    await world.outside(() => {
-      starting = world.start('a', { ...readers, configDirectory, partitions: 1 }, {}, ports)
-      return Promise.race([loaded.promise, starting])
-    })
-    const node = await starting
-    await world.advance(3000)
-    for (const { lastError } of (await node.status()).reactions)
-      t.match(lastError?.message, /the current name of Placed of order cannot be determined/)
-    await world.stop('a')
+      const configDirectory = t.testdir({ aggregates: { 'order.mjs': 'throw new Error("broken")' } })
+      const loaded = Promise.withResolvers<void>()
+      const ports = ({ openDirectory }) => ({
+        openDirectory(request) {
+          loaded.resolve()
+          return openDirectory(request)
+        },
+      })
+      let starting: ReturnType<typeof world.start>
+      await world.outside(() => {
+        starting = world.start('a', { ...readers, configDirectory, partitions: 1 }, {}, ports)
+        return Promise.race([loaded.promise, starting])
+      })
+      const node = await starting
+      await world.advance(3000)
+      for (const { lastError } of (await node.status()).reactions)
+        t.match(lastError?.message, /the current name of Placed of order cannot be determined/)
+      await world.stop('a')
 
-    const renaming = defineAggregate({ ...aggregates[0], upcast: { Placed: { to: 'Ordered' } } })
-    await world.start('a', { ...readers, aggregates: [renaming], partitions: 1 })
-    await world.advance(3000)
-    t.strictSame([...seen].sort(), allSaw('Ordered'))
-  }),
-)
+      const renaming = defineAggregate({ ...aggregates[0], upcast: { Placed: { to: 'Ordered' } } })
+      await world.start('a', { ...readers, aggregates: [renaming], partitions: 1 })
+      await world.advance(3000)
+      t.strictSame([...seen].sort(), allSaw('Ordered'))
+    }),
+  )
 
 t.test('a missing key blocks only the reactions that want its event', t =>
   onVirtualTime(t, async world => {
