@@ -1,6 +1,8 @@
 // Checks what `status` reports against the true state of the simulation. A node must report a failure that it can see, and no node may report a
 // problem once the cluster is healthy.
+
 import type { NodeStatus } from '../../api/node-api.ts'
+import { gracefulStopReason } from '../../cluster/goodbyes.ts'
 import { isGlynError } from '../../core/errors.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
@@ -118,7 +120,11 @@ export function createHealthWatch(init: {
       const isDown = init
         .nodes()
         .every(one => one.peerId !== other.peerId || lasts(one, 'down') > reportMsMax)
-      if (isDown && !isReported)
+      // If a database holds the log, a graceful stop is only a note.
+      const database = node.parts?.engine.database()
+      const hasSaidGoodbye = node.parts?.membership.shutdownReasonOf(other.peerId) === gracefulStopReason
+      const isScaledDown = database != null && (hasSaidGoodbye || database.hasStopped(other.peerId))
+      if (isDown && !isReported && !isScaledDown)
         violated(
           `${node.peerId} does not report that ${other.peerId} is down, but: ${problems.map(({ what }) => what).join('; ')}`,
         )
