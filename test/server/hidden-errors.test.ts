@@ -102,5 +102,9 @@ t.test('the holder of a ticket gets the code and a request id, and the log gets 
 
   for (let call = 0; call < 70; call += 1)
     await (await send('GET /v1/queries/portal/overview', ticket)).text()
-  t.equal(warnings.filter(({ requestId }) => requestId !== undefined).length, 60, 'the log is limited')
+  t.equal(
+    warnings.filter(({ code }) => code === 'QUERY_LAGGING').length,
+    60,
+    'the log is limited for each code',
+  )
 })
