@@ -1,4 +1,5 @@
-// What the users of other tenants send to examples/subscriptions. Each load uses up a user's default rate of 50 requests per second.
+// What the users of other tenants send to examples/subscriptions. Each load uses up a user's default rate of 50 requests per second,
+// or the example's rate of bytes.
 import { type Agent, request } from 'node:http'
 
 export interface Noise {
@@ -47,12 +48,12 @@ export const expensiveLoads: Readonly<Record<string, (org: string) => readonly N
     { perSecond: 25, path: questionPath('org-0'), statuses: [403] },
   ],
   'send the largest bodies': org => [
-    command(org, 1.5, fields(65_000), 400),
-    command(org, 48.5, fields(1984), 400),
+    command(org, 0.5, fields(65_000), 400),
+    command(org, 49.5, fields(448), 400),
   ],
   'send the longest position tokens': org => [
-    command(org, 1.5, positions(65_000)),
-    command(org, 48.5, positions(1984)),
+    command(org, 0.5, positions(65_000)),
+    command(org, 49.5, positions(448)),
   ],
   'send lists of commands': org => {
     const commands = times(50, () => ({ type: 'subscription', id: org, ...changePlan }))
@@ -66,7 +67,7 @@ export const expensiveLoads: Readonly<Record<string, (org: string) => readonly N
     }))
     return [
       {
-        perSecond: 5,
+        perSecond: 3,
         path: '/v1/watches',
         body: JSON.stringify({ watches }),
         statuses: [200],

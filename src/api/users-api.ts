@@ -4,7 +4,7 @@ import type { Rights, UserCall } from '../core/rights.ts'
 import type { User } from '../core/user.ts'
 
 /** A URL or a body up to this size costs no more than its request, and does not count towards `bytesPerSecond`. */
-export const smallInputBytes = 2048
+export const smallInputBytes = 512
 
 /** The limits that apply to each user on each node. */
 export interface UserLimits {
@@ -19,8 +19,8 @@ export interface UserLimits {
   /** The size of a request's body, or of one line of a batch. Defaults to 65,536. */
   readonly bodyBytes: number
   /**
-   * The sustained rate of the bytes in batches, and in URLs and bodies above 2,048 bytes. After a pause, a user can send ten
-   * times as many. There is no limit by default. 102,400 keeps large requests from slowing other tenants.
+   * The sustained rate of the bytes in batches, and in URLs and bodies above 512 bytes. After a pause, a user can send ten
+   * times as many. There is no limit by default. 32,768 keeps large requests from slowing other tenants.
    */
   readonly bytesPerSecond?: number
   /** The size of a JWT, up to 65,536. Defaults to 8,192. */

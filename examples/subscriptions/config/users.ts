@@ -12,7 +12,7 @@ export default defineUsers({
   jwt: { issuer: 'https://login.example.org', audience: 'billing' },
   origins: ['https://billing.example.org'],
   // Without this, the large requests of a few users could slow other organisations.
-  limits: { bytesPerSecond: 102_400 },
+  limits: { bytesPerSecond: 32_768 },
   may({ sub }, allow) {
     const member = allow.idsWhere(organisation, ({ members }) => Object.hasOwn(members, sub))
     const admin = allow.idsWhere(organisation, ({ members }) => members[sub] === 'admin')
