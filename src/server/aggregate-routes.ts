@@ -115,6 +115,8 @@ export async function executeCommand(
       if (before !== undefined && session === undefined && target.executeNext !== undefined)
         return await target.executeNext(before, ...input)
       if (before !== undefined) await before.settled
+      // A member may have been removed while the command waited for its turn.
+      if (session !== undefined) await authorize(caller, 'execute', { type, id, command })
       return await target.execute(...input)
     }
     const all = traceparent === undefined ? metadata : { traceparent, ...metadata }

@@ -16,7 +16,7 @@ import {
 } from '../api/operation.ts'
 import { operations } from '../api/operations.ts'
 import { GlynError } from '../core/errors.ts'
-import type { About } from '../core/rights.ts'
+import type { About, Verb } from '../core/rights.ts'
 import { createCallSignal } from './call-signal.ts'
 import { callerOf } from './callers.ts'
 import { parseParameter } from './parse-parameter.ts'
@@ -45,8 +45,8 @@ export function addCallRoutes(app: FastifyInstance, context: ServerContext): voi
         const { jsonMethod } = call
         if (jsonMethod !== undefined) {
           const [name, question, sent] = args as [string, string, Fields]
-          const { parameters } = await grantQuestion(caller, { name, question, parameters: sent })
-          const json = await readInTurn(caller, input.options, limited =>
+          const { parameters, check } = await grantQuestion(caller, { name, question, parameters: sent })
+          const json = await readInTurn(caller, input.options, check, limited =>
             node[jsonMethod](name, question, parameters, limited),
           )
           return reply.type('application/json').send(json)
@@ -54,7 +54,8 @@ export function addCallRoutes(app: FastifyInstance, context: ServerContext): voi
         // Past states reveal as much as the events do.
         if (caller.session !== undefined && options['at'] !== undefined)
           await authorize(caller, 'events', request.params as About)
-        const found = await readInTurn(caller, input.options, limited =>
+        const check = () => authorize(caller, operation.right as Verb, request.params as About)
+        const found = await readInTurn(caller, input.options, check, limited =>
           callNode(node, call, { args, options: limited }),
         )
         const result =
@@ -214,9 +215,9 @@ export function addQueryRoute(app: FastifyInstance, context: ServerContext): voi
     const { name, question } = request.params
     const asked = { name, question, parameters: parametersOfQuestion(request.query) }
     const caller = callerOf(request)
-    const { parameters } = await grantQuestion(caller, asked)
+    const { parameters, check } = await grantQuestion(caller, asked)
     const options = { ...readParameters(request, ownParameters), signal: createCallSignal(reply) }
-    const json = await readInTurn(caller, options, limited =>
+    const json = await readInTurn(caller, options, check, limited =>
       context.node().queryJson(name, question, parameters, limited),
     )
     reply.type('application/json')

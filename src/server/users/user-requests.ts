@@ -74,15 +74,21 @@ export const limitTimeout = (session: UserSession, timeoutMs = callTimeoutMs): n
 
 /**
  * Runs a question or a load, and for a user waits for its turn. That user's read then keeps its place even if the caller
- * disconnects, because the query's thread or another node may still be working on it.
+ * disconnects, because the query's thread or another node may still be working on it. `checkAgain` runs before the
+ * user gets the result, because a member may have been removed during the wait.
  */
 export function readInTurn<Options extends Partial<TurnWait>, Result>(
   { session }: Caller,
   options: Options,
+  checkAgain: () => Pending<void>,
   read: (options: Omit<Options, 'signal'>) => Promise<Result>,
 ): Promise<Result> {
   if (session === undefined) return read(options)
   const { signal, ...others } = options
   const wait = { timeoutMs: limitTimeout(session, options.timeoutMs), signal }
-  return session.inTurn(wait, timeoutMs => read({ ...others, timeoutMs }))
+  return session.inTurn(wait, async timeoutMs => {
+    const result = await read({ ...others, timeoutMs })
+    await checkAgain()
+    return result
+  })
 }

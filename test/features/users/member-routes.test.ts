@@ -59,3 +59,37 @@ t.test('a member who may not read events gets none, and a state that cannot be l
     text: /the request failed on the server/,
   })
 })
+
+t.test('requests that wait while their member is removed are refused', async t => {
+  const [asked, released] = [Promise.withResolvers(), Promise.withResolvers()]
+  let queued = Promise.withResolvers()
+  const slow = {
+    ...entry,
+    queryJson: async (...call) => {
+      asked.resolve()
+      await released.promise
+      return await entry.queryJson(...call)
+    },
+  }
+  // The condition runs when a request is admitted, just before it waits for its turn.
+  const may = (user, allow) =>
+    memberRules.may(user, {
+      ...allow,
+      idsWhere: (type, holds) =>
+        allow.idsWhere(type, state => {
+          queued.resolve()
+          return holds(state)
+        }),
+    })
+  const served = await serveUsers(t, slow, { claims: undefined, may, limits: { concurrentRequests: 1 } })
+  await setMembers(node, 'initech', { ann: 'admin' })
+  const question = served.ask('GET /v1/queries/desk/list?org=initech', { as })
+  await asked.promise
+  queued = Promise.withResolvers()
+  const command = served.send(as, 'ticket/initech/1', 'Open')
+  await queued.promise
+  await setMembers(node, 'initech', {})
+  await served.advance(2000)
+  released.resolve()
+  t.match(await Promise.all([question, command]), [{ status: 403 }, { status: 403 }])
+})

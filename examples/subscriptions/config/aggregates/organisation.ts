@@ -6,7 +6,8 @@ import { z } from 'glyn-node/zod'
 const role = z.enum(['admin', 'member'])
 export type Role = z.infer<typeof role>
 
-const userId = z.string().min(1).max(255)
+// SQLite stores all lone surrogates as the same character, so two such ids would collide in a read model.
+const userId = z.string().regex(/^[^\p{Cc}\p{Cs}]{1,255}$/u, 'expected a user id')
 const membersMax = 100
 
 export default defineAggregate({

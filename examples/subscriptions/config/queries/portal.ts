@@ -50,7 +50,7 @@ export default defineQuery({
       } else if (event.type === 'Closed')
         db.prepare("update tickets set status = 'closed' where id = ?").run(id)
       else if (event.type === 'MemberAdded')
-        db.prepare('insert into members values (?, ?, ?)').run(id, event.data.user, event.data.role)
+        db.prepare('replace into members values (?, ?, ?)').run(id, event.data.user, event.data.role)
       else if (event.type === 'MemberRemoved')
         db.prepare('delete from members where org = ? and user = ?').run(id, event.data.user)
       else if (event.type === 'Cancelled') db.prepare('delete from plans where org = ?').run(id)
