@@ -65,7 +65,10 @@ export interface ReloadNeeds extends ReplayNeeds {
   readonly clock: Clock
   readonly host: Pick<AggregateHost, 'load' | 'codeChanged'>
   readonly upcaster: Pick<EventUpcaster, 'codeChanged'>
-  readonly reactions: Pick<Reactions, 'reloadProcess' | 'reloadHandler' | 'unload' | 'setUnloadedProcesses'>
+  readonly reactions: Pick<
+    Reactions,
+    'reloadProcess' | 'reloadHandler' | 'unloadHandler' | 'unloadProcesses' | 'setUnloadedProcesses'
+  >
   readonly store: LocalStore
   /** All parts of the node share this map, so changes take effect immediately. */
   readonly bindings: Map<string, AggregateBinding>
@@ -237,14 +240,18 @@ async function reloadProcesses(needs: ReloadNeeds, { generation, deleted }: Code
   }
   reactions.setUnloadedProcesses(unloaded)
   needs.onReactionProblems(problems)
-  await unloadDeleted(needs, deleted)
+  const defined = new Set(processes.map(({ definition }) => definition.formerly ?? definition.name))
+  // The previous code of a file that fails to load stays in use.
+  await reactions.unloadProcesses((process, file) => !defined.has(process) && !unloaded.includes(file))
+  logDeleted(needs, deleted)
   return files
 }
 
 async function reloadHandlers(needs: ReloadNeeds, { changed, deleted, view }: CodeChange): Promise<Files> {
   const { reactions, log } = needs
   // A renamed file needs the handler's name.
-  await unloadDeleted(needs, deleted)
+  await Promise.all(deleted.map(reactions.unloadHandler))
+  logDeleted(needs, deleted)
   for (const plugin of view.files) {
     if (!changed.some(file => view.sources.get(plugin.file)?.has(file))) continue
     reactions.reloadHandler(plugin)
@@ -253,7 +260,6 @@ async function reloadHandlers(needs: ReloadNeeds, { changed, deleted, view }: Co
   return []
 }
 
-async function unloadDeleted({ reactions, log }: ReloadNeeds, deleted: readonly string[]): Promise<void> {
-  await Promise.all(deleted.map(file => reactions.unload(file)))
+function logDeleted({ log }: ReloadNeeds, deleted: readonly string[]): void {
   for (const file of deleted) log.info({}, `${file} was deleted, so its code no longer runs`)
 }

@@ -39,7 +39,8 @@ export interface HandlerThread extends Pick<PluginThread<ToHandler>, 'start' | '
   unhandledRejections(): UnhandledRejections | undefined
   /** Rejects with the handler's error, with TIMEOUT, or if the thread exits. */
   readonly call: CallHandler
-  close(): Promise<void>
+  /** Running calls fail with `callError`, or with SHUTTING_DOWN. */
+  close(callError?: Error): Promise<void>
 }
 
 interface Call {
@@ -288,10 +289,10 @@ export function createHandlerThread(init: {
     },
     start: () => thread.start(),
     reload: () => thread.reload(),
-    async close() {
+    async close(callError) {
       const reason = new GlynError('SHUTTING_DOWN', 'the node is stopping')
       const closed = thread.stop(reason)
-      for (const { finish } of [...calls.values()]) finish(reason)
+      for (const { finish } of [...calls.values()]) finish(callError ?? reason)
       await closed
     },
   }

@@ -32,6 +32,7 @@ import { processAggregate } from '../process/process-aggregate.ts'
 import { instanceOf, processReactions } from '../process/process-reactions.ts'
 import { createTimerNotices, type TimerNotices } from '../process/timer-notices.ts'
 import { checkpointAggregate, resumedAggregate } from '../reactions/checkpoint-aggregate.ts'
+import { Halted } from '../reactions/lane-turn.ts'
 import { processKeys } from '../reactions/names.ts'
 import type { Reaction, ReactionEnvironment } from '../reactions/reaction.ts'
 import type { LeadershipContext } from './partition-reactions.ts'
@@ -54,6 +55,12 @@ export interface HostedProcess {
   readonly codeHash?: string
 }
 
+/** Stops the reactions with these keys, and waits a limited time for their current work. */
+export type Drain = (keys: readonly string[]) => Promise<unknown>
+
+/** Whether no file defines the process with this original name any more. `file` is the one that it was loaded from. */
+export type IsGone = (process: string, file: string) => boolean
+
 export interface HostedReactions {
   /** The system aggregates that the node must host for them, by type. */
   readonly aggregates: ReadonlyMap<string, AnyAggregate>
@@ -69,8 +76,9 @@ export interface HostedReactions {
   reactionsOfFiles(files: ReadonlySet<string>): readonly Reaction[]
   /** Loads or reloads a handler file on its thread. */
   loadHandler(file: PluginFile): void
-  /** Forgets the definition of a deleted file at once. Its thread ends after `drain` has stopped the reactions with these keys. */
-  unload(file: string, drain: (keys: readonly string[]) => Promise<unknown>): Promise<void>
+  /** Forgets the handler of a deleted file at once. Its thread ends after `drain`. */
+  unloadHandler(file: string, drain: Drain): Promise<void>
+  unloadProcesses(isGone: IsGone, drain: Drain): Promise<void>
   /** Returns `known` if this replaces the code of an existing process. Throws INVALID_ARGUMENT if the name is taken. */
   addProcess(process: HostedProcess): 'new' | 'known'
   /** Looks the process up by its original name. */
@@ -215,30 +223,39 @@ export function createHostedReactions(init: {
     return thread
   }
 
-  function releaseNames(file: string): void {
-    for (const [key, by] of names) {
-      if (by !== file) continue
+  function releaseNames(kind: ReactionStatus['kind'], formerly: string): void {
+    for (const [key, known] of found) {
+      if (known.formerly !== formerly || !key.startsWith(kind)) continue
       names.delete(key)
       found.delete(key)
     }
   }
 
-  async function unload(file: string, drain: (keys: readonly string[]) => Promise<unknown>): Promise<void> {
-    releaseNames(file)
+  async function unloadHandler(file: string, drain: Drain): Promise<void> {
     const thread = threads.find(one => one.file === file)
-    if (thread !== undefined) {
-      threads.splice(threads.indexOf(thread), 1)
-      const settings = thread.settings()
-      if (settings !== undefined) await drain([handlerKey(settings)])
-      return await thread.close()
+    if (thread === undefined) return
+    threads.splice(threads.indexOf(thread), 1)
+    const settings = thread.settings()
+    if (settings !== undefined) {
+      releaseNames('handler', settings.formerly)
+      await drain([handlerKey(settings)])
     }
-    const [formerly, process] = [...processes].find(([, one]) => one.file === file) ?? []
-    if (formerly === undefined || process === undefined) return
-    processes.delete(formerly)
-    deletedProcesses.set(formerly, process)
-    // Tracking the timers runs no code of the process, and keeps their count right.
-    const { timers: _, ...keys } = processKeys(formerly)
-    await drain(Object.values(keys))
+    // A call that is cut off has not failed, so its event must be neither skipped nor parked.
+    await thread.close(new Halted())
+  }
+
+  async function unloadProcesses(isGone: IsGone, drain: Drain): Promise<void> {
+    const keys: string[] = []
+    for (const [formerly, process] of processes) {
+      if (process.file === null || !isGone(formerly, process.file)) continue
+      releaseNames('process', formerly)
+      processes.delete(formerly)
+      deletedProcesses.set(formerly, process)
+      // Tracking the timers runs no code of the process, and keeps their count right.
+      const { timers: _, ...others } = processKeys(formerly)
+      keys.push(...Object.values(others))
+    }
+    await drain(keys)
   }
 
   function addInline(hosted: Exclude<HostedHandler, PluginFile>): void {
@@ -400,7 +417,8 @@ export function createHostedReactions(init: {
       if (known === undefined) void addThread(plugin).start()
       else known.reload()
     },
-    unload,
+    unloadHandler,
+    unloadProcesses,
     addProcess,
     hasProcess: name => processes.has(name),
     processes: loadedProcesses,

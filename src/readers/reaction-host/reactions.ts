@@ -23,9 +23,11 @@ import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import type { LastEvent } from '../reader.ts'
 import {
   createHostedReactions,
+  type Drain,
   type HostedHandler,
   type HostedProcess,
   type HostedReactions,
+  type IsGone,
 } from './hosted-reactions.ts'
 import { createLeaderships, type Leadership, type LeadershipEvents } from './leaderships.ts'
 import { handleLeft, type LeftBehindRequest } from './left-behind.ts'
@@ -121,8 +123,10 @@ export interface Reactions
   close(): Promise<void>
   /** Loads a new or changed handler file on its thread. */
   reloadHandler(file: PluginFile): void
-  /** Stops the handler or process manager of a deleted file. If it returns, it continues from its checkpoint. */
-  unload(file: string): Promise<void>
+  /** Stops the handler of a deleted file. If it returns, it continues from its checkpoint. */
+  unloadHandler(file: string): Promise<void>
+  /** Does the same for process managers. */
+  unloadProcesses(isGone: IsGone): Promise<void>
   /**
    * Adds a process, or replaces its code while its instances continue. Throws INVALID_ARGUMENT if the name is taken.
    */
@@ -254,6 +258,9 @@ export function createReactions(init: ReactionsInit): Reactions {
     loadedFiles.clear()
     for (const partition of led.values()) partition.refresh(reactions)
   }
+
+  const drainUnloaded: Drain = keys =>
+    within(clock, callsFinishMs, Promise.all([...led.values()].map(partition => partition.unload(keys))))
 
   function reviewHolds(): void {
     hosted.holds.review()
@@ -387,10 +394,8 @@ export function createReactions(init: ReactionsInit): Reactions {
       need()
       hosted.loadHandler(plugin)
     },
-    unload: file =>
-      hosted.unload(file, keys =>
-        within(clock, callsFinishMs, Promise.all([...led.values()].map(partition => partition.unload(keys)))),
-      ),
+    unloadHandler: file => hosted.unloadHandler(file, drainUnloaded),
+    unloadProcesses: isGone => hosted.unloadProcesses(isGone, drainUnloaded),
     reloadProcess(process) {
       need()
       const { name, formerly = name } = process.definition

@@ -272,17 +272,23 @@ export function waitingForFiles(
   const { filter } = reaction.reads ?? {}
   if (environment.whyUnread === undefined || filter === undefined) return reaction
   const why = (row: StoredEvent): string | undefined => whyUnclear(filter, row, environment)
+  /** Once the file has loaded, these rows may turn out to be unwanted. */
+  const unclearRows = new WeakSet<StoredEvent>()
   return {
     ...reaction,
     wantsKind: kind => reaction.wantsKind(kind) || mayBeUnclear(filter, kind, environment),
     laneOf(row) {
       const lane = reaction.laneOf(row)
-      return lane === null && why(row) !== undefined ? undefined : lane
+      if (lane !== null || why(row) === undefined) return lane
+      unclearRows.add(row)
+      return undefined
     },
     perform(row, context) {
       const text = why(row)
-      if (text === undefined) return reaction.perform(row, context)
-      throw new Error(text)
+      if (text !== undefined) throw new Error(text)
+      return unclearRows.has(row) && reaction.laneOf(row) === null
+        ? undefined
+        : reaction.perform(row, context)
     },
     afterFailure(attempts, row, isParkRequested) {
       if (why(row) === undefined) return reaction.afterFailure?.(attempts, row, isParkRequested) ?? 'again'

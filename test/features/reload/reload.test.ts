@@ -213,3 +213,46 @@ t.test('a deleted handler or process manager stops, and misses no event if it re
   t.same(calls(), ['first 1', 'first 1', 'second 2', 'second 2'])
   t.ok(await isCopied('copy', 1)(), 'the deleted code has not run')
 })
+
+t.test('a process manager stops when its file defines another name', async t => {
+  const { node, write, told } = await startNode(t, true)
+  write('processes/copier.ts', process('copy').replace('copier', 'other'))
+  await told('process other: the new code is live')
+  t.same(
+    (await node.status()).reactions.map(({ name }) => name),
+    ['teller', 'other'],
+  )
+})
+
+t.test('a call that the deletion of its file cuts off does not count as a failure', async t => {
+  const { node, write, remove, told } = await startNode(t, true)
+  const skipping = (body: string) =>
+    `export default { name: 'slow', startFrom: 'beginning', onError: 'skip', attempts: 1, handle() { ${body} } }`
+  await node.execute('counter', 'c', { type: 'Add', data: { by: 1 } })
+  write('handlers/slow.ts', skipping("console.log('hanging'); return new Promise(() => {})"))
+  await told('hanging')
+  remove('handlers/slow.ts')
+  write('handlers/quick.ts', skipping("console.log('called again')"))
+  await t.resolves(told('called again'))
+})
+
+t.test('an event that waited for a broken aggregate is delivered only if the filter wants it', async t => {
+  const { node, lines, write, told } = await startNode(t, true)
+  const naming = sums.replace("(_, { data }) => ({ type: 'Added', data })", '(_, command) => command')
+  write('aggregates/named.ts', naming.replace("'counter'", "'named'"))
+  await told('named: the new code is live')
+  for (const type of ['Unwanted', 'Wanted']) await node.execute('named', 'n', { type, data: { by: 1 } })
+  write('aggregates/named.ts', 'export default (((')
+  await told('named: no file defines it')
+  write(
+    'handlers/picky.ts',
+    `export default { name: 'picky', startFrom: 'beginning', filter: { eventTypes: ['Wanted'] }, handle: ({ type }) => console.log('got', type) }`,
+  )
+  await told('cannot be determined')
+  write('aggregates/named.ts', naming.replace("'counter'", "'named'"))
+  await told('got Wanted')
+  t.same(
+    lines.filter(line => line.startsWith('got ')),
+    ['got Wanted'],
+  )
+})
