@@ -177,5 +177,8 @@ t.test('a stored command whose confirmation is refused has an unknown outcome', 
   const { store } = await openStore(t, server.url({ user: 'app' }))
   const append = deposit('a', 0, 'c')
   await store.append([append])
-  await t.rejects(store.readCommand(append.aggregate, 'c'), { ...unavailable, message: /lacks a privilege/ })
+  await t.rejects(store.readCommand(append.aggregate, 'c'), {
+    ...unavailable,
+    message: /grant execute on function pg_logical_emit_message/,
+  })
 })
