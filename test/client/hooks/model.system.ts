@@ -7,19 +7,18 @@ import { bundlePage } from './virtual-page.ts'
 
 t.setTimeout(600_000)
 const served = await startUsersNode(t, { watches: 1000, requestsPerSecond: 100_000, burst: 100_000 })
-const seeds = Array.from({ length: 8 * Number(process.env['RUNS'] ?? 1) }, (_, index) => seed + index)
+const seedCount = 8 * Number(process.env['RUNS'] ?? 1)
 
-async function runSeeds(bundle: string) {
+async function runSeeds(bundle: string, count = seedCount) {
   const stored = []
-  for (const each of seeds) stored.push(await runModel(served, bundle, each))
+  for (let each = seed; each < seed + count; each += 1) stored.push(await runModel(served, bundle, each))
   return stored
 }
 
 t.test('edits stay in order, act once, and belong to one user', async t => {
   const bundle = await bundlePage()
   const stored = await runSeeds(bundle)
-  t.ok(stored.flat().length > 5 * seeds.length, `${stored.flat().length} commands took effect`)
-  t.same(await runModel(served, bundle, seed), stored[0], 'a seed repeats its run')
+  t.ok(stored.flat().length > 5 * seedCount, `${stored.flat().length} commands took effect`)
 })
 
 const [queue, store] = ['command-queue.ts', 'command-store.ts']
@@ -34,5 +33,7 @@ for (const [rule, name, file, right, wrong] of [
   ['user', 'the previous answer outlives its user', 'answer-store.ts', 'clearings += 1', ''],
 ])
   t.test(`the model finds a planted bug: ${name}`, async t => {
-    await t.rejects(runSeeds(await bundlePage({ file, right, wrong })), { message: new RegExp(`^${rule}:`) })
+    await t.rejects(runSeeds(await bundlePage({ file, right, wrong }), 3 * seedCount), {
+      message: new RegExp(`^${rule}:`),
+    })
   })

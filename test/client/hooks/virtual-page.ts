@@ -1,5 +1,5 @@
 // The client and the stores of the hooks on virtual time, connected to a real node by a network that the test controls.
-// The code is bundled and gets its own globals. Its time stands still while the node works, so a run can be repeated.
+// The code is bundled and gets its own globals. Its time stands still while the node works, so a seed nearly always repeats its run.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { build } from 'esbuild'
@@ -70,7 +70,9 @@ export function openPage(bundle: string, { seed = 1, location = undefined, ...op
   /** The option `click` lets a test recognise a call on the network. The node gets a timeout that no load can exceed. */
   async function askNode(address: string, { method, headers }, { click: _, watches, ...command }) {
     const patient = part => ({ ...part, timeoutMs: 60_000 })
-    const body = JSON.stringify(watches ? { watches: watches.map(patient) } : patient(command))
+    // Otherwise the real lag of the query would decide whether an answer includes the last command.
+    const current = watch => ({ ...patient(watch), after: 'now' })
+    const body = JSON.stringify(watches ? { watches: watches.map(current) } : patient(command))
     const response = await fetch(address, { method, headers, body })
     if (watches && response.ok) return await firstAnswers(response, watches.length, subjectOf(headers))
     return new Response(await response.text(), response)
