@@ -19,9 +19,19 @@ const headingsIn = (markdown: string): Heading[] =>
     return marks === undefined ? [] : [{ level: marks.length, anchor, offset: index }]
   })
 
+/** The anchors of the headings, and those that `<a id="…"></a>` keeps for headings that were renamed or moved. */
+export function anchorsIn(markdown: string): readonly string[] {
+  const headings = headingsIn(markdown).map(({ anchor }, index, all) => {
+    const earlier = all.slice(0, index).filter(other => other.anchor === anchor).length
+    return earlier === 0 ? anchor : `${anchor}-${earlier}`
+  })
+  const kept = markdown.matchAll(/^ *```.*?^ *```|`[^`\n]+`|<a id="([^"]+)"><\/a>/gms)
+  return [...headings, ...[...kept].flatMap(([, id]) => id ?? [])]
+}
+
 /** `document` is relative to the repository. */
 export const anchorsOf = (document: string): readonly string[] =>
-  headingsIn(readFileSync(join(checkout, document), 'utf8')).map(({ anchor }) => anchor)
+  anchorsIn(readFileSync(join(checkout, document), 'utf8'))
 
 /** Reads a document, or only one section if the address ends with `#anchor`. Empty lines before a section keep its line numbers. */
 export function readDocument(address: string): string {

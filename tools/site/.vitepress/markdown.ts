@@ -1,6 +1,9 @@
 // The pages are written for GitHub's Markdown. These rules give them the same meaning in VitePress.
 import type { MarkdownRenderer } from 'vitepress'
 
+/** A paragraph may begin with the anchors of former headings. */
+const warning = /^(<a id="[^"]+"><\/a>\s*)*\*\*Warning/
+
 export function renderAsOnGitHub(markdown: MarkdownRenderer): void {
   const { rules } = markdown.renderer
   const { escapeHtml } = markdown.utils
@@ -27,7 +30,7 @@ export function renderAsOnGitHub(markdown: MarkdownRenderer): void {
 
   markdown.core.ruler.push('warnings', ({ tokens }) => {
     for (const [index, token] of tokens.entries())
-      if (token.type === 'paragraph_open' && tokens[index + 1]?.content.startsWith('**Warning'))
+      if (token.type === 'paragraph_open' && warning.test(tokens[index + 1]?.content ?? ''))
         token.attrJoin('class', 'warning-paragraph')
   })
 }
