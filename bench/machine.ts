@@ -31,7 +31,7 @@ export function machineFacts(options: { readonly date: string; readonly folder: 
   }
 }
 
-function fsyncRate(folder: string): number {
+export function fsyncRate(folder: string): number {
   const path = join(folder, 'fsync')
   const file = openSync(path, 'w')
   const page = Buffer.alloc(4096, 1)

@@ -1,5 +1,6 @@
 // The parts of the bench, in the order in which they run. Each is a program, `bench/<name>.ts` or `bench/peers/<name>.ts`.
 import { postgresIsMissing } from '../test/support/postgres-server.ts'
+import { delayedSyncs, straceIsMissing } from './delayed-syncs.ts'
 import { natsIsMissing } from './nats-version.ts'
 
 export interface Part {
@@ -11,7 +12,9 @@ export interface Part {
   readonly isPeer?: true
   /** Returns why the part cannot run on this machine, or null. */
   readonly obstacle?: () => string | null
-  /** The part runs only with `--only`, because it takes long or needs further flags. */
+  /** The start of a command line that runs the part's process. */
+  readonly wrapper?: readonly string[]
+  /** The part runs only with `--only` or for its page, because it takes long or needs further flags. */
   readonly isOptIn?: true
 }
 
@@ -24,6 +27,14 @@ export const parts: readonly Part[] = [
   { name: 'restate', ...peer, summary: 'Restate with virtual objects' },
   { name: 'nats', ...peer, obstacle: natsIsMissing, summary: 'NATS JetStream on one node and on three' },
   { name: 'failover', page: 'readme', summary: 'the pause after a leader is killed, frozen or stopped' },
+  {
+    name: 'slow-syncs',
+    page: 'manual',
+    isPeer: true,
+    wrapper: delayedSyncs,
+    obstacle: () => natsIsMissing() ?? straceIsMissing(),
+    summary: 'glyn-node and NATS JetStream with 2 ms added to every sync',
+  },
   { name: 'on-postgres', page: 'manual', obstacle: postgresIsMissing, summary: 'one node on PostgreSQL' },
   { name: 'mesh-client', page: 'manual', summary: 'three nodes through the libp2p client' },
   { name: 'in-process', page: 'manual', summary: 'one embedded node' },
@@ -93,6 +104,7 @@ export const parts: readonly Part[] = [
   },
   {
     name: 'aged',
+    page: 'manual',
     isOptIn: true,
     obstacle: () => (process.platform === 'linux' ? null : 'it reads /proc, so it needs Linux'),
     summary: 'a shop with up to 1.5 million events, also --against (an hour; keep its data with --history)',

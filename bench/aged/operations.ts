@@ -13,6 +13,7 @@ import {
   runCli,
   type Shop,
   type ShopNode,
+  settled,
   shopFile,
   startSettled,
   startShop,
@@ -136,6 +137,8 @@ export const operations: Cases = {
     const changed = writeRelease(shop, 'changed', { 'aggregates/order.ts': order })
     await runCli(shop, 'check', '--config', changed, '--against', 'config', '--data-dir', 'data')
   }),
+  // The cases below begin with a start, so this one shows what a start alone does to the bystander.
+  'a start without a new reader': async shop => observe(await startShop(shop), shop, settled),
   'new query': afterAdding(
     'queries/added.ts',
     shopFile('queries/orders.ts').replace("'orders'", "'added'"),

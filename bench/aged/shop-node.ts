@@ -132,13 +132,17 @@ export async function queriesCaughtUp(
 }
 
 /** Resolves when the node has loaded its timers, and its queries have caught up. */
-export async function startSettled(shop: Shop, options: StartOptions = {}): Promise<ShopNode> {
-  const node = await startShop(shop, options)
+export async function settled(node: ShopNode, shop: Shop): Promise<void> {
   await until('the timers', async () => {
     const processes = await node.get<{ isComplete: boolean; timers: number }[]>('/v1/processes')
     return processes.some(({ isComplete, timers }) => isComplete && timers >= shop.steps * perStep.openOrders)
   })
   await queriesCaughtUp(node)
+}
+
+export async function startSettled(shop: Shop, options: StartOptions = {}): Promise<ShopNode> {
+  const node = await startShop(shop, options)
+  await settled(node, shop)
   return node
 }
 

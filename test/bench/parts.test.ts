@@ -24,6 +24,7 @@ t.test('the flags select parts', async t => {
     'emmett',
     'restate',
     'nats',
+    'slow-syncs',
     'log-throughput',
     'log-snapshot',
     'paired',
