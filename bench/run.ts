@@ -16,15 +16,15 @@ import { type BenchSettings, fullSizes, quickSizes } from './settings.ts'
 const here = import.meta.dirname
 
 const usage = `  npm run bench                       runs all parts except the peers and the longest ones
-  npm run bench -- --readme           measures the README's table (about 7 minutes)
-  npm run bench -- --manual           measures all of docs/operate/performance.md (about 25 minutes)
+  npm run bench -- --readme           measures the README's table without its aged row (about 7 minutes)
+  npm run bench -- --manual           measures all tables of the manual (over an hour, much of it for aged)
   npm run bench -- --only <part>      runs one part; can be repeated
   npm run bench -- --peers            adds Emmett, Restate and NATS JetStream, as --readme and --manual do
   npm run bench -- --quick            uses tiny sizes, to check that the parts work
   npm run bench -- --rounds <count>   repeats the parts, and reports medians (default: 1)
   npm run bench -- --json <file>      saves the report after each part
   npm run bench -- --from <file>      continues a saved report, and measures only the parts that it lacks
-  npm run bench -- --write            with --manual: updates the tables in ${pages.join(' and ')}
+  npm run bench -- --write            with --manual: updates the tables of the README and the manual
   npm run bench -- --dir <folder>     measures on the disk of this folder (default: bench/results)
   npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB), and one size for aged
   npm run bench -- --history <folder> keeps the data of aged, history and sql-events there for later runs
@@ -81,7 +81,7 @@ process.stdout.write(`${formatReport(report)}\n`)
 if (flags.write) {
   try {
     writePages(join(here, '..'), report)
-    printProgress(`updated ${pages.join(' and ')}`)
+    printProgress(`updated ${pages.join(', ')}`)
   } catch (error) {
     printProgress(`no page was updated: ${messageOf(error)}`)
     process.exitCode = 1

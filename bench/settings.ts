@@ -1,6 +1,5 @@
 // The durations and sizes of a run. Each part receives them as JSON in its first argument.
 
-/** With these sizes, `--manual` takes about 25 minutes on two cores. */
 export const fullSizes = {
   /** How long a system works before its first figure, so that its code is compiled as in a long-running server. */
   compileMs: 6000,

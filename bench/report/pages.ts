@@ -4,7 +4,14 @@ import { join } from 'node:path'
 import { blocksOf } from './markdown.ts'
 import type { Report } from './report.ts'
 
-export const pages: readonly string[] = ['README.md', 'docs/operate/performance.md']
+export const pages: readonly string[] = [
+  'README.md',
+  'docs/operate/performance.md',
+  'docs/operate/long-histories.md',
+  'docs/operate/reader-performance.md',
+  'docs/operate/large-clusters.md',
+  'bench/README.md',
+]
 
 const block = /^(<!-- bench: (\S+) -->)\n(?:(?!<!-- bench:)[\s\S])*?^(<!-- \/bench -->)$/gm
 
