@@ -73,7 +73,9 @@ t.test('promtool finds no fault in the metrics, nor in the alerts', async t => {
     [],
     'alerts and the dashboard are about metrics that there are',
   )
-  const manual = readFileSync(join(deploy, '../docs/operate/monitoring.md'), 'utf8')
+  const manual = ['monitoring', 'metrics', 'health-checks']
+    .map(page => readFileSync(join(deploy, `../docs/operate/${page}.md`), 'utf8'))
+    .join('\n')
   const explained = new Map(
     [...text.matchAll(/^# HELP (glyn_\w+) (.+)$/gm)].map(([, name = '', help]) => [name, help]),
   )

@@ -13,13 +13,20 @@ t.setTimeout(900_000)
 const backups = 'docs/operate/backups.md'
 const start = blockWith(backups, '--keys-to').text.trim()
 
-t.test(`${backups}: Set up backups`, async t => {
+t.test(backups, async t => {
   const project = await createBankProject(t, backups)
   project.masks.push(/\d[\w. ]* ago/g)
   await project.succeed('mkdir /mnt/archive /mnt/keys')
   await follow(t, project, stepsOf(backups, 'Set up backups'))
   await check(t, project, 'npx glyn-node backup verify /mnt/backups/bank/*', { output: /\b1 event\b/ })
-  await check(t, project, 'npx glyn-node status', { output: /^No problems\./m })
+  await check(t, project, 'npx glyn-node status', {
+    output: /^archive .*complete until .*^keys .*: copied .*^No problems\./ms,
+  })
+
+  await follow(t, project, stepsOf(backups, 'Rehearse a restore'))
+  await check(t, project, mentioned(backups, 'queries --data-dir'), { output: /^balance +1 +running +0 /m })
+  const state = mentioned(backups, 'state <type>').replace('<type> <id>', 'bank_account acc-1')
+  await check(t, project, state, { output: /"status": "open"/ })
 })
 
 t.test('one node with an archive', async t => {
@@ -32,7 +39,7 @@ t.test('one node with an archive', async t => {
   await project.start(start)
   await syncArchive(project)
 
-  await t.test('docs/operate/archive.md#verify-and-repair-an-archive', async t => {
+  await t.test('docs/runbooks/archive-faults.md#verify-and-repair-an-archive', async t => {
     // The writer checks the first and the newest object every minute, so the damage is in between.
     for (const id of ['acc-1', 'acc-2', 'acc-3']) {
       await openAccount(project, id)
@@ -50,7 +57,7 @@ t.test('one node with an archive', async t => {
     t.match(project.node().output(), blockWith('docs/operate/archive.md', 'copy is complete').text.trim())
   })
 
-  await t.test('docs/operate/backups.md#back-up-encryption-keys', async t => {
+  await t.test('docs/operate/key-copy.md', async t => {
     const page = t.name
     await project.start(start)
     const register = { command: 'Register', data: { name: 'Ann', email: 'ann@example.org' } }

@@ -27,6 +27,7 @@ import { blockWith, stepsIn, stepsOf } from './support/page.ts'
 
 t.setTimeout(900_000)
 
+const unusualRestores = 'docs/runbooks/unusual-restores.md'
 const balance = curl('queries/balance/get?id=acc-1&after=now')
 
 t.test('a cluster with an archive', async t => {
@@ -56,16 +57,6 @@ async function followDeploying(t: Test, cluster: Cluster): Promise<void> {
       output: /^! query balance: will be rebuilt/m,
     },
   )
-
-  await t.test('Rehearse new code on a copy', async t => {
-    await syncArchive(first)
-    await follow(t, first, stepsOf(page, t.name))
-    await check(t, first, mentioned(page, 'queries --data-dir'), { output: /^balance +1 +running +0 /m })
-    const state = mentioned(page, 'state <type>').replace('<type> <id>', 'bank_account acc-1')
-    await check(t, first, state, { output: /"balance": 100/ })
-    t.equal(await first.node('rehearsal').stop(), 0)
-    await first.succeed('rm -r rehearsal')
-  })
 
   await t.test('Restart one node at a time', async t => {
     const deploy = (machines: readonly Machine[]): Promise<void> =>
@@ -103,7 +94,7 @@ async function followRestore(t: Test, cluster: Cluster): Promise<void> {
   const page = t.name
   const [first, ...others] = cluster
   // The number of log entries depends on the elections.
-  first.masks.push(/[\d,]+ (entries|bytes)/g, /indexes \d+ to \d+/g, /\d[\w. ]* ago/g, /sha256-sum:\w+/g)
+  first.masks.push(/[\d,]+ (entries|bytes)/g, /indexes \d+ to \d+/g, /\d[\w. ]* ago/g)
 
   for (const id of ['acc-2', 'acc-3']) await openAccount(first, id)
   await syncArchive(first)
@@ -116,6 +107,10 @@ async function followRestore(t: Test, cluster: Cluster): Promise<void> {
   await first.succeed('cp -r /mnt/archive /mnt/after-the-loss')
 
   await t.test('Undo a deletion', async t => {
+    const restore = 'npx glyn-node restore file:///mnt/archive --data-dir restored'
+    await check(t, first, `${restore} --at 2026-12-26T21:33:04.900Z`, {
+      output: /^Not brought back: 1 .*\n +bank_account\/acc-3$/m,
+    })
     await follow(t, first, stepsOf(page, t.name))
     await first.succeed('rm -r restored again')
   })
@@ -134,18 +129,18 @@ async function followRestore(t: Test, cluster: Cluster): Promise<void> {
   await t.test('Choose among several clusters', async t => {
     await Promise.all([first.node('restored').stop('SIGKILL'), ...others.map(loseDisk)])
     await first.succeed('rm -r restored')
-    await follow(t, first, stepsOf(page, t.name), { restore: { exitCode: 2 } })
+    await follow(t, first, stepsOf(unusualRestores, t.name), { restore: { exitCode: 2 } })
   })
 
   await t.test('Restore from a damaged archive', async t => {
     await first.succeed('rm -r /mnt/archive && mv /mnt/after-the-loss /mnt/archive')
     await damageIncrementWith(first.adapt('/mnt/archive'), lostDeposit)
     let start = ''
-    await follow(t, first, stepsOf(page, t.name), {
+    await follow(t, first, stepsOf(unusualRestores, t.name), {
       '--skip-damaged': { after: output => (start = /^start it with: (.*)/m.exec(output)?.[1] ?? '') },
       'lost-events --data-dir': { before: () => first.start(start), poll: true },
     })
-    await check(t, first, mentioned(page, 'lost-events --data-dir'), {
+    await check(t, first, mentioned(unusualRestores, 'lost-events --data-dir'), {
       output: /^Aggregates .*: 0\n$/,
       poll: true,
     })

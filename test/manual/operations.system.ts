@@ -28,7 +28,6 @@ import { blockWith, stepsIn, stepsOf } from './support/page.ts'
 t.setTimeout(900_000)
 
 const troubleshooting = 'docs/runbooks/troubleshooting.md'
-const failedEvents = 'docs/runbooks/failed-events.md#handlers-and-consumers'
 const stalledReader = 'docs/runbooks/failed-events.md#fix-a-stalled-reader'
 const replaceNode = 'docs/runbooks/node-and-disk-faults.md#replace-a-node'
 const rotateSecrets = 'docs/operate/security.md#rotate-secrets'
@@ -36,6 +35,22 @@ const quorumLoss = 'docs/runbooks/quorum-loss.md'
 const partitions = 4
 const partition = (id: string): number => partitionOf({ type: 'bank_account', id }, partitions)
 const welcome = { output: /^Welcome!\n/, poll: true }
+
+/** Writes to a file for each customer, and fails if the file is missing. */
+const mailHandler = (settings: string): string => `
+import { appendFileSync, existsSync } from 'node:fs'
+import { defineHandler } from 'glyn-node'
+
+export default defineHandler({
+  name: 'mail',
+  filter: { eventTypes: ['AccountOpened'] },
+  ${settings}
+  handle(event) {
+    const mailbox = '/tmp/mailbox-' + event.aggregate.id
+    if (!existsSync(mailbox)) throw new Error('no such mailbox')
+    appendFileSync(mailbox, 'Welcome!\\n')
+  },
+})`
 
 t.test('three machines', async t => {
   const cluster = await createMachines(t)
@@ -49,8 +64,8 @@ t.test('three machines', async t => {
   await t.test('an access token is rotated', t => followTokenRotation(t, first))
 
   // Starting nodes is the main cost, so the two rolling restarts that rotate the secret also deploy the handler and its fix.
-  const parking = blockWith(failedEvents, '// config/handlers/mail.ts').text
-  const retrying = parking.replace(/^ +(onError|attempts): .*\n/gm, '')
+  const parking = mailHandler("onError: 'park', attempts: 3,")
+  const retrying = mailHandler('')
   await t.test('the secret begins to rotate, and the handler is deployed', async t => {
     await check(t, first, mentioned(rotateSecrets, 'keygen'))
     distribute(cluster, 'new.key')
@@ -80,7 +95,7 @@ async function followOperations(t: Test, machine: Machine): Promise<void> {
   machine.replace('/srv/bank', machine.folder)
   const summary = /up [^,]+, version \S+|^disk .*|level \d+|leads \d/gm
   const members = /^node-\d( \(this\))?|(?<=full +)\d +[\da-f]{8}/gm
-  await follow(t, machine, stepsOf('docs/operate/production.md#routine-operations'), {
+  await follow(t, machine, stepsOf('docs/operate/routine-operations.md'), {
     status: { masks: [summary, members] },
   })
   await follow(t, machine, stepsOf(troubleshooting, 'Check an installation with doctor'), {
@@ -135,8 +150,8 @@ async function followOutsideCause(t: Test, cluster: Cluster): Promise<void> {
     const name = status.members.find(({ peerId }) => peerId === leader)?.name
     return await (cluster.find(machine => machine.name === name) ?? first).run(command)
   }
-  await follow(t, { ...first, run }, stepsIn([blockWith(stalledReader, 'last error')]), {
-    handlers: { masks: [/(?<=retrying +)\d+/g] },
+  await check(t, { ...first, run }, mentioned(stalledReader, 'handlers'), {
+    output: /^mail +retrying .*no such mailbox.*1 event waiting for the next attempt/ms,
   })
 
   await first.succeed('touch /tmp/mailbox-acc-0')
@@ -170,15 +185,16 @@ async function followPoisonEvent(
 }
 
 async function followFailedEvents(t: Test, machine: Machine): Promise<void> {
-  await follow(t, machine, stepsIn([blockWith(failedEvents, 'handlers parked mail')]), {
-    // Delivery is at least once.
-    cat: { poll: true, masks: [/(Welcome!\s*)+/g] },
-  })
+  await openAccount(machine, 'acc-2')
+  await waitForProblem(machine, /handler mail has parked/)
+  await machine.succeed('touch /tmp/mailbox-acc-2')
+  await check(t, machine, 'npx glyn-node handlers retry mail acc-2', { output: '1 queued for redelivery' })
+  await check(t, machine, 'cat /tmp/mailbox-acc-2', welcome)
   await waitUntilHealthy(machine)
 
   await openAccount(machine, 'acc-4')
   await waitForProblem(machine, /handler mail has parked/)
-  await check(t, machine, mentioned(failedEvents, 'handlers drop'), { output: /^1 .*dropped/ })
+  await check(t, machine, mentioned(stalledReader, 'handlers drop'), { output: /^1 .*dropped/ })
   await waitUntilHealthy(machine)
   // The next steps kill nodes, which can redeliver even a dropped event.
   await machine.succeed('touch /tmp/mailbox-acc-4')
@@ -188,7 +204,7 @@ async function followQuorumLoss(t: Test, [first, second, third]: Cluster): Promi
   await Promise.all([first, second].map(loseDisk))
   // A leader that has not noticed the loss yet would answer with OUTCOME_UNKNOWN.
   await waitForStatus(third, status => status.partitions.every(({ leader }) => leader === null))
-  const voters = /node-[12] \(|(?<=Z, for )[^;]+/g
+  const voters = /node-[12] \(/g
   await follow(t, third, stepsIn([blockWith(quorumLoss, 'send-command')]), {
     send: { exitCode: 4, masks: [voters] },
   })

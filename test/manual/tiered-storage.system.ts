@@ -1,4 +1,4 @@
-// Offloads events as docs/operate/tiered-storage.md describes, and moves their archive as docs/operate/archive.md#verify-and-repair-an-archive describes.
+// Offloads events as docs/operate/tiered-storage.md describes, and moves their archive as docs/operate/archive.md describes.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
 import { waitForProblem, waitForStatus } from './support/node-api.ts'

@@ -1,9 +1,9 @@
 // Deploys an activity and an aggregate that load only with a variable, to the first node of a cluster.
 import t from 'tap'
 import { createMachines, formCluster, startNode, stopNode } from './support/cluster.ts'
-import { check, follow } from './support/follow.ts'
+import { check } from './support/follow.ts'
 import { deposit, openAccount, waitForProblem } from './support/node-api.ts'
-import { blockWith, stepsIn } from './support/page.ts'
+import { blockWith } from './support/page.ts'
 
 t.setTimeout(900_000)
 
@@ -17,7 +17,10 @@ t.test(`${page}: A node that cannot load its code`, async t => {
 
   async function restartAndAskWhy(): Promise<void> {
     await first.start(first.command)
-    await follow(t, first, stepsIn([blockWith(page, 'is not ready')]), { readyz: { poll: true } })
+    await check(t, first, 'curl --silent http://127.0.0.1:8080/readyz', {
+      output: /this node is not ready: 1 of its files has not loaded/,
+      poll: true,
+    })
     await waitForProblem(first, /PROVIDER_KEY is not set/)
     await deposit(second, 'acc-1', 1)
   }
@@ -31,7 +34,12 @@ t.test(`${page}: A node that cannot load its code`, async t => {
 
   await stopNode(t, first)
   first.save(aggregate, original)
-  await follow(t, first, stepsIn([blockWith(page, 'defineActivity')]))
+  first.save(
+    'config/handlers/verify-account.ts',
+    `import { defineActivity } from 'glyn-node'
+     ${guard}
+     export default defineActivity({ name: 'verify-account', filter: { eventTypes: ['AccountOpened'] }, async handle() {} })`,
+  )
   await restartAndAskWhy()
   await check(t, first, 'npx glyn-node status', { output: `…${blockWith(page, 'does not load').text}…` })
 

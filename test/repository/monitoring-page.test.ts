@@ -1,4 +1,4 @@
-// docs/operate/monitoring.md lists the metrics and the health checks that exist, and each alert links to its runbook.
+// The manual lists the metrics and the health checks that exist, and each alert links to its runbook.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import fastify from 'fastify'
@@ -11,7 +11,6 @@ import { startMemoryNode } from '../support/memory-node.ts'
 import { root } from '../support/snippets.ts'
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
-const page = read('docs/operate/monitoring.md')
 
 /** Scrapes a node whose status has one of everything, because only a sample shows the labels of a metric. */
 async function scrape(t: Test): Promise<string> {
@@ -65,12 +64,17 @@ t.test('the tables of metrics have the name, type, labels and help text of every
     },
   )
   t.equal(rows.length, text.match(/^# TYPE glyn_/gm)?.length, 'every metric has a help text')
-  t.strictSame(page.match(/^\| `glyn_.*$/gm)?.toSorted(), rows.toSorted())
+  t.strictSame(
+    read('docs/operate/metrics.md')
+      .match(/^\| `glyn_.*$/gm)
+      ?.toSorted(),
+    rows.toSorted(),
+  )
 })
 
 t.test('the table of health checks has the name, severity and statement of every check', async t => {
   t.strictSame(
-    page.match(/^\| `[a-z-]+` \| (?:critical|warning|info) \|.*$/gm),
+    read('docs/operate/health-checks.md').match(/^\| `[a-z-]+` \| (?:critical|warning|info) \|.*$/gm),
     healthChecks.map(({ name, severity, holds }) => `| \`${name}\` | ${severity} | ${holds}. |`),
   )
 })

@@ -1,8 +1,8 @@
 // The sections of the manual to which remedies refer. A test checks that each exists.
 
-export const answerRecipe = 'docs/operate/deploying.md#call-answers-with-examples'
-export const applyRecipe = 'docs/operate/deploying.md#states-in-between'
-export const clientRecipes = 'docs/operate/deploying.md#keep-running-clients-working'
+export const answerRecipe = 'docs/operate/check-findings.md#call-answers-with-examples'
+export const applyRecipe = 'docs/operate/check-findings.md#states-in-between'
+export const clientRecipes = 'docs/operate/check-findings.md#keep-running-clients-working'
 const processesPage = 'docs/build/process-managers.md'
 export const versionsPage = `${processesPage}#change-a-running-process-manager`
 export const stateRecipe = `${processesPage}#add-or-rename-a-state-field`

@@ -1,4 +1,4 @@
-// examples/store/shared-node.ts, which docs/operate/stores.md shows a part of, runs.
+// examples/store/shared-node.ts, which docs/operate/shared-stores.md links to, runs.
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
