@@ -62,7 +62,7 @@ export const parts: readonly Part[] = [
     page: 'manual',
     isPeer: true,
     obstacle: postgresIsMissing,
-    summary: 'the log in PostgreSQL against Emmett and the shared store',
+    summary: 'the log in PostgreSQL against Emmett and the shared store (takes --against)',
   },
   {
     name: 'log-failover',

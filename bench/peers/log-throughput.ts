@@ -1,6 +1,7 @@
 // Compares one node whose log is in PostgreSQL with Emmett and with the shared store. All three have one read model, get
 // their commands over HTTP, and use the same server. They take turns, so that a change in the machine's speed affects all.
 import { join } from 'node:path'
+import { executable } from '../../test/support/executable.ts'
 import { type Bank, createDriver } from '../load/driver.ts'
 import { startHttpCluster } from '../load/glyn-bank.ts'
 import { createDatabase, startPostgres } from '../postgres.ts'
@@ -11,18 +12,20 @@ import { startEmmett } from './emmett-bank.ts'
 
 const log = 'glyn-node, log in PostgreSQL'
 const shared = 'glyn-node, shared store'
+const other = 'the log of the other checkout'
 
 /** The least ratio of the log to each other system, by the number of commands in flight. */
 const goals: Readonly<Record<string, Readonly<Record<number, number>>>> = {
   [labels.emmett]: { 32: 2, 256: 4 },
   [shared]: { 32: 0.7 },
+  [other]: { 1: 0.9, 32: 0.9, 256: 0.9 },
 }
 
 await runPart(async (settings, cleanUp) => {
   const server = await startPostgres(settings.folder, cleanUp)
-  async function startGlyn(name: string, query: string): Promise<Bank> {
+  async function startGlyn(name: string, query: string, program = executable): Promise<Bank> {
     const flags = ['--store', `${await createDatabase(server, name)}${query}`]
-    const options = { nodes: 1, queries: ['balance.ts'], flags }
+    const options = { nodes: 1, queries: ['balance.ts'], flags, executable: program }
     return (await startHttpCluster(join(settings.folder, name), cleanUp, options)).bank
   }
   const drivers = new Map([
@@ -30,6 +33,10 @@ await runPart(async (settings, cleanUp) => {
     [shared, createDriver(await startGlyn('shared', ''), settings)],
     [labels.emmett, createDriver(await startEmmett(await createDatabase(server, 'emmett'), cleanUp), settings)],
   ])
+  if (settings.otherPackage !== null) {
+    const program = join(settings.otherPackage, 'bin/glyn-node.js')
+    drivers.set(other, createDriver(await startGlyn('other', '?mode=log', program), settings))
+  }
   for (const driver of drivers.values()) await driver.warmUp()
 
   // The report takes the median of the rows that the turns repeat.
