@@ -110,8 +110,8 @@ async function measureParts(): Promise<Report> {
   mkdirSync(flags.dir, { recursive: true })
   const folder = mkdtempSync(join(resolve(flags.dir), 'run-'))
   try {
-    const machine = earlier?.machine ?? machineFacts({ date: new Date().toISOString(), folder })
-    const report: Report = { machine, isQuick: flags.quick, results, problems }
+    const machine = machineFacts({ date: new Date().toISOString(), folder })
+    const report: Report = { machine: earlier?.machine ?? machine, isQuick: flags.quick, results, problems }
     const save = (): void => {
       if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(report, null, 2)}\n`)
     }
@@ -140,7 +140,7 @@ async function measureParts(): Promise<Report> {
       try {
         const output = await runPartProcess(part, settings, interruption.signal)
         const seconds = Math.round((performance.now() - startedMs) / 1000)
-        results.push({ part: part.name, round, seconds, ...output })
+        results.push({ part: part.name, round, seconds, ...output, ...(earlier === null ? {} : { machine }) })
         // A part that --from adds later must not change the order of a table's rows.
         results.sort((a, b) => partNames.indexOf(a.part) - partNames.indexOf(b.part))
         printProgress(`${title} took ${seconds} s`)

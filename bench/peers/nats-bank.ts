@@ -44,6 +44,8 @@ async function startServers(folder: string, count: number, cleanUp: CleanUp): Pr
       const response = await fetch(`http://${http}/varz`, { signal: AbortSignal.timeout(timeout) })
       const facts = (await response.json()) as { version: string; jetstream: { config?: { sync_always?: boolean } } }
       if (facts.jetstream.config?.sync_always !== true) throw new Error('the server does not sync every write')
+      // The monitoring port opens before that of the clients.
+      await (await connect({ servers: listen, reconnect: false })).close()
       noteSoftware(`NATS ${facts.version}`)
     }
     await startServer('nats-server', { args: ['--config', file], probe, cleanUp })

@@ -99,6 +99,10 @@ export function blocksOf(report: Report, showsGoals = false): Map<string, string
     const own = rows.filter(({ table }) => table === name)
     if (own.length > 0) blocks.set(name, formatTable(heading, own, showsGoals))
   }
+  for (const result of report.results) {
+    const { part, machine = report.machine } = result
+    blocks.set(`machine/${part}`, describeMachine({ ...report, machine, results: [result] }))
+  }
   const headline = formatHeadline(rows)
   if (headline !== null) blocks.set('readme', headline)
   return blocks
@@ -106,7 +110,9 @@ export function blocksOf(report: Report, showsGoals = false): Map<string, string
 
 /** Formats everything for the terminal. The README's table comes last, ready to paste. */
 export function formatReport(report: Report): string {
-  const blocks = [...blocksOf(report, true)].filter(([name]) => name !== 'throughput')
+  const blocks = [...blocksOf(report, true)].filter(
+    ([name]) => name !== 'throughput' && !name.startsWith('machine/'),
+  )
   return [
     ...blocks.map(([name, text]) => `## ${name}\n\n${text}`),
     ...(report.problems.length === 0 ? [] : ['## problems', ...report.problems]),

@@ -14,6 +14,8 @@ export interface PartResult extends PartOutput {
   readonly round: number
   /** How long the part took. */
   readonly seconds: number
+  /** Set if `--from` added the part later, perhaps on another machine. */
+  readonly machine?: MachineFacts
 }
 
 export interface Report {
