@@ -1,7 +1,7 @@
 # The settings of this node. A flag (--topic) overrides a variable (GLYN_TOPIC), and a variable overrides this file.
 # Relative paths start at the working directory. Except for the topic, these values are the defaults.
 
-# The gossipsub topic that committed events are published on.
+# A name of your choice, under which all nodes publish their events.
 topic: bank_events
 
 # The namespace of the cluster. Nodes with different scopes never connect.
@@ -10,7 +10,7 @@ scope: default
 # Where this node keeps its identity, its history and its read models. Each node needs its own directory.
 dataDir: ./data
 
-# The addresses to listen on. An address other than loopback needs secretFile.
+# Where to listen for other nodes, such as 0.0.0.0:4001. An address other than loopback needs secretFile.
 listen:
   - /ip4/127.0.0.1/tcp/0
 

@@ -10,7 +10,19 @@ const introduction = `# Command reference
 
 <!-- \`npm run settings\` writes this page from the output of --help -->
 
-This page has the help of every command. [Command line](cli.md) explains how to pass data, and lists the exit codes.`
+This page describes every command, and \`glyn-node <command> --help\` has more examples. [Command line](cli.md) explains how to pass data, and lists the exit codes.
+\`--json\` prints the result as JSON, and \`--yes\` skips a confirmation prompt. Subcommands also take the options of their command.`
+
+/** The introduction explains these options, so only the usage line names them. */
+const commonOption = /^(print the result as JSON|skip the confirmation prompt)$/
+/** The usage line already says this about an argument. */
+const obviousArgument =
+  /\n {2}\w+ +the (name of the (query|consumer|process manager|access token)|aggregate (id|type(, such as \w+)?))$/gm
+/** The anchors that released manuals have for renamed groups. */
+const formerAnchors: Readonly<Record<string, string>> = {
+  'Reactions and consumers':
+    '<a id="handlers-processes-and-consumers"></a>A reaction is a handler, an activity or a process manager.',
+}
 
 /** Returns the whole page. */
 export async function commandsPage(): Promise<string> {
@@ -27,7 +39,7 @@ export async function commandsPage(): Promise<string> {
     introduction,
     ['| command | purpose |', '| --- | --- |', ...index].join('\n'),
     '## Connection options',
-    'These options select the node that a command connects to. Each command below names those that it accepts, and its subcommands accept them too.',
+    'These options select the node. A command with `[connection]` in its usage takes the first six, and one with `[connection|peer]` takes all.',
     [
       '| option | description |',
       '| --- | --- |',
@@ -35,24 +47,28 @@ export async function commandsPage(): Promise<string> {
     ].join('\n'),
     ...groups.flatMap(([heading, commands]) => [
       `## ${heading}`,
+      formerAnchors[heading] ?? [],
       ...commands.flatMap(command => sectionsOf(command, [command.name()])),
     ]),
   ]
-  return `${blocks.join('\n\n')}\n`
+  return `${blocks.flat().join('\n\n')}\n`
 }
 
 const connectionOptionsOf = ({ options }: Command): readonly Option[] =>
   options.filter(({ helpGroupHeading }) => helpGroupHeading === connectionHeading)
 
+const takesSettings = (command: Command): boolean => ['start', 'dev'].includes(command.name())
+
 function sectionsOf(command: Command, path: readonly string[]): string[] {
   return [
     `${'#'.repeat(2 + path.length)} ${path.join(' ')}`,
+    command.description() + (takesSettings(command) ? ' It takes all [settings](settings.md) as flags.' : ''),
     `\`\`\`text\n${helpOf(command)}\n\`\`\``,
     ...command.commands.flatMap(child => sectionsOf(child, [...path, child.name()])),
   ]
 }
 
-/** The output of `--help`, without the options that the page describes elsewhere. */
+/** The output of `--help`, with one example, and without what the page says elsewhere. */
 function helpOf(command: Command): string {
   let text = ''
   command.configureOutput({
@@ -63,15 +79,26 @@ function helpOf(command: Command): string {
     getOutHasColors: () => false,
   })
   command.outputHelp()
-  const sections = text.trimEnd().split('\n\n')
+  const [usage = '', _description, ...sections] = text.trimEnd().split('\n\n')
+  const common = command.options.filter(({ description }) => commonOption.test(description))
+  const connection = connectionOptionsOf(command)
+  const named = [
+    ...common.map(({ long }) => ` [${long}]`),
+    connection.length === 0
+      ? ''
+      : connection.some(({ long }) => long === '--peer')
+        ? ' [connection|peer]'
+        : ' [connection]',
+  ]
+  const omitted = new RegExp(`\\n {2}(${['-h,', ...common.map(({ long }) => long)].join('|')}) .*`, 'g')
   const shortened = sections.flatMap(section => {
-    if (section.startsWith('Global Options:') || /^Options:\n {2}-h, --help.*$/.test(section)) return []
-    if (section.startsWith(connectionHeading))
-      return `${connectionHeading}\n  ${connectionOptionsOf(command)
-        .map(({ long }) => long)
-        .join(' ')}`
-    if (command.name() === 'dev' && /^[\w ]+ options:\n/.test(section)) return []
-    return section.replace(/\n {2}-h, --help.*/, '')
+    if (/^(Global Options:|Commands:| {2}[#$] )/.test(section) || section.startsWith(connectionHeading))
+      return []
+    if (takesSettings(command) && /^[\w ]+ options:\n/.test(section)) return []
+    if (section.startsWith('Examples:')) return /\$ .*glyn-node \S+ .*/.exec(section)?.[0] ?? []
+    if (!/^(Arguments|Options):\n/.test(section)) return section
+    const [, ...lines] = section.replace(omitted, '').replace(obviousArgument, '').split('\n')
+    return lines.length === 0 ? [] : lines.join('\n')
   })
-  return shortened.join('\n\n')
+  return [usage.replace('Usage: ', '') + named.join(''), ...shortened].join('\n\n')
 }

@@ -9,8 +9,13 @@ const formatNumber = (count: number): string => count.toLocaleString('en')
 const formatCount = (count: number, noun: string): string =>
   `${formatNumber(count)} ${noun}${count === 1 ? '' : 's'}`
 
-export const describeKind = ({ kind, isActivity }: Reaction): string =>
-  isActivity === true ? 'activity' : kind
+/** The released `kind` of an activity is `handler`. Every text for people uses this word instead. */
+export const describeKind = (reader: { readonly kind: string; readonly isActivity?: boolean }): string =>
+  reader.isActivity === true ? 'activity' : reader.kind
+
+/** The same for a reader that is known only by its kind and name. */
+export const kindAmong = (reactions: readonly Reaction[], kind: string, name: string): string =>
+  describeKind(reactions.find(one => one.kind === kind && one.name === name) ?? { kind })
 
 const blockedStates = {
   level: 'waiting for the upgrade',

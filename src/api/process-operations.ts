@@ -108,7 +108,7 @@ export const processOperations = {
     id: 'getRefused',
     group: 'processes',
     right: 'status',
-    summary: 'Lists the refused commands and failed events of a process manager',
+    summary: 'Lists the refused commands and parked events of a process manager',
     parameters: [timeoutMs],
     answers: { 200: { json: named('RefusedCommands', z.array(refusedCommand)) } },
     errors: ['ENTITY_NOT_FOUND'],

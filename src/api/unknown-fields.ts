@@ -2,6 +2,7 @@
 // print these messages.
 import { showValue } from '../core/format.ts'
 import type { UnknownField } from '../core/unknown-fields.ts'
+import { isActivity } from '../readers/activity/define-activity.ts'
 import { type DefinitionKind, findDefinitionFields } from '../readers/definition-fields.ts'
 import { findMisspelt } from './misspelt.ts'
 import { findNearest } from './suggest.ts'
@@ -74,7 +75,7 @@ export function reportUnknownFields(
 /** Returns the unknown fields of a definition, whether or not a `define…` function has returned it. It is pure. */
 export function unknownFieldsOf(kind: DefinitionKind, definition: unknown): readonly UnknownFieldReport[] {
   const { type, name } = (definition ?? {}) as { readonly type?: unknown; readonly name?: unknown }
-  const owner = `${kind} ${String(kind === 'aggregate' ? type : name)}`
+  const owner = `${isActivity(definition) ? 'activity' : kind} ${String(kind === 'aggregate' ? type : name)}`
   return reportUnknownFields(owner, findDefinitionFields(kind, definition))
 }
 

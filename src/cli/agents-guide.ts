@@ -53,9 +53,10 @@ Each definition is the default export of one ES module. A node strips TypeScript
 | --- | --- | --- |
 | \`config/aggregates\` | \`defineAggregate\` | business rules: turns commands into events |
 | \`config/queries\` | \`defineQuery\` | a read model (projection) in SQLite, and its answers |
-| \`config/processes\` | \`defineProcess\` | a workflow (saga): sends commands and sets timers |
+| \`config/processes\` | \`defineProcess\` | a process manager (workflow): sends commands and sets timers |
 | \`config/handlers\` | \`defineHandler\`, \`defineActivity\` | side effects, such as emails and payments |
 
+Give an aggregate \`commands\` schemas, and filter a reader with \`aggregates: [definition]\`.
 Settings are in \`config/glyn.yaml\`. Start the name of a shared module in these folders with \`_\`.
 
 ## Commands
@@ -88,7 +89,8 @@ npx glyn-node status                  # says what is wrong, and what to do
 13. **Give an aggregate a \`subject\` before it stores personal data**, so that the data can be erased.
 14. **Never edit, delete or commit the data directory** (\`data\` by default). It holds the events. Ask before you run a command that discards
     data, such as \`delete\`, \`forget\`, \`recover\` or any \`drop\`.
-15. **Test rules with \`glyn-node/testing\`**, which needs no server. Before a deployment, run \`glyn-node check\` against the real history.
+15. **Test rules with \`glyn-node/testing\`**, which needs no server. Before a deployment, run
+    \`glyn-node check --against <deployed config> --strict --fail-on-risk\` on the real history.
 
 ## Manual
 

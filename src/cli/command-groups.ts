@@ -107,10 +107,10 @@ export const commandGroups: Readonly<Record<string, readonly CommandEntry[]>> = 
       load: async context => (await import('./commands/subscribers.ts')).createSubscribersCommand(context),
     },
   ],
-  'Handlers, processes and consumers:': [
+  'Reactions and consumers:': [
     {
       name: 'handlers',
-      summary: 'list and pause handlers; retry parked events',
+      summary: 'list and pause handlers and activities; retry events',
       load: async context => (await import('./commands/handlers.ts')).createHandlersCommand(context),
     },
     {
@@ -130,7 +130,7 @@ export const commandGroups: Readonly<Record<string, readonly CommandEntry[]>> = 
     },
     {
       name: 'left-behind',
-      summary: 'clean up after deleted handlers and processes',
+      summary: 'clean up after a deleted reaction',
       load: async context => (await import('./commands/left-behind.ts')).createLeftBehindCommand(context),
     },
   ],

@@ -70,6 +70,12 @@ interface HandleFlags extends TargetFlags {
   readonly json?: boolean
 }
 
+const nouns = {
+  query: 'query',
+  consumer: 'consumer',
+  handler: 'handler or activity',
+  process: 'process manager',
+}
 const listedMax = 10_000
 
 /** Adds the three subcommands. `parent` must define `--json` and the options that select the node. */
@@ -92,7 +98,7 @@ function createListCommand({ io, setExitCode }: CommandContext, spec: DeadLetter
   const lettersOf = (client: ControlClient): DeadLetters => deadLetterOwners[owner].deadLetters(client)
   const command = new Command(listed)
     .description(list.description)
-    .argument(`[${owner}]`, `the name of a ${owner} (default: all of them)`)
+    .argument(`[${owner}]`, `the name of a ${nouns[owner]} (default: all of them)`)
     .addHelpText('after', list.examples)
   if (hasStacks === true)
     command
@@ -194,7 +200,7 @@ function createHandleCommand(
   const { description, examples } = spec[action]
   const command = new Command(action)
     .description(description)
-    .argument(`<${owner}>`, `the name of the ${owner}`)
+    .argument(`<${owner}>`, `the name of the ${nouns[owner]}`)
     .argument('[what]', chosenBy)
     .option('--all', `${action} everything that is ${spec.listed}`)
     .option('--timeout <duration>', 'how long to wait', timeout)

@@ -1,4 +1,5 @@
 // Names the handlers and process managers to which an import delivers its events, because they repeat their side effects.
+import { describeKind } from '../api/describe-calls.ts'
 import type { ControlClient } from '../client/control-client.ts'
 import { callRetrying } from '../client/retrying.ts'
 import { hasCode, messageOf } from '../core/errors.ts'
@@ -29,10 +30,11 @@ async function findReacting(
 ): Promise<string[]> {
   const { reactions } = await client.status({ signal })
   const { boxes } = reactions.length === 0 ? { boxes: [] } : await client.flow({ signal })
-  return reactions.flatMap(({ kind, name }) => {
+  return reactions.flatMap(reaction => {
+    const { kind, name } = reaction
     const wanted = boxes.find(box => box.kind === kind && box.name === name)?.aggregateTypes
     return types === null || wanted === undefined || wanted.some(type => types.has(type))
-      ? `${kind} ${name}`
+      ? `${describeKind(reaction)} ${name}`
       : []
   })
 }

@@ -3,7 +3,7 @@
 import { multiaddr } from '@multiformats/multiaddr'
 import { GlynError } from '../core/errors.ts'
 
-const allowed = '/ip4/<address>/tcp/<port>, /ip6/<address>/tcp/<port>, /dns4/<name>/tcp/<port>'
+const allowed = 'host:port, /ip4/<address>/tcp/<port>, /ip6/<address>/tcp/<port>, /dns4/<name>/tcp/<port>'
 const hosts = new Set(['ip4', 'ip6', 'dns', 'dns4', 'dns6'])
 
 export interface ListenAddress {
@@ -36,20 +36,24 @@ export function parseListenAddress(address: string): ListenAddress {
  * multiaddr with or without a peer id. Throws INVALID_CONFIGURATION with the address and the allowed forms.
  */
 export function parseContactAddress(text: string): string {
+  const address = toMultiaddr(text)
+  if (address !== text && !address.endsWith('/tcp/0')) return address
+  const isDnsaddr = text.startsWith('/dnsaddr/')
+  if (!text.startsWith('/') || (isDnsaddr && componentsOf(text) instanceof Error)) throw noContact(text)
+  // A dnsaddr record holds complete addresses. A link-local address starts with its network interface.
+  if (!isDnsaddr) parseListenAddress(text.replace(/^\/ip6zone\/[^/]+(?=\/ip6\/)/, ''))
+  return text
+}
+
+/** Converts a valid `host:port` to a multiaddr. Any other text is returned unchanged, for the caller to validate. */
+export function toMultiaddr(text: string): string {
   const match = /^(?:\[([0-9a-fA-F:]+)\]|([^\s/:[\]]+)):(\d{1,5})$/.exec(text)
-  if (match === null) {
-    const isDnsaddr = text.startsWith('/dnsaddr/')
-    if (!text.startsWith('/') || (isDnsaddr && componentsOf(text) instanceof Error)) throw noContact(text)
-    // A dnsaddr record holds complete addresses. A link-local address starts with its network interface.
-    if (!isDnsaddr) parseListenAddress(text.replace(/^\/ip6zone\/[^/]+(?=\/ip6\/)/, ''))
-    return text
-  }
+  if (match === null) return text
   const [, ip6, host = '', port] = match
   const isIp4 = /^[\d.]+$/.test(host)
   const address =
     ip6 === undefined ? `/${isIp4 ? 'ip4' : 'dns'}/${host}/tcp/${port}` : `/ip6/${ip6}/tcp/${port}`
-  if (componentsOf(address) instanceof Error || Number(port) > 65_535 || port === '0') throw noContact(text)
-  return address
+  return componentsOf(address) instanceof Error || Number(port) > 65_535 ? text : address
 }
 
 /** Describes the forms that `parseContactAddress` accepts, for messages. */

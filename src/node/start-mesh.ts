@@ -4,7 +4,7 @@ import { rememberedListen, rememberListen } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
 import { createLibp2pMesh } from '../mesh/libp2p/libp2p-mesh.ts'
-import { isLoopbackAddress, parseListenAddress } from '../mesh/listen-address.ts'
+import { isLoopbackAddress, parseListenAddress, toMultiaddr } from '../mesh/listen-address.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
@@ -14,7 +14,8 @@ export async function startMesh(init: {
   readonly directory: DataDirectory
   readonly clock: Clock
 }): Promise<Mesh> {
-  const { options, directory } = init
+  const { directory } = init
+  const options = { ...init.options, listen: init.options.listen.map(toMultiaddr) }
   for (const address of options.listen) parseListenAddress(address)
   checkListenIsSecure(options)
   const remembered = rememberedListen(directory.store, options.listen)
@@ -40,7 +41,7 @@ async function listenOn(listen: readonly string[], init: Parameters<typeof start
     privateKey: directory.identity.privateKey,
     scope: options.scope,
     listen,
-    ...(options.announce === undefined ? {} : { announce: options.announce }),
+    ...(options.announce === undefined ? {} : { announce: options.announce.map(toMultiaddr) }),
     ...(options.secret === undefined ? {} : { secret: options.secret }),
     ...(options.nextSecret === undefined ? {} : { nextSecret: options.nextSecret }),
     mdns: options.mdns,
@@ -71,7 +72,7 @@ function checkListenIsSecure({ listen, secret, nextSecret }: CompleteNodeOptions
     'INSECURE_LISTEN',
     `listen is ${open.join(', ')}, which other machines can reach, and there is no cluster secret, so anyone could join and read. ` +
       'Create a secret with "glyn-node keygen swarm.key", copy the file to every node and start each with --secret-file swarm.key; ' +
-      'or listen on loopback: /ip4/127.0.0.1/tcp/0',
+      'or listen on loopback: 127.0.0.1:4001',
   )
 }
 

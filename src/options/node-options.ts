@@ -37,9 +37,9 @@ export interface NodeOptions {
    * reloaded. If omitted, the node keeps its original code and logs which files have changed.
    */
   readonly reload?: boolean
-  /** The multiaddrs to listen on. Addresses beyond loopback throw INSECURE_LISTEN unless `secret` is set. */
+  /** Where to listen, as `host:port` or multiaddrs. Addresses beyond loopback throw INSECURE_LISTEN unless `secret` is set. */
   readonly listen?: readonly string[]
-  /** The multiaddrs to advertise instead of the listen addresses. */
+  /** The addresses to advertise instead of the listen addresses, in the same forms. */
   readonly announce?: readonly string[]
   /**
    * The addresses of members to join through: `node-1:4001`, or multiaddrs with or without `/p2p/…`. A name may resolve

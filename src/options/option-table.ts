@@ -10,6 +10,7 @@ import type { SettingValue, ValueKinds } from './setting-values.ts'
 
 /** The headings under which `--help` and docs/reference/settings.md list the flags, in their order. */
 export const settingGroups = [
+  'Everyday',
   'Cluster',
   'Node',
   'Network',
@@ -53,10 +54,10 @@ const malformedPath = /^~(?=$|[/\\])|^(["']).*\1$|[\r\n]$/s
 export const optionTable = {
   topic: {
     setting: {
-      group: 'Cluster',
+      group: 'Everyday',
       flag: [
         '--topic <topic>',
-        'required, here or as GLYN_TOPIC or in glyn.yaml: the gossipsub topic on which committed events are published',
+        'required, here or as GLYN_TOPIC or in glyn.yaml: a name of your choice, such as bank_events, under which all nodes publish their events',
       ],
       value: ({ identifier }) => identifier,
     },
@@ -73,7 +74,7 @@ export const optionTable = {
     default: null,
     inputs: [
       {
-        group: 'Node',
+        group: 'Everyday',
         flag: ['--config <dir>', 'the directory with glyn.yaml and your code (default: ./config)'],
       },
     ],
@@ -89,7 +90,7 @@ export const optionTable = {
     },
     inputs: [
       {
-        group: 'Node',
+        group: 'Everyday',
         flag: [
           '--data-dir <dir>',
           'the directory for the identity, history, read models and control socket of this node (default: ./data)',
@@ -150,7 +151,7 @@ export const optionTable = {
       group: 'Node',
       flag: [
         '--shared-threads <count>',
-        'let queries share this many threads, such as 2, and handlers as many others; this saves memory, but isolates them less (default: a thread per file)',
+        'let queries share this many threads, such as 2, and handlers and activities as many others; this saves memory, but isolates them less (default: a thread per file)',
       ],
       value: ({ wholeNumber }) => ({
         schema: wholeNumber(1, sharedThreadsMax).optional(),
@@ -161,11 +162,14 @@ export const optionTable = {
   listen: {
     default: ['/ip4/127.0.0.1/tcp/0'],
     setting: {
-      group: 'Network',
-      flag: ['--listen <multiaddr>', 'an address on which to listen for other nodes; repeatable'],
+      group: 'Everyday',
+      flag: [
+        '--listen <address>',
+        'listen for other nodes on this host:port or multiaddr, such as 0.0.0.0:4001; repeatable',
+      ],
       value: ({ tcpAddress }) => ({
         schema: tcpAddress.array().min(1),
-        allowed: 'multiaddrs with /tcp/, such as /ip4/127.0.0.1/tcp/4001',
+        allowed: 'host:port, such as 127.0.0.1:4001, or a multiaddr with /tcp/',
         isList: true,
       }),
     },
@@ -173,10 +177,13 @@ export const optionTable = {
   announce: {
     setting: {
       group: 'Network',
-      flag: ['--announce <multiaddr>', 'an address to advertise instead of the listen addresses; repeatable'],
+      flag: [
+        '--announce <address>',
+        'a host:port or multiaddr to advertise instead of the listen addresses; repeatable',
+      ],
       value: ({ tcpAddress }) => ({
         schema: tcpAddress.array().default([]),
-        allowed: 'multiaddrs with /tcp/, such as /dns4/node-1.example.org/tcp/4001',
+        allowed: 'host:port, such as node-1.example.org:4001, or a multiaddr with /tcp/',
         isList: true,
       }),
     },
@@ -184,7 +191,7 @@ export const optionTable = {
   bootstrap: {
     default: [],
     setting: {
-      group: 'Network',
+      group: 'Everyday',
       flag: [
         '--bootstrap <address>',
         'join through this member, such as node-1:4001; a name may resolve to several hosts; repeatable',
@@ -194,7 +201,7 @@ export const optionTable = {
   },
   expect: {
     setting: {
-      group: 'Network',
+      group: 'Everyday',
       flag: ['--expect <count>', 'form a new cluster once this many empty nodes have found each other'],
       value: ({ wholeNumber }) => ({
         schema: wholeNumber(1, expectMax).optional(),
@@ -272,7 +279,7 @@ export const optionTable = {
       group: 'Archive and tiered storage',
       flag: [
         '--keys-to <location>',
-        'keep the newest copy of the encryption keys in this location, which must be separate from the archive (default: off)',
+        'back up the encryption keys to this location, which must be separate from the archive (default: off)',
       ],
       value: ({ archiveLocation }) => archiveLocation,
     },
@@ -341,7 +348,7 @@ export const optionTable = {
   http: {
     inputs: [
       {
-        group: 'HTTP API',
+        group: 'Everyday',
         flag: [
           '--http <host:port>',
           'serve the HTTP API and the dashboard on this address; beyond loopback, it needs an access token',
@@ -444,7 +451,7 @@ export const optionTable = {
   secret: {
     inputs: [
       {
-        group: 'Network',
+        group: 'Everyday',
         flag: ['--secret-file <file>', 'the file with the cluster secret, from `glyn-node keygen`'],
         value: ({ file }) => file('a file made by `glyn-node keygen`'),
       },

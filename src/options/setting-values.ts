@@ -3,7 +3,7 @@
 import { multiaddr } from '@multiformats/multiaddr'
 import { z } from 'zod'
 import { archiveLocations, isArchiveLocation } from '../api/archive-location.ts'
-import { contactAddresses, parseContactAddress } from '../mesh/listen-address.ts'
+import { contactAddresses, parseContactAddress, toMultiaddr } from '../mesh/listen-address.ts'
 
 /** How the text of a setting is parsed. */
 export interface SettingValue<Value = unknown> {
@@ -70,7 +70,7 @@ function parseBoolean(value: unknown): unknown {
 
 function isTcpAddress(text: string): boolean {
   try {
-    return multiaddr(text)
+    return multiaddr(toMultiaddr(text))
       .getComponents()
       .some(({ name }) => name === 'tcp')
   } catch {

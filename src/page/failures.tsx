@@ -14,6 +14,7 @@ import { type EventLocator, parseEventId } from '../core/record.ts'
 import { CallError, call, send } from './calls.ts'
 import { AggregateLink, confirm, Time, Failure as Trouble, useDoing } from './elements.tsx'
 import { formatCount, formatJson } from './format.ts'
+import { useKindOf } from './reader-kinds.ts'
 import { useMay } from './rights.ts'
 import { hrefOf, hrefOfStory } from './routes.ts'
 import { isRoutineFailure } from './routine-retries.ts'
@@ -63,15 +64,18 @@ function OwnerFailures(props: {
   const [isWhole, setWhole] = useState(isAlone)
   const doing = useDoing()
   const may = useMay()
-  const id = idOfOwner(owner)
+  const kindOf = useKindOf()
+  const id = `${kindOf(kind, name)} ${name}`
   const shown = isWhole ? failures : failures.slice(0, shownMax)
   const handle = (action: Action, one: Failure | null): void => {
     const chosen: FailureSelection = one === null ? { kind, name, all: true } : { kind, name, of: one.entry }
     void doing.run(async () => {
       if (action === 'drop') {
-        const what = one === null ? `The dead letters of ${id}` : `${one.what} of ${one.aggregate.id}`
+        const all = kind === 'process' ? 'parked events and refused commands' : 'parked events'
+        const single = one?.state === 'refused' ? 'refused command' : 'event'
+        const what = one === null ? `The ${all} of ${id}` : `${one.what} of ${one.aggregate.id}`
         const isSure = await confirm({
-          title: one === null ? 'Drop all dead letters?' : 'Drop this dead letter?',
+          title: one === null ? `Drop all ${all}?` : `Drop this ${single}?`,
           text: `${what} will never be handled on any node. This cannot be undone.`,
           action: 'Drop',
         })
@@ -102,9 +106,7 @@ function OwnerFailures(props: {
   return (
     <section class="failures" aria-label={id}>
       <h3>
-        <a href={hrefOf(['processing', kind, name])}>
-          {kind} {name}
-        </a>{' '}
+        <a href={hrefOf(['processing', kind, name])}>{id}</a>{' '}
         <span class="dim">{formatCount(total, 'failure')}</span>
       </h3>
       {doing.said}

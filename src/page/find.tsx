@@ -5,6 +5,7 @@ import type { Found, FoundList } from '../api/story-api.ts'
 import { usePolled } from './calls.ts'
 import { Failure, Section } from './elements.tsx'
 import { formatCount, formatTime } from './format.ts'
+import { useKindOf } from './reader-kinds.ts'
 import { useMay } from './rights.ts'
 import { hrefOf, hrefOfAggregate, hrefOfEvent, hrefOfStory } from './routes.ts'
 
@@ -48,6 +49,7 @@ export function FindView(props: {
     may('events') ? `v1/find/${encodeURIComponent(text)}` : null,
     pollMs,
   )
+  const kindOf = useKindOf()
   const workers = workersCalled(text, status)
   const found = answer?.found ?? []
   return (
@@ -78,7 +80,7 @@ export function FindView(props: {
           {workers.map(([kind, name]) => (
             <li key={`${kind} ${name}`}>
               <span>
-                {kind} <a href={hrefOf(['processing', kind, name])}>{name}</a>
+                {kindOf(kind, name)} <a href={hrefOf(['processing', kind, name])}>{name}</a>
               </span>
             </li>
           ))}

@@ -14,6 +14,7 @@ import { formatCount, formatTime } from './format.ts'
 import { MapView } from './map.tsx'
 import { countParked, ProcessingView } from './processing.tsx'
 import { QuestionsView } from './questions.tsx'
+import { Reactions } from './reader-kinds.ts'
 import { mayWith, Rights, useMay } from './rights.ts'
 import { eventOfRoute, hrefOf, parseRoute, type Route } from './routes.ts'
 import { SpeedView } from './speed.tsx'
@@ -106,7 +107,11 @@ function App(): JSX.Element {
         {isLocked ? (
           <TokenForm onOpen={() => setLocked(false)} />
         ) : (
-          (answer !== null || !may('status')) && <View {...{ route, refresh, status: answer }} />
+          (answer !== null || !may('status')) && (
+            <Reactions.Provider value={answer?.reactions ?? []}>
+              <View {...{ route, refresh, status: answer }} />
+            </Reactions.Provider>
+          )
         )}
         <footer>
           {!isLocked && token.get() !== null && (

@@ -8,6 +8,7 @@ import { usePolled } from './calls.ts'
 import { Failure, Section, useRectangles } from './elements.tsx'
 import { formatCount, formatNumber } from './format.ts'
 import { columnsOf, isStuck, pathOf, widthOf } from './map-layout.ts'
+import { useKindOf } from './reader-kinds.ts'
 import { hrefOf } from './routes.ts'
 import { withoutRoutineRetries } from './routine-retries.ts'
 
@@ -18,7 +19,7 @@ const manyBoxes = 15
 const deskPx = 720
 const nothing: FailureList = { owners: [], silent: [] }
 
-const titles = ['Processes', 'Aggregates', 'Readers'] as const
+const titles = ['Process managers', 'Aggregates', 'Readers'] as const
 
 const hrefOfBox = ({ kind, name }: FlowBox): string =>
   kind === 'aggregate' ? hrefOf(['events'], { aggregateType: name }) : hrefOf(['processing', kind, name])
@@ -129,6 +130,7 @@ function Box(props: {
   readonly onChoose: (index: number | null) => void
 }): JSX.Element | null {
   const { flow, failures, index, onChoose } = props
+  const kindOf = useKindOf()
   const box = flow.boxes[index]
   if (box === undefined) return null
   const { kind, name } = box
@@ -156,7 +158,7 @@ function Box(props: {
       {failed > 0 ? (
         <span class="bad">{formatCount(failed, 'failure')}</span>
       ) : (
-        kind !== 'aggregate' && kind !== 'process' && <span class="dim">{kind}</span>
+        kind !== 'aggregate' && kind !== 'process' && <span class="dim">{kindOf(kind, name)}</span>
       )}
     </a>
   )
@@ -164,9 +166,14 @@ function Box(props: {
 
 /** The same data as a table, for exact numbers and screen readers. */
 function Table({ flow: { boxes, lines } }: { readonly flow: Flow }): JSX.Element {
+  const kindOf = useKindOf()
   const nameOf = (index: number): string => {
     const box = boxes[index]
-    return box === undefined ? '' : box.kind === 'aggregate' ? box.name : `${box.kind} ${box.name}`
+    return box === undefined
+      ? ''
+      : box.kind === 'aggregate'
+        ? box.name
+        : `${kindOf(box.kind, box.name)} ${box.name}`
   }
   return (
     <details>

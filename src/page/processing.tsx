@@ -81,7 +81,7 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
       <h1 class="unseen">Processing</h1>
       {wanted !== undefined && (
         <p>
-          <a href={hrefOf(['processing'])}>All queries, handlers, processes and consumers</a>
+          <a href={hrefOf(['processing'])}>All queries, reactions and consumers</a>
         </p>
       )}
       {error !== null && <Failure error={error} />}
@@ -105,7 +105,7 @@ export function ProcessingView({ status, refresh, path }: ViewProps): JSX.Elemen
       {(isWhole || shownReactions.length > 0) && (
         <Section
           id="reactions"
-          title="Handlers and processes"
+          title="Handlers, activities and process managers"
           about={ofCluster === null ? `for the partitions that ${node.name} leads` : 'on all nodes'}
         >
           {reactions.length === 0 && <p class="dim">There are none.</p>}

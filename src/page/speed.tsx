@@ -10,7 +10,7 @@ const pollMs = 5000
 const kinds = [
   ['command', 'Commands', 'from arrival at the leader to commit, for all senders'],
   ['query', 'Questions to queries', 'time to answer'],
-  ['handler', 'Handlers', 'time per event'],
+  ['handler', 'Handlers and activities', 'time per event'],
 ] as const
 
 export function SpeedView(): JSX.Element {

@@ -23,8 +23,10 @@ export function describeBlocked({
 /** Extracts the kind and name of the reader that a problem is about, such as `query`, `mails`. */
 export function failingIn(what: string): readonly [kind: string, name: string] | null {
   const match =
-    /^(?:(?:an?|\d+) commands? or (?:an )?events? of )?(query|handler|process|consumer) ([\w.-]+)/.exec(what)
-  return match === null ? null : [match[1] ?? '', match[2] ?? '']
+    /^(?:(?:an?|\d+) commands? or (?:an )?events? of )?(query|handler|activity(?= \S+ has parked)|process|consumer) ([\w.-]+)/.exec(
+      what,
+    )
+  return match === null ? null : [match[1]?.replace('activity', 'handler') ?? '', match[2] ?? '']
 }
 
 /** Formats advice as a sentence. A bare command gets the prefix "Run". */

@@ -54,6 +54,7 @@ export interface LeaderReader extends Reader {
 
 export interface ReactionReader extends LeaderReader {
   readonly kind: 'handler' | 'process'
+  readonly isActivity?: true
   /** The original name, under which its data is stored. */
   readonly formerly: string
   /** Whether its definition declares that it handles `glyn.Removed`. */
@@ -178,7 +179,7 @@ function queryReader(
 
 function reactionReader(
   reactions: ReaderSources['reactions'],
-  reaction: Pick<ReactionReader, 'kind' | 'name' | 'formerly' | 'filter' | 'handlesRemoved'>,
+  reaction: Pick<ReactionReader, 'kind' | 'isActivity' | 'name' | 'formerly' | 'filter' | 'handlesRemoved'>,
 ): ReactionReader {
   const { kind, name } = reaction
   const owner: LeaderReader['owner'] = partition => reactions.owners(kind, name).get(partition)

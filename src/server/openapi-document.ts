@@ -22,7 +22,7 @@ const groups: Readonly<Record<Operation['group'], string>> = {
   aggregates: 'Commands, states and histories.',
   events: 'The events of all aggregates.',
   queries: 'Read models.',
-  handlers: 'Event handlers and their dead letters.',
+  handlers: 'Event handlers, activities and their parked events.',
   processes: 'Process managers.',
   consumers: 'Named consumers, whose external workers share events.',
   cluster: 'Members, partitions and membership changes.',

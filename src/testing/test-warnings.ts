@@ -4,6 +4,7 @@ import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateKey, Command } from '../core/command.ts'
 import { eventFieldsOf } from '../core/event-fields.ts'
 import { type AnyFieldNames, type FieldNames, findUnknownFields } from '../core/unknown-fields.ts'
+import { isActivity } from '../readers/activity/define-activity.ts'
 import { type DefinitionKind, findDefinitionFields } from '../readers/definition-fields.ts'
 import { watchActionFields } from '../readers/process/action-fields.ts'
 import type { AnyProcess } from '../readers/process/define-process.ts'
@@ -17,7 +18,10 @@ export const warnOfArgument = (call: string, argument: unknown, names: AnyFieldN
 
 export function warnOfDefinition(kind: DefinitionKind, definition: object): void {
   const name = kind === 'aggregate' ? (definition as AnyAggregate).type : (definition as AnyProcess).name
-  warnOfUnknownFields(`${kind} ${name}`, findDefinitionFields(kind, definition))
+  warnOfUnknownFields(
+    `${isActivity(definition) ? 'activity' : kind} ${name}`,
+    findDefinitionFields(kind, definition),
+  )
 }
 
 /** Warns about the unknown fields of the events that the aggregate has returned so far. */

@@ -554,7 +554,7 @@ t.test('resume-reactions asks the node', async t => {
   node.resumeReactions = async () => {}
   t.match(await cli('resume-reactions'), {
     code: 0,
-    out: 'handlers and processes will resume within seconds\n',
+    out: 'reactions will resume within seconds\n',
   })
   t.strictSame(JSON.parse((await cli('resume-reactions --json')).out), { resumed: true })
 })

@@ -41,6 +41,11 @@ t.test('every setting of start and dev is under the heading of its group', async
       const names = nodeFlags.filter(({ group }) => group === heading).map(({ name }) => name)
       t.strictSame(flagsUnder(`${heading} options:`), names, `${command}: ${heading}`)
     }
+    t.equal(
+      flagsUnder([...sections.keys()][0] ?? '').join(' '),
+      'topic config data-dir listen bootstrap expect http secret-file',
+      'the everyday flags come first',
+    )
     t.strictSame(flagsUnder('Options:'), ['json', 'help'], command)
   }
 })

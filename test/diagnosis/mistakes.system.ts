@@ -128,7 +128,7 @@ const mistakes: readonly (readonly [what: string, make: (config: Config) => void
   [
     'a process fails at an event',
     ({ write }) => write('processes/gifts.ts', process('gifts', 'event.data.gift.name')),
-    /an event of process gifts was refused: glyn-node processes refused gifts/,
+    /process gifts has .* a parked event: glyn-node processes refused gifts/,
   ],
   [
     'a process sends a command that has another name now',
@@ -137,7 +137,7 @@ const mistakes: readonly (readonly [what: string, make: (config: Config) => void
         'processes/parcels.ts',
         process('parcels', "[send('order', event.aggregate.id, { type: 'Ship', data: {} })]"),
       ),
-    /a command .*of process parcels was refused: glyn-node processes refused parcels/,
+    /process parcels has a refused command .*: glyn-node processes refused parcels/,
   ],
 ]
 

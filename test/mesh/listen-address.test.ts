@@ -43,7 +43,7 @@ t.test('an address is read, or refused by name', async t => {
     ['/ip4/127.0.0.1/udp/1', /its transport is udp/],
     ['/ip4/127.0.0.1/udp/1/quic-v1', /its transport is udp/],
     ['/ip4/127.0.0.1/tcp/1/ws', /the port is followed by \/ws/],
-    ['/ip4/999.0.0.1/tcp/1', /allowed: \/ip4/],
+    ['/ip4/999.0.0.1/tcp/1', /allowed: host:port, \/ip4/],
     ['/unix/tmp', /does not start with a host/],
   ]
   for (const [address, message] of cases) {

@@ -52,6 +52,8 @@ t.test('a problem leads to whom it is about, and its advice is a sentence', t =>
   t.same(failingIn('query mails has parked 2 failed entries'), ['query', 'mails'])
   t.same(failingIn('a command or an event of process charge was refused'), ['process', 'charge'])
   t.same(failingIn('3 commands or events of process charge were refused'), ['process', 'charge'])
+  t.same(failingIn('process charge has a refused command or a parked event'), ['process', 'charge'])
+  t.same(failingIn('activity charge has parked a failed event'), ['handler', 'charge'])
   t.equal(failingIn('node node-3 cannot be reached'), null)
   t.equal(
     adviceOf('glyn-node queries parked mails; then retry'),

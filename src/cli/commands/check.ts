@@ -4,6 +4,7 @@ import { dirname, join, resolve } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { Command } from 'commander'
 import { controlSocketName } from '../../api/control-socket.ts'
+import { describeKind } from '../../api/describe-calls.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { type CheckOptions, type CheckReport, checkRelease } from '../../diagnosis/check/check-release.ts'
 import { keysOfCopy, keysOfDirectory } from '../../diagnosis/check/decrypt-history.ts'
@@ -21,24 +22,24 @@ import { addTargetOptions, openControlClient, type TargetFlags } from '../target
 
 const examples = `
 Examples:
-  $ glyn-node check --config new/config --against old/config --url https://prod.example.org
-  $ glyn-node check --against old/config --backup shop.backup
+  # Run this before every deployment
+  $ glyn-node check --config new/config --against old/config --url https://prod.example.org --strict --fail-on-risk
 
-  # In CI, also stop a release that removes a command or a question
-  $ glyn-node check --against old/config --fail-on-risk
+  # Read a backup instead of a node
+  $ glyn-node check --against old/config --backup shop.backup --strict --fail-on-risk
 
   # Read a data directory, whether or not its node is running
-  $ glyn-node check --against old/config --data-dir /var/lib/glyn
+  $ glyn-node check --against old/config --data-dir /var/lib/glyn --strict --fail-on-risk
 
   # Check 5% of the aggregates in an archive
   $ glyn-node check --against old/config --backup s3://backups/shop --keys s3://keys/shop --sample 5
 
   # Accept that the states of orders are meant to change
-  $ glyn-node check --against old/config --accept state:order
+  $ glyn-node check --against old/config --strict --fail-on-risk --accept state:order
 
 --config names the new code. The check imports the definitions in both
-directories, but never calls a handler or a function query, and it does not
-change the history. See
+directories, but never calls a handler, an activity or a function query, and it
+does not change the history. See
 docs/operate/deploying.md#check-new-code-before-you-deploy-it.
 
 Exit code: 1 if a check fails.`
@@ -212,13 +213,14 @@ function formatReport(io: Io, report: CheckReport, ok: boolean): string {
   const lines = Object.entries(marks).flatMap(([state, [style, mark, prefix]]) =>
     report.findings
       .filter(one => one.state === state)
-      .flatMap(({ kind, name, text, remedy, accept }) => {
+      .flatMap(one => {
+        const { name, text, remedy, accept } = one
         const advice = [
           ...(remedy?.split('\n') ?? []),
           ...(accept === null ? [] : [`If this is intended, add --accept ${accept}`]),
         ]
         return [
-          `${paint(style, mark)} ${showText(`${kind}${name === '' ? '' : ` ${name}`}: ${prefix}${text}`)}`,
+          `${paint(style, mark)} ${showText(`${describeKind(one)}${name === '' ? '' : ` ${name}`}: ${prefix}${text}`)}`,
           ...(state === 'accepted' ? [] : advice.map(line => `    ${showText(line)}`)),
         ]
       }),

@@ -237,9 +237,9 @@ function createResetCommand(context: CommandContext): Command {
 function createConfirmRebuildCommand({ io }: CommandContext): Command {
   return new Command('confirm-rebuild')
     .description(
-      'Ends the warning about a projection that started without its checkpoint. Check first that its tables were empty.',
+      'Ends the warning about an external projection that started without its checkpoint. Check first that its tables were empty.',
     )
-    .argument('<name>', 'the name of the projection')
+    .argument('<name>', 'the name of the external projection')
     .action(async (name: string, _: object, command: Command) => {
       const flags = command.optsWithGlobals<Flags>()
       await withControlClient(io, flags, async client => {

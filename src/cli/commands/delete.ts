@@ -20,7 +20,7 @@ Examples:
 
 The aggregate accepts no more commands, and its id cannot be used again.
 
-Queries, handlers, processes and consumers that read the aggregate must handle
+Queries, reactions and consumers that read the aggregate must handle
 all of its events first. Until they have, nothing is deleted, and the command
 names them. Backups keep the events. To erase personal data there too, see
 docs/build/erasure.md.

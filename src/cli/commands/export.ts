@@ -43,7 +43,7 @@ line. Checksum lines between the events let \`glyn-node import --check\` verify
 the file. To resume an interrupted export, run it again.
 
 An export has only the events of your aggregates. The checkpoints and state of
-handlers and processes are only in a backup. See
+handlers, activities and process managers are only in a backup. See
 docs/connect/import-and-export.md.
 
 A SQLite export cannot be resumed or imported. See

@@ -1,6 +1,6 @@
 // `handlers` shows the status of event handlers and activities, pauses and resumes them, and manages their parked events.
 import { Command } from 'commander'
-import { describeState, describeWork } from '../../api/describe-calls.ts'
+import { describeKind, describeState, describeWork } from '../../api/describe-calls.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { GlynError } from '../../core/errors.ts'
 import { asCalled } from '../as-called.ts'
@@ -59,7 +59,8 @@ export function createHandlersCommand(context: CommandContext): Command {
         ...costCells(each),
         errorOf(each),
       ])
-      const head = ['handler', 'state', 'behind', 'parked', ...costHead, 'last error']
+      const kinds = [...new Set(found.map(describeKind))].sort().join(' or ')
+      const head = [kinds, 'state', 'behind', 'parked', ...costHead, 'last error']
       const none = 'no handlers; add a file to the handlers folder of the config directory\n'
       await write(io.stdout, rows.length === 0 ? none : formatTable(io, head, rows))
       const work = found.flatMap(each => describeWork(each, Date.now()).map(line => `${each.name}: ${line}`))
@@ -123,7 +124,7 @@ Examples:
   # Retry the parked event of one aggregate
   $ glyn-node handlers retry mail acc-1
 
-If the handler fails again, the event is parked again.`,
+If the call fails again, the event is parked again.`,
   },
   drop: {
     description:

@@ -59,9 +59,9 @@ verifies a file first, and refuses a truncated or altered one with the line
 number. Events keep their times, versions, metadata, command ids and commands.
 To resume an interrupted import, run it again: no event is written twice.
 
-WARNING: Queries, handlers and processes receive the events of an export like
-new ones. If their side effects have already happened, start the cluster without
-the handler and process files. See docs/connect/import-and-export.md.`
+WARNING: Queries and reactions receive the events of an export like new ones. If
+their side effects have already happened, start the cluster without its handlers,
+activities and process managers. See docs/connect/import-and-export.md.`
 
 const defaultTimeoutMs = 60_000
 

@@ -12,7 +12,7 @@ Examples:
 
   # Write swarm.key, and start a node with it
   $ glyn-node keygen
-  $ glyn-node start --topic bank_events --listen /ip4/0.0.0.0/tcp/4001 --secret-file swarm.key
+  $ glyn-node start --topic bank_events --listen 0.0.0.0:4001 --secret-file swarm.key
 
 Copy the file to every node over a secure channel. Anyone who has it can join
 the cluster. See docs/operate/security.md.`

@@ -12,16 +12,16 @@ const examples = `
 Examples:
   $ glyn-node left-behind
 
-  # Move the timers of a deleted process to another process
+  # Move the timers of a deleted process manager to another one
   $ glyn-node left-behind hand-over process payment payment-deadline
 
   # Let another handler finish the work of a deleted handler
   $ glyn-node left-behind hand-over handler mail letters
 
-  # Permanently drop what a deleted process left behind
+  # Permanently drop what a deleted process manager left behind
   $ glyn-node left-behind drop process payment
 
-If you only renamed a handler or a process, add \`formerly\` to its definition
+If you only renamed a reaction, add \`formerly\` to its definition
 instead. See docs/build/reactions.md#what-a-deleted-file-leaves-behind.`
 
 type Flags = TargetFlags & { readonly json?: boolean; readonly yes?: boolean }
@@ -29,7 +29,7 @@ type Flags = TargetFlags & { readonly json?: boolean; readonly yes?: boolean }
 export function createLeftBehindCommand({ io }: CommandContext): Command {
   const command = new Command('left-behind')
     .description(
-      'Lists the checkpoints, timers and parked events of handlers and processes whose files were deleted.',
+      'Lists the checkpoints, timers and parked events of handlers, activities and process managers whose files were deleted.',
     )
     .option('--json', 'print the result as JSON')
     .allowExcessArguments()
@@ -51,10 +51,10 @@ export function createLeftBehindCommand({ io }: CommandContext): Command {
   command
     .command('drop')
     .description(
-      'Permanently drops the checkpoint, parked events, timers and refused commands of a deleted handler or process.',
+      'Permanently drops the checkpoint, parked events, timers and refused commands of a deleted reaction.',
     )
-    .argument('<kind>', 'handler or process')
-    .argument('<name>', 'the name of the deleted handler or process')
+    .argument('<kind>', 'handler (also for an activity) or process')
+    .argument('<name>', 'the name of the deleted reaction')
     .option('--yes', 'skip the confirmation prompt')
     .action(async (kind: string, name: string, _: object, own: Command) => {
       const flags = own.optsWithGlobals<Flags>()
@@ -73,11 +73,11 @@ export function createLeftBehindCommand({ io }: CommandContext): Command {
   command
     .command('hand-over')
     .description(
-      'Transfers the remaining work of a deleted handler, or the timers of a deleted process, to another one.',
+      'Transfers the remaining work of a deleted handler, or the timers of a deleted process manager, to another one.',
     )
-    .argument('<kind>', 'handler or process')
-    .argument('<name>', 'the name of the deleted handler or process')
-    .argument('<to>', 'the name of the existing handler or process that takes over')
+    .argument('<kind>', 'handler (also for an activity) or process')
+    .argument('<name>', 'the name of the deleted reaction')
+    .argument('<to>', 'the name of the existing reaction that takes over')
     .action(async (kind: string, name: string, to: string, _: object, own: Command) => {
       const flags = own.optsWithGlobals<Flags>()
       await withControlClient(io, flags, async client => {

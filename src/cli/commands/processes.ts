@@ -34,9 +34,9 @@ Examples:
   $ glyn-node processes drop welcome 2.0/acc-1
 
 A command is listed as refused if its aggregate rejected it or could not accept
-it, and the process did not handle that itself. The same list has the events for
-which the process threw an error. Such an instance waits until you retry or drop
-the event. See docs/runbooks/failed-events.md.
+it, and the process manager did not handle that itself. The same list has the
+parked events, for which the process manager threw an error. Such an instance
+waits until you retry or drop the event. See docs/runbooks/failed-events.md.
 
 The table covers all members. A count with a "+" lacks some partitions, which a
 line below the table names. With --json, these totals are in the field "cluster",
@@ -44,8 +44,8 @@ and "timers" and "lag" beside it cover the partitions that this node leads.
 
 The column "ignored" counts events that arrived after their instance had ended,
 since each node started. "events/s" and "busy" cover the last ten seconds. "busy"
-is the share of that time in which the process delivered an event or a timer, or
-sent a command, on the busiest node.`
+is the share of that time in which the process manager handled an event or a
+timer, or sent a command, on the busiest node.`
 
 type Flags = TargetFlags & {
   readonly json?: boolean
@@ -113,7 +113,7 @@ const deadLetters: DeadLetterCommandSpec = {
   listed: 'refused',
   list: {
     description:
-      'Lists the refused commands of processes and activities, and the events at which processes failed.',
+      'Lists the refused commands of process managers and activities, and the parked events of process managers.',
     examples: `
 Examples:
   $ glyn-node processes refused
@@ -126,7 +126,7 @@ The first number of an entry is the sequence of the step that decided the
 command.`,
   },
   retry: {
-    description: 'Resends refused commands, and redelivers failed events to their instances.',
+    description: 'Resends refused commands, and redelivers parked events to their instances.',
     examples: `
 Examples:
   $ glyn-node processes retry welcome --all
@@ -142,14 +142,14 @@ Commands are sent in the order in which they were decided.
 Exit code: 1 if a command is refused again.`,
   },
   drop: {
-    description: 'Drops refused commands and failed events permanently.',
+    description: 'Drops refused commands and parked events permanently.',
     examples: `
 Examples:
   $ glyn-node processes drop welcome acc-1
   $ glyn-node processes drop welcome --all --yes
 
-The process is not notified of a dropped command. After you drop a failed event,
-its instance continues with the events that waited behind it.`,
+The process manager is not notified of a dropped command. After you drop a
+parked event, its instance continues with the events that waited behind it.`,
   },
   chosenBy: 'an entry (2.0/acc-1) or an instance (acc-1)',
   retried: 'sent',

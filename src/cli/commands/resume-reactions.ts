@@ -12,7 +12,7 @@ Examples:
   $ glyn-node resume-reactions
 
 A shared store loses its newest events if it fails over to a lagging standby, or
-is restored from an older backup. Handlers and processes stop, because they may
+is restored from an older backup. All reactions stop, because they may
 have acted on those events. They resume at the first event after the loss, and
 may receive some earlier events again.
 
@@ -22,12 +22,14 @@ docs/operate/stores.md#when-the-database-loses-events.`
 
 export function createResumeReactionsCommand({ io }: CommandContext): Command {
   const command = new Command('resume-reactions')
-    .description('Resumes handlers and processes on all nodes, after a shared store has lost events.')
+    .description(
+      'Resumes handlers, activities and process managers on all nodes, after a shared store has lost events.',
+    )
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
   return addTargetOptions(command).action(async (flags: TargetFlags & { readonly json?: boolean }) => {
     await withControlClient(io, flags, client => client.resumeReactions())
     if (flags.json === true) return await writeJson(io.stdout, { resumed: true })
-    await writeLine(io.stdout, 'handlers and processes will resume within seconds')
+    await writeLine(io.stdout, 'reactions will resume within seconds')
   })
 }

@@ -37,7 +37,7 @@ Examples:
   $ glyn-node start --topic bank_events --data-dir ./node-2 --bootstrap 127.0.0.1:4001
 
   # Form a cluster of three machines; use this command on each, and for restarts
-  $ glyn-node start --topic bank_events --listen /ip4/0.0.0.0/tcp/4001 --secret-file swarm.key --bootstrap nodes:4001 --expect 3
+  $ glyn-node start --topic bank_events --listen 0.0.0.0:4001 --secret-file swarm.key --bootstrap nodes:4001 --expect 3
 
   # Serve the HTTP API and the dashboard
   $ glyn-node start --topic bank_events --http 127.0.0.1:8080
@@ -63,10 +63,10 @@ Examples:
   # Start with an empty history each time
   $ glyn-node dev --store memory
 
-\`dev\` takes the same options as \`start\`. It also reloads aggregates, handlers and
-processes when you save their files. Queries are always reloaded. Aggregates
-whose code has changed are replayed, and an event that the new code cannot read
-is reported with the file and the line.
+\`dev\` takes the same options as \`start\`. It also reloads aggregates, handlers,
+activities and process managers when you save their files. Queries are always
+reloaded. Aggregates whose code has changed are replayed, and an event that the
+new code cannot read is reported with the file and the line.
 
 With --users, \`dev\` signs users in without an identity provider, and prints an
 access token for the dashboard. It keeps that token in <data-dir>/dev-token.

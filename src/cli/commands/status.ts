@@ -27,7 +27,7 @@ Examples:
 
 export function createStatusCommand({ io, setExitCode }: CommandContext): Command {
   const command = new Command('status')
-    .description('Shows the node, its cluster, queries, handlers and processes, and any problems.')
+    .description('Shows the node, its cluster, queries and reactions, and any problems.')
     .option('--check', 'exit with 1 if there is any problem')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)

@@ -59,7 +59,7 @@ export const unknownField = (subject: Subject, { what, todo }: UnknownFieldRepor
     'failed',
     'fields',
     subject,
-    what.replace(`${subject.kind} ${subject.name}: `, ''),
+    what.replace(`${subject.kind} ${subject.name}: `, '').replace(`activity ${subject.name}: `, ''),
     capitalized(todo),
   )
 

@@ -1,4 +1,5 @@
 // The findings that `check` reports, and a counter for faults that occur many times.
+import { isActivity } from '../../readers/activity/define-activity.ts'
 
 /** The checks whose failures `--accept` can accept, because they may be intended. */
 export const acceptableChecks = [
@@ -41,6 +42,8 @@ export interface Subject {
 }
 
 export interface ReleaseFinding extends Subject {
+  /** Set for an activity, whose `kind` is `handler`. */
+  readonly isActivity?: true
   readonly check: CheckName
   /** `skipped` means that this part could not be checked. `accepted` is a failure or risk that `--accept` names. */
   readonly state: 'ok' | 'warning' | 'failed' | 'accepted' | 'skipped'
@@ -56,13 +59,14 @@ export interface ReleaseFinding extends Subject {
 export function finding(
   state: ReleaseFinding['state'],
   check: CheckName,
-  { kind, name }: Subject,
+  { kind, name, exported }: Subject & { readonly exported?: unknown },
   text: string,
   remedy: string | null = null,
 ): ReleaseFinding {
   const isAcceptable = state === 'failed' && acceptableChecks.some(one => one === check)
   const accept = isAcceptable ? `${check}:${name}` : null
-  return { check, state, kind, name, text, remedy, accept, isRisk: false }
+  const found = { check, state, kind, name, text, remedy, accept, isRisk: false }
+  return isActivity(exported) ? { ...found, isActivity: true } : found
 }
 
 export const risk = (

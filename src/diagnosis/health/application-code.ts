@@ -2,6 +2,7 @@
 // stored history.
 
 import { remedyOf } from '../../aggregates/quarantine.ts'
+import { kindAmong } from '../../api/describe-calls.ts'
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { inEnglish } from '../../core/upcast-chains.ts'
@@ -42,9 +43,9 @@ const noteSlowLoads = ({ slowLoads }: StatusSources): Finding[] =>
 const checkHistoryReadable = ({ historyProblems }: StatusSources): Finding[] =>
   historyProblems.map(text => ({ id: text, what: text, todo: null }))
 
-export const checkFilterNames = ({ filterNameIssues }: StatusSources): Finding[] =>
+export const checkFilterNames = ({ filterNameIssues, reactions }: StatusSources): Finding[] =>
   filterNameIssues.flatMap(({ kind, name, unknown, former, hidesErasuresOf = [] }) => {
-    const reader = kind === 'subscription' ? 'a subscription' : `${kind} ${name}`
+    const reader = kind === 'subscription' ? 'a subscription' : `${kindAmong(reactions, kind, name)} ${name}`
     const findings: Finding[] = []
     if (unknown.length > 0) {
       const names = unknown.map(one =>

@@ -1,6 +1,6 @@
 // Health checks for handlers and process managers: they keep up, their timers fire, and all nodes have the same ones.
 
-import { describeWait, waitsOf } from '../../api/describe-calls.ts'
+import { describeKind, describeWait, waitsOf } from '../../api/describe-calls.ts'
 import {
   clusterCheckIntervalMs,
   type Finding,
@@ -25,7 +25,8 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
   const lost = reactions.filter(reaction => reaction.lost.length > 0)
   const others = reactions.flatMap((reaction): Finding[] => {
     const { kind, name, state, lag, lagSeconds, lastError, lost } = reaction
-    const waiting = archiveWaitOf({ state, lag, lastError }, `${kind} ${name}`, sources)
+    const who = `${describeKind(reaction)} ${name}`
+    const waiting = archiveWaitOf({ state, lag, lastError }, who, sources)
     if (waiting !== null) return [{ id: `${kind} ${name}`, ...waiting }]
     // The check of the database reports this pause, which `resume` cannot end.
     if (
@@ -43,7 +44,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
       return [
         {
           id: `${kind} ${name}`,
-          what: `${kind} ${name} is ${describeReaderLag(lagSeconds, lag)}`,
+          what: `${who} is ${describeReaderLag(lagSeconds, lag)}`,
           because,
           todo,
         },
@@ -61,29 +62,30 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
                 : `is stalled, ${counted(lag, 'entry', 'entries')} behind`,
               'fix the cause; it is retried automatically',
             ]
-    return [{ id: `${kind} ${name}`, what: `${kind} ${name} ${what}`, because: lastError?.message, todo }]
+    return [{ id: `${kind} ${name}`, what: `${who} ${what}`, because: lastError?.message, todo }]
   })
-  const parked = reactions.flatMap(({ name, parked = 0 }): Finding[] => {
+  const parked = reactions.flatMap((reaction): Finding[] => {
+    const { name, parked = 0 } = reaction
     if (parked === 0) return []
     return [
       {
         id: `handler ${name} parked`,
-        what: `handler ${name} has parked ${parked === 1 ? 'a failed event' : `${parked} failed events`}`,
+        what: `${describeKind(reaction)} ${name} has parked ${parked === 1 ? 'a failed event' : `${parked} failed events`}`,
         todo: `glyn-node handlers parked ${name}; then retry or drop them`,
       },
     ]
   })
-  const renamed = reactions.flatMap(({ kind, name, leftBehind = [] }): Finding[] =>
+  const renamed = reactions.flatMap(({ kind, name, isActivity = false, leftBehind = [] }): Finding[] =>
     leftBehind.map(other => ({
       id: `${kind} ${name} ${other}`,
-      what: `${kind} ${name} is new, and no file defines ${kind} ${other} any more`,
+      what: `${describeKind({ kind, isActivity })} ${name} is new, and no file defines ${kind} ${other} any more`,
       todo: `if you renamed it, add formerly: '${other}' to its definition; otherwise the pending work of ${other} is never done. If the two are unrelated, hand that work over or drop it with glyn-node left-behind`,
       tone: 'note',
     })),
   )
   others.push(...parked, ...reactions.flatMap(findUnhandledRejections), ...renamed)
   if (lost.length === 0) return others
-  const stopped = lost.map(({ kind, name }) => `${kind} ${name}`).join(', ')
+  const stopped = lost.map(reaction => `${describeKind(reaction)} ${reaction.name}`).join(', ')
   const partitions = formatIds([...new Set(lost.flatMap(reaction => reaction.lost))])
   return [
     {

@@ -18,11 +18,12 @@ const checkRefusedCommands = ({ reactions }: DeadLetterHealthSources): Finding[]
         { id, what, todo: `glyn-node processes refused ${id} shows the reasons; then retry or drop them` },
       ]
     }
-    const commands = refused === 1 ? 'a command or an event' : `${refused} commands or events`
+    const items =
+      refused === 1 ? 'a refused command or a parked event' : `${refused} refused commands or parked events`
     return [
       {
         id: name,
-        what: `${commands} of process ${name} ${refused === 1 ? 'was' : 'were'} refused`,
+        what: `process ${name} has ${items}`,
         todo: `glyn-node processes refused ${name} shows the reasons; then retry or drop them`,
       },
     ]

@@ -3,6 +3,7 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { keptOutcomeType } from '../../aggregates/outcomes.ts'
+import { describeKind } from '../../api/describe-calls.ts'
 import type { NotReached } from '../../api/erasure-reports.ts'
 import { type ClusterState, members } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
@@ -116,7 +117,8 @@ export async function listLocalRemainingCopies({
     lines.push(
       `${file} has not loaded, so it is not known what it has stored or sent to other systems. Correct the file, and check again`,
     )
-  for (const { kind, name, formerly, filter } of readers.reactions()) {
+  for (const reaction of readers.reactions()) {
+    const { kind, name, formerly, filter } = reaction
     if (!reads(filter)) continue
     if (kind === 'process')
       lines.push(
@@ -124,7 +126,7 @@ export async function listLocalRemainingCopies({
       )
     else
       lines.push(
-        `handler ${name}: data that it sent to other systems${receivesForgotten(filter) ? '' : `; it is not notified, because its filter excludes ${forgottenEventType}`}`,
+        `${describeKind(reaction)} ${name}: data that it sent to other systems${receivesForgotten(filter) ? '' : `; it is not notified, because its filter excludes ${forgottenEventType}`}`,
       )
   }
   for (const { name, filter } of await readers.reportedConsumers({ timeoutMs: consumersTimeoutMs }))

@@ -1,5 +1,6 @@
 // Finds the handlers, process managers and consumers that have not handled all events of an aggregate. It runs on the
 // leader of the aggregate's partition. A parked event does not count as handled.
+import { describeKind } from '../../api/describe-calls.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { parkedCommand } from '../../readers/dead-letters/parked-command.ts'
@@ -33,7 +34,7 @@ async function reasonsOfLeaderReader(reader: LeaderReader, last: LastEvent): Pro
     case 'unknown':
       return [
         {
-          text: `${reader.kind} ${reader.name} is starting on this partition, and its checkpoint is not known yet`,
+          text: `${describeKind(reader)} ${reader.name} is starting on this partition, and its checkpoint is not known yet`,
           wait: 'lag',
         },
       ]
@@ -67,8 +68,8 @@ export async function reasonsOfOrderedConsumer(
   }
 }
 
-const describeBehind = ({ kind, name }: Reader, aggregate: AggregateKey): string =>
-  `${kind} ${name} has not handled all events of ${aggregateName(aggregate)}`
+const describeBehind = (reader: Reader, aggregate: AggregateKey): string =>
+  `${describeKind(reader)} ${reader.name} has not handled all events of ${aggregateName(aggregate)}`
 
-const describeParked = ({ kind, name }: Reader, aggregate: AggregateKey): string =>
-  `${kind} ${name} has parked events of ${aggregateName(aggregate)}: ${parkedCommand(kind, name)}, then retry or drop them`
+const describeParked = (reader: Reader, aggregate: AggregateKey): string =>
+  `${describeKind(reader)} ${reader.name} has parked events of ${aggregateName(aggregate)}: ${parkedCommand(reader.kind, reader.name)}, then retry or drop them`

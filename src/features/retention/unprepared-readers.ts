@@ -1,5 +1,6 @@
 // Finds the readers that receive `glyn.Removed` after a deletion although their event types leave it out. Such a reader
 // compiles, and may then fail on the event's data.
+import { describeKind } from '../../api/describe-calls.ts'
 import type { NotReached } from '../../api/erasure-reports.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { AggregateKey } from '../../core/command.ts'
@@ -29,7 +30,9 @@ export function warningsOfDeletion(
   const queries = answers.flatMap(({ node, answer }) =>
     typeof answer === 'string' ? [] : answer.queries.map(query => ({ ...query, kind: 'query', node })),
   )
-  const reactions = readers.reactions().map(reaction => ({ ...reaction, node: leader }))
+  const reactions = readers
+    .reactions()
+    .map(reaction => ({ ...reaction, kind: describeKind(reaction), node: leader }))
   return groupByText(
     [...queries, ...reactions]
       // A list of event types either names the event or keeps it out.

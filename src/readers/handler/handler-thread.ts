@@ -84,10 +84,11 @@ export function createHandlerThread(init: {
   /** Counts the threads that have ended. Each numbers its reads from 1, so it must not get the answers for another. */
   let generation = 0
   const name = (): string => settings?.name ?? stemOf(file)
+  const label = (): string => `${settings?.activity === undefined ? 'handler' : 'activity'} ${name()}`
 
   const code = { name: 'glyn-handler', entry: 'readers/handler/handler-worker', plugin } as const
   const thread = createPluginThread<ToHandler, FromHandler>({
-    owner: { file, label: () => `handler ${name()}`, fields: () => ({ handler: name(), file }) },
+    owner: { file, label, fields: () => ({ handler: name(), file }) },
     failure: 'PLUGIN_FAILED',
     start: events => (init.startThread ?? startThread)({ ...code, limits: threadLimits }, events),
     turns: startTurns,
@@ -207,7 +208,7 @@ export function createHandlerThread(init: {
     const origin = event === null ? '' : ` in the call for event ${event}`
     throttledLog(log, clock, `${file} unhandled ${error.message}`).error(
       { handler: name(), file, event, stack: error.stack },
-      `handler ${name()}: a promise that nobody awaits was rejected${origin}: ${error.message}; await it, or catch its error`,
+      `${label()}: a promise that nobody awaits was rejected${origin}: ${error.message}; await it, or catch its error`,
     )
   }
 
@@ -264,7 +265,7 @@ export function createHandlerThread(init: {
       return new Promise((resolve, reject) => {
         const onAbort = (): void => {
           if (call.state === 'dispatched') interrupt(id)
-          call.finish(new GlynError('UNAVAILABLE', `handler ${name()} was interrupted`))
+          call.finish(new GlynError('UNAVAILABLE', `${label()} was interrupted`))
         }
         const call: Call = {
           message: { type: 'handle', id, ...handling },

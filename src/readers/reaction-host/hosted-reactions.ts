@@ -103,7 +103,7 @@ export interface HostedReactions {
   /** Returns the hash of each handler's and process manager's code. */
   code(): readonly DefinitionCode[]
   /** Returns the filter of each loaded handler and process. */
-  reads(): readonly (Pick<ReactionStatus, 'kind' | 'name'> & {
+  reads(): readonly (Pick<ReactionStatus, 'kind' | 'name' | 'isActivity'> & {
     readonly formerly: string
     readonly filter: EventFilter
     readonly handlesRemoved: boolean
@@ -490,8 +490,9 @@ export function createHostedReactions(init: {
       ...[...processes].map(([name, { codeHash }]) => ({ kind: 'process' as const, name, hash: codeHash })),
     ],
     reads: () => [
-      ...loadedHandlers().map(({ name, formerly, filter = {}, handlesRemoved }) => ({
+      ...loadedHandlers().map(({ name, formerly, filter = {}, handlesRemoved, activity }) => ({
         kind: 'handler' as const,
+        ...(activity !== undefined && { isActivity: true as const }),
         name,
         formerly,
         filter,
@@ -506,8 +507,8 @@ export function createHostedReactions(init: {
       })),
     ],
     unknownFields: () => [
-      ...loadedHandlers().map(({ name, unknownFields = [] }) => ({
-        owner: `handler ${name}`,
+      ...loadedHandlers().map(({ name, activity, unknownFields = [] }) => ({
+        owner: `${activity === undefined ? 'handler' : 'activity'} ${name}`,
         fields: unknownFields,
       })),
       ...[...processes].map(([formerly, { name, definition }]) => ({

@@ -1,4 +1,5 @@
 // Detects when a cluster is idle, and skips the time until it has work again.
+import { describeKind } from '../../api/describe-calls.ts'
 import type { Sleeper } from '../../core/clock.ts'
 import type { NodeInternals } from '../../node/node-ports.ts'
 import type { ReactionWork } from '../../readers/reaction-host/reaction-status.ts'
@@ -163,7 +164,7 @@ function* workOf({ parts, queries }: NodeInternals, timed: TimedWaits | undefine
   const mayWait = timed !== undefined && countCalls(reactions) <= timed.blockedCalls
   for (const work of reactions) {
     if (isWorking(work) && !(mayWait && waitsOnlyForTime(work, timed)))
-      yield describe(work.facts.kind, { ...work.facts, lastError: work.lastError })
+      yield describe(describeKind(work.facts), { ...work.facts, lastError: work.lastError })
   }
   for (const query of queries.status())
     if (hasWork(query) || query.building !== null) yield describe('query', query)

@@ -26,13 +26,15 @@ const billing: Files = {
 const stricter = edited(billing, ['aggregates/invoice', 'z.object({})', 'z.object({ cents: z.int() })'])
 
 t.test('check validates only those commands of an activity that are pending', async t => {
-  const { check, world } = await runShop(t, billing, { orders: 2 })
+  const { check, cli, world } = await runShop(t, billing, { orders: 2 })
 
   const broken = await check(stricter)
   t.equal(broken.code, 1)
   t.match(textsOf(broken, 'failed'), [
     /^handler charge: 1 pending command is the command Bill, in which invoice refuses .*cents.*, for example in a result for order\/o-2$/,
   ])
+
+  t.match((await cli(stricter, '')).out, '✗ activity charge: 1 pending command')
 
   const unchanged = await check(billing, '--strict')
   t.equal(unchanged.code, 0)

@@ -70,7 +70,7 @@ t.test('a failed instance and its timers wait while other instances continue', t
       { instance: 'bad', aggregate: { type: 'order', id: 'bad' }, command: 'Paid', code: 'AGGREGATE_FAILED' },
     ])
     t.match(await problems(), [
-      /a command or an event of process payment was refused: .*processes refused payment/,
+      /process payment has a refused command or a parked event: .*processes refused payment/,
     ])
     world.turnCalendar(120_000)
     await world.until(async () => {

@@ -183,7 +183,7 @@ t.test('a refused command stays listed across a restart until an operator retrie
   await eventually(async () => (await reactionOf(first, 'packing'))?.refused === 2, 'both are counted')
   const { problems } = await first.status()
   t.match(problems, [
-    /^2 commands or events of process packing were refused: glyn-node processes refused packing /,
+    /^process packing has 2 refused commands or parked events: glyn-node processes refused packing /,
   ])
   const one = (await first.processes.refused('packing')).find(({ instance }) => instance === 'o-1')
   t.match(one, {
