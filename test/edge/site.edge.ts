@@ -119,6 +119,7 @@ t.test('every link, anchor, image and script of every page exists in the site', 
     }
   }
   t.strictSame([...broken].slice(0, 50), [])
+  t.match(read('start/guarantees.html'), '<a id="shared-threads">', 'a moved heading keeps its anchor')
   t.ok(pages.size > 300 && anchors > 1000, `${pages.size} pages, ${anchors} links to anchors`)
 })
 
@@ -173,10 +174,10 @@ t.test('a reader searches, and follows a result', async t => {
 t.test('a reader on a phone opens the menu, and goes on to the next page', async t => {
   const page = await open(t, '', { viewport: { width: 390, height: 844 } })
   await page.getByRole('button', { name: 'Menu' }).click()
-  await page
-    .getByRole('navigation', { name: 'Sidebar Navigation' })
-    .getByRole('link', { name: 'Aggregates' })
-    .click()
+  const sidebar = page.getByRole('navigation', { name: 'Sidebar Navigation' })
+  t.ok((await sidebar.getByRole('link').count()) < 15, 'only the first section is open')
+  await sidebar.getByText('Build', { exact: true }).click()
+  await sidebar.getByRole('link', { name: 'Aggregates', exact: true }).click()
   await page.getByRole('heading', { level: 1, name: /^Aggregates/ }).waitFor()
   await page.getByRole('link', { name: 'Next page Commands' }).click()
   await page.getByRole('heading', { level: 1, name: /^Commands/ }).waitFor()

@@ -2,6 +2,7 @@
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { readDocument } from '../support/anchors.ts'
 import { checkout } from '../support/test-files.ts'
 import { blocksOf } from './support/page.ts'
 
@@ -34,6 +35,17 @@ t.test('each page with an example is either followed or listed', async t => {
     pages.filter(page => isFollowed(page) && isExcepted(page)),
     [],
     'a test follows these pages, so their rows must name sections',
+  )
+})
+
+t.test('the path to a first web application has at most 12,000 words, and all its examples run', async t => {
+  const links = readDocument('docs/README.md#your-first-web-application').matchAll(/\]\((.+?)\)/g)
+  const path = [...links].map(([, page]) => `docs/${page}`)
+  const words = path.map(read).join('\n').split(/\s+/).length
+  t.ok(path.length > 2 && words <= 12_000, `${path.length} pages have ${words} words`)
+  t.strictSame(
+    path.filter(page => !isFollowed(page) || exceptions.some(row => row.page === page)),
+    [],
   )
 })
 

@@ -50,6 +50,7 @@ t.test('docs/build/activities.md, on the shop', async t => {
     },
   })
   await follow(t, project, stepsOf(page), { story: { masks: [/\+(\d+ min )?[\d.]+ s/g] } })
+  await follow(t, project, stepsOf('docs/build/activities-in-production.md'))
   t.equal(await project.job('start.ts').stop(), 0)
 })
 
@@ -82,12 +83,8 @@ t.test('these files equal the copies that pages show and other tests run', async
   const codeOf = (text: string): string =>
     text.replace(/^\/\/.*\n/, '').replace("'../../config/aggregates/", "'../aggregates/")
   for (const [file, page, fragment] of [
-    [
-      'examples/library/reader.ts',
-      'docs/build/aggregates.md#unique-values',
-      '// config/aggregates/reader.ts',
-    ],
-    ['examples/queries/ledger.ts', 'docs/build/queries.md#global-order', '// config/queries/ledger.ts'],
+    ['examples/library/reader.ts', 'docs/build/unique-values.md', '// config/aggregates/reader.ts'],
+    ['examples/queries/ledger.ts', 'docs/build/global-order.md', '// config/queries/ledger.ts'],
   ] as const)
     t.equal(
       codeOf(project.read(`node_modules/glyn-node/${file}`)),

@@ -1,7 +1,5 @@
 // The README's example and its cluster. install-from-git.edge.ts and tutorial.edge.ts run the installation commands.
 import t from 'tap'
-import { eventually } from '../e2e/real-node.ts'
-import { clientOf } from './support/client.ts'
 import { check, follow } from './support/follow.ts'
 import { blockWith, stepsIn, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
@@ -21,19 +19,20 @@ t.test('README.md', async t => {
   await followReadmeExample(t, project)
 
   project.replace('/ip4/127.0.0.1/tcp/…/p2p/12D3Koo…', await project.node().ready())
-  const client = clientOf(t, project)
-  const hasThreeVoters = async () =>
-    (await client.status()).partitions.every(({ voters }) => voters.length === 3)
   await follow(t, project, stepsOf('README.md', 'Start a cluster'), {
-    'glyn-node status': { before: () => eventually(hasThreeVoters, 'the new nodes are voters', 300_000) },
-    'query balance': { output: /\bacc-1\b.*\b71\b/s },
+    // On a busy machine, a command could time out while its partition moves to the second node.
+    DepositMoney: {
+      before: () =>
+        check(t, project, 'curl -s --unix-socket data/control.sock http://glyn/v1/placement', {
+          poll: true,
+          output: /"asWanted":true/,
+        }),
+    },
   })
-  const { queries } = await client.status()
-  t.ok(queries.length > 1)
-  t.strictSame(
-    queries.filter(({ lastError }) => lastError !== null),
-    [],
-    'the queries of the bank accept the events of the seat',
-  )
+  const starts = ['npm ci && npx glyn-node start', '--bootstrap'].map(text => blockWith('README.md', text))
+  await follow(t, project, stepsOf('README.md', 'Add a workflow'), {
+    'unused-accounts.ts': { after: () => follow(t, project, stepsIn(starts)) },
+    'glyn-node story': { masks: [/[\d-]{10} [\d:]{8}/g, /\+[\d.]+ s/g] },
+  })
   await check(t, project, 'npx glyn-node init my-bank && ls my-bank', { output: /^AGENTS\.md\nconfig$/m })
 })

@@ -2,11 +2,13 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { startBrowser } from '../edge/start-browser.ts'
 import { checkout } from '../support/test-files.ts'
 import { check, follow } from './support/follow.ts'
 import { sharedInstallation } from './support/installation.ts'
-import { stepsOf } from './support/page.ts'
-import { createProject } from './support/project.ts'
+import { blockWith, stepsOf } from './support/page.ts'
+import { createProject, type Project } from './support/project.ts'
+import { quotedIn } from './support/prose.ts'
 
 t.setTimeout(1_600_000)
 t.jobs = 2
@@ -19,8 +21,7 @@ for (const version of ['22', '24']) {
     const project = await createProject(t, { isInstalled: false, node: await installNode(t, version) })
     await check(t, project, 'node --version', { output: `v${version}.…` })
     project.replace(/\S+\.tgz/g, (await sharedInstallation()).tarball)
-    const tools = ['typescript', '@types/node']
-    project.replace(tools.join(' '), tools.map(name => `${name}@${devDependencies[name]}`).join(' '))
+    pinVersions(project, 'typescript @types/node')
 
     await follow(t, project, stepsOf('docs/start/tutorial.md'), {
       'npm install': { timeoutMs, after: output => t.notMatch(output, /npm warn/i) },
@@ -41,12 +42,51 @@ for (const version of ['22', '24']) {
       },
       'sql shelf': { output: 'lent 1' },
       'emma-1 LendBook': { after: () => project.node().waitFor('To ann@example.org: please return emma-1.') },
-      // Saving the copy again replaces its port.
-      'cp node_modules': { after: () => project.save('server.ts', project.read('server.ts')) },
-      'npm run web': { background: true, output: '…http://localhost:3000' },
     })
-    await usePage(t, project.adapt('http://localhost:3000'))
+    await useServer(t, project)
+    // Only the browser is new in the second part, so one line of Node.js is enough.
+    if (version === '24') await followSecondPart(t, project)
   })
+}
+
+async function followSecondPart(t: Test, project: Project): Promise<void> {
+  const page = 'docs/start/tutorial-web.md'
+  const book = 'config/aggregates/book.ts'
+  const line = quotedIn(page, 'handle(book, command) {')
+  project.save(book, project.read(book).replace(line, blockWith(page, 'const borrower').text))
+  pinVersions(project, 'react react-dom esbuild @types/react @types/react-dom')
+  // esbuild stops when its input is closed, and the test has no terminal.
+  project.replace(/^npx esbuild/g, 'tail -f /dev/null | npx esbuild')
+  await follow(t, project, stepsOf(page), {
+    'npm install': { timeoutMs },
+    'npm test': { output: /^\S* ?pass 5/m },
+    'npx tsc': { timeoutMs },
+    '--servedir': { background: true, after: () => project.job('--servedir').waitFor('Local:') },
+  })
+
+  const browser = await startBrowser(t)
+  async function duneAs(member: string) {
+    const tab = await browser.newPage()
+    tab.setDefaultTimeout(90_000)
+    await tab.goto(project.adapt('http://127.0.0.1:3000'))
+    await tab.getByLabel('Member').fill(member)
+    await tab.getByRole('button', { name: 'Sign in' }).click()
+    return tab.getByRole('listitem').filter({ hasText: 'Dune' })
+  }
+  const [ann, bob] = [await duneAs('ann'), await duneAs('bob')]
+  await bob.getByRole('button', { name: 'Return' }).click()
+  await t.resolves(bob.getByText(quotedIn(page, 'this is not your loan')).waitFor())
+  await ann.getByRole('button', { name: 'Return' }).click()
+  await t.resolves(bob.filter({ hasText: quotedIn(page, 'Dune is on the shelf') }).waitFor())
+  await bob.getByRole('button', { name: 'Borrow' }).click()
+  await t.resolves(project.node().waitFor(quotedIn(page, 'To bob@example.org: please return dune-1.')))
+}
+
+function pinVersions(project: Project, packages: string): void {
+  project.replace(
+    packages,
+    packages.replaceAll(/\S+/g, name => `${name}@${devDependencies[name]}`),
+  )
 }
 
 async function installNode(t: Test, version: string): Promise<string> {
@@ -56,11 +96,19 @@ async function installNode(t: Test, version: string): Promise<string> {
   return join(project.folder, 'node_modules/node/bin/node')
 }
 
-async function usePage(t: Test, address: string): Promise<void> {
+async function useServer(t: Test, project: Project): Promise<void> {
+  const page = 'docs/start/tutorial.md'
+  await project.succeed(quotedIn(page, 'cp node_modules/glyn-node/examples/tutorial/server.ts .'))
+  // Saving the copy again replaces its port.
+  project.save('server.ts', project.read('server.ts'))
+  const server = project.background(quotedIn(page, 'node server.ts'))
+  const address = project.adapt('http://localhost:3000')
+  await server.waitFor(address)
   t.match(await (await fetch(address)).text(), /Dune .*ann has it/)
   const post = async (path: string, fields: Record<string, string>): Promise<string> =>
     await (await fetch(`${address}${path}`, { method: 'POST', body: new URLSearchParams(fields) })).text()
-  t.match(await post('/return', { book: 'dune-1' }), /Dune [^/]*placeholder="member"/)
-  t.match(await post('/lend', { book: 'dune-1', member: '<b>bob</b>' }), /&#60;b&#62;bob&#60;\/b&#62; has it/)
-  t.match(await post('/lend', { book: 'dune-1', member: 'cyd' }), /<p>.*bob.* has it<\/p>/)
+  t.match(await post('/return', { book: 'emma-1' }), /Emma [^/]*placeholder="member"/)
+  t.match(await post('/lend', { book: 'emma-1', member: '<b>bob</b>' }), /&#60;b&#62;bob&#60;\/b&#62; has it/)
+  t.match(await post('/lend', { book: 'emma-1', member: 'cyd' }), /<p>.*bob.* has it<\/p>/)
+  await server.stop()
 }

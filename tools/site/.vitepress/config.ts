@@ -13,9 +13,10 @@ const contents = parseContents(read(`.pages/${contentsPath}`))
 const topics = new Map(
   contents.flatMap(({ entries }) => entries.map(({ path, topics }) => [path.slice(2), topics] as const)),
 )
-const sections = contents.map(({ title, entries }) => ({
+const sections = contents.map(({ title, entries }, index) => ({
   text: title,
-  collapsed: false,
+  // All section titles then fit on one screen. VitePress opens the section of the current page.
+  collapsed: index > 0,
   items: entries.map(({ title, path }) => ({
     text: title,
     link: path.slice(1).replace(/(index)?\.md$/, ''),
