@@ -3,8 +3,8 @@
 //   glyn-node query balance get id=acc-1
 //   glyn-node query balance top limit:=3
 //   glyn-node query balance total
-import { defineQuery, type EnvelopesOf } from 'glyn-node'
-import type bankAccount from '../aggregates/bank-account.ts'
+import { defineQuery } from 'glyn-node'
+import bankAccount from '../aggregates/bank-account.ts'
 
 export interface Balance {
   readonly id: string
@@ -16,7 +16,8 @@ export interface Balance {
 export default defineQuery({
   name: 'balance',
   version: 1,
-  filter: { aggregateTypes: ['bank_account'] },
+  // The read model is rebuilt when this file or the imported one changes.
+  filter: { aggregates: [bankAccount] },
 
   init(db) {
     db.exec(`
@@ -26,7 +27,7 @@ export default defineQuery({
   },
 
   // This runs in the transaction that also stores the checkpoint, so each event counts exactly once.
-  handle(aggregateId, events: readonly EnvelopesOf<typeof bankAccount>[], { db }) {
+  handle(aggregateId, events, { db }) {
     const open = db.prepare(
       `insert into balance (id, amount, status) values (?, 0, 'open')
        on conflict (id) do update set amount = 0, status = 'open'`,

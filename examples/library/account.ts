@@ -1,14 +1,15 @@
 // Two accounts of a person, between which money moves in one command.
-import { type Command, defineAggregate, reject } from 'glyn-node'
+import { defineAggregate, reject } from 'glyn-node'
+import { z } from 'glyn-node/zod'
 
-type Deposit = Command<'Deposit', { amount: number }>
-type Transfer = Command<'Transfer', { amount: number; to: string }>
+const amount = z.number().positive()
 
 export default defineAggregate({
   type: 'account',
   grouped: true,
   emptyState: { balance: 0 },
-  handle({ balance }, command: Deposit | Transfer, { group }) {
+  commands: { Deposit: z.object({ amount }), Transfer: z.object({ amount, to: z.string() }) },
+  handle({ balance }, command, { group }) {
     const { amount } = command.data
     if (command.type === 'Deposit') return { type: 'Deposited', data: { amount } }
     if (balance < amount) return reject('too_little', `the balance is ${balance}`)

@@ -3,19 +3,17 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { defineActivity, defineAggregate, send } from 'glyn-node'
 import { eventsOf, givenActivity, type SimulatedOutside, simulate } from 'glyn-node/testing'
+import { z } from 'glyn-node/zod'
 
-type Message =
-  | { type: 'Pay'; data: object }
-  | { type: 'Paid'; data: object }
-  | { type: 'Unknown'; data: object }
 /** Charges a card once per key. */
 type Provider = (key: string) => Promise<void>
 
 const order = defineAggregate({
   type: 'order',
   emptyState: { status: 'New' },
-  handle: (_state, command: Message): Message => command,
-  apply: (_state, event: Message) => ({ status: event.type }),
+  commands: { Pay: z.object({}), Paid: z.object({}), Unknown: z.object({}) },
+  handle: (_state, command) => command,
+  apply: (_state, event) => ({ status: event.type }),
 })
 
 const chargeWith = (provider: Provider) =>

@@ -1,4 +1,4 @@
-// Given events, a handler has its effects once, also when they come again.
+// Given events, a handler has its effects once, also when they are redelivered.
 import assert from 'node:assert'
 import test from 'node:test'
 import { defineHandler } from 'glyn-node'
@@ -9,7 +9,7 @@ const mails = new Map<string, string>()
 const welcomeMail = defineHandler({
   name: 'welcome-mail',
   filter: { aggregates: [bankAccount], eventTypes: ['AccountOpened'] },
-  handle: (event, { idempotencyKey }) => void mails.set(idempotencyKey, `to ${event.aggregate.id}`),
+  handle: (event, { idempotencyUuid }) => void mails.set(idempotencyUuid, `to ${event.aggregate.id}`),
 })
 
 test('a customer gets one mail', async () => {

@@ -1,4 +1,4 @@
-// The web page of docs/start/tutorial.md: who has which book. It stands beside the folder `config`.
+// A server-rendered page for docs/start/tutorial.md: who has which book. It stands beside the folder `config`.
 import { createServer, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { type CommandOf, connect, isGlynError } from 'glyn-node'

@@ -820,6 +820,16 @@ t.test('what is written to a terminal that was closed is not waited for', async 
   t.match(closed.errored, { code: 'EIO' })
 })
 
+t.test('init writes a tsconfig.json, unless the project has its own settings', async t => {
+  t.match((await runCli(await createFolder(t), ['init'])).out, 'tsconfig.json')
+  for (const name of ['tsconfig.json', 'jsconfig.json']) {
+    const cwd = await createFolder(t)
+    await writeFile(join(cwd, name), '{}')
+    t.notMatch((await runCli(cwd, ['init'])).out, 'tsconfig.json')
+    t.equal(await readFile(join(cwd, name), 'utf8'), '{}')
+  }
+})
+
 t.test('init makes a config folder once', async t => {
   const cwd = await createFolder(t)
   const first = await runCli(cwd, ['init', 'bank'])

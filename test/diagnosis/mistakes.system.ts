@@ -69,11 +69,7 @@ const mistakes: readonly (readonly [what: string, make: (config: Config) => void
   [
     'an event is misspelt in a filter',
     ({ edit }) =>
-      edit(
-        'queries/orders.ts',
-        "aggregateTypes: ['order']",
-        "aggregateTypes: ['order'], eventTypes: ['OrderPlacd']",
-      ),
+      edit('queries/orders.ts', 'aggregates: [order]', "aggregates: [order], eventTypes: ['OrderPlacd']"),
     /query orders names OrderPlacd \(did you mean OrderPlaced\?\).*: correct the name/,
   ],
   [

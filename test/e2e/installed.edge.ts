@@ -239,12 +239,11 @@ t.test('the packed tarball works in an empty directory', async t => {
 
   await t.test('init, start, a command, queries, a handler, a backup', async t => {
     await glyn('init', 'app')
-    // With the settings that TypeScript itself proposes.
+    // With the tsconfig.json that `init` has written.
     const tsc = (...args: string[]) =>
       run(join(tools, 'tsc'), args, { cwd: join(home, 'app') }).catch(
         (error: { readonly stdout: string }) => error,
       )
-    await tsc('--init')
     t.equal((await tsc('--noEmit')).stdout, '')
     mkdirSync(join(home, 'app', 'config', 'handlers'))
     const handler = `import { defineHandler } from 'glyn-node'

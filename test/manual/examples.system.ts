@@ -12,10 +12,6 @@ t.test('examples/orders/README.md', async t => {
   const project = await createProject(t)
   project.copy('examples/orders')
   await follow(t, project, stepsOf(page), {
-    '--bootstrap': {
-      before: async () =>
-        project.replace('/ip4/127.0.0.1/tcp/…/p2p/12D3Koo…', await project.node('orders-1').ready()),
-    },
     // On a busy machine, a command could time out while its partition moves to the second node.
     Restock: {
       before: () =>

@@ -1,5 +1,7 @@
 // The README's example and its cluster. install-from-git.edge.ts and tutorial.edge.ts run the installation commands.
+import { join } from 'node:path'
 import t from 'tap'
+import { checkout } from '../support/test-files.ts'
 import { check, follow } from './support/follow.ts'
 import { blockWith, stepsIn, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
@@ -35,4 +37,18 @@ t.test('README.md', async t => {
     'glyn-node story': { masks: [/[\d-]{10} [\d:]{8}/g, /\+[\d.]+ s/g] },
   })
   await check(t, project, 'npx glyn-node init my-bank && ls my-bank', { output: /^AGENTS\.md\nconfig$/m })
+})
+
+t.test('a project from init compiles, and passes the check for deployments', async t => {
+  const project = await createProject(t)
+  await project.succeed('npx glyn-node init')
+  await check(t, project, `node ${join(checkout, 'node_modules/typescript/bin/tsc')}`, {
+    output: '',
+    timeoutMs: 300_000,
+  })
+  await project.start('npx glyn-node dev --partitions 1')
+  await project.succeed('npx glyn-node send-command bank_account acc-1 OpenAccount && cp -R config deployed')
+  await check(t, project, 'npx glyn-node check --against deployed --strict --fail-on-risk', {
+    output: /All checks passed/,
+  })
 })

@@ -22,8 +22,9 @@ Examples:
   # Create a web application in ./portal
   $ glyn-node init --web portal
 
-\`init\` also writes AGENTS.md, a guide for coding assistants, unless that file
-exists. It never overwrites your files.`
+\`init\` also writes tsconfig.json and AGENTS.md, a guide for coding assistants,
+unless they exist. It never overwrites your files. A tsconfig.json of your own
+needs allowImportingTsExtensions.`
 
 const nextSteps = {
   bank: `glyn-node dev
@@ -36,9 +37,7 @@ and in another terminal:
 
 export function createInitCommand({ io }: CommandContext): Command {
   return new Command('init')
-    .description(
-      'Creates an example config directory, with a bank account aggregate, two queries and glyn.yaml.',
-    )
+    .description('Creates an example config directory, with a bank account aggregate, a query and glyn.yaml.')
     .argument('[dir]', 'the project directory', '.')
     .option(
       '--web',
@@ -64,12 +63,17 @@ export function createInitCommand({ io }: CommandContext): Command {
 
 /** Returns the paths of the new files. */
 async function writeBank(cwd: string, config: string): Promise<string[]> {
-  const files = await templateFiles()
+  // `check --strict` cannot check a query that is only a function, so a new project starts without one.
+  const files = (await templateFiles()).filter(file => file !== join('queries', 'last-seen.ts'))
   const paths = files.map(file => join(config, file))
   await refuseExisting(cwd, paths)
   await copyTemplate(config, files)
   const manifest = join(config, 'package.json')
   if (!(await isModule(config)) && (await writeNewFile(manifest, moduleMark))) paths.push(manifest)
+  const tsconfig = join(config, '../tsconfig.json')
+  // A tsconfig.json would override the jsconfig.json of a JavaScript project.
+  const isJavaScript = (await filterExisting([join(config, '../jsconfig.json')])).length > 0
+  if (!isJavaScript && (await writeNewFile(tsconfig, compilerSettings))) paths.push(tsconfig)
   return paths
 }
 
@@ -97,6 +101,22 @@ async function refuseExisting(cwd: string, paths: readonly string[]): Promise<vo
 
 /** A node always loads plugins as ES modules, but TypeScript and editors need this package.json. */
 const moduleMark = `${JSON.stringify({ private: true, type: 'module' }, null, 2)}\n`
+
+/** Definitions import each other as `.ts` files, which the defaults of TypeScript refuse. */
+const compilerSettings = `{
+  "compilerOptions": {
+    "target": "es2024",
+    "module": "nodenext",
+    "types": ["node"],
+    "jsx": "react-jsx",
+    "strict": true,
+    "noEmit": true,
+    "allowImportingTsExtensions": true,
+    "erasableSyntaxOnly": true,
+    "skipLibCheck": true
+  }
+}
+`
 
 /** Returns true if the nearest package.json declares ES modules. */
 async function isModule(directory: string): Promise<boolean> {

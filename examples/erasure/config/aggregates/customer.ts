@@ -1,4 +1,5 @@
 import { defineAggregate } from 'glyn-node'
+import { z } from 'glyn-node/zod'
 
 export type CustomerEvent =
   | { type: 'Registered'; data: { name: string; email: string } }
@@ -9,13 +10,15 @@ interface Customer {
   readonly orders: number
 }
 
-export default defineAggregate<Customer, { type: string; data: unknown }, CustomerEvent>({
+export default defineAggregate({
   type: 'customer',
-  emptyState: { name: null, orders: 0 },
-  handle(_state, { type, data }) {
-    if (type === 'Register') return { type: 'Registered', data: data as { name: string; email: string } }
-    return { type: 'Ordered', data: data as { article: string } }
+  emptyState: { name: null, orders: 0 } as Customer,
+  commands: {
+    Register: z.object({ name: z.string(), email: z.string().default('') }),
+    Order: z.object({ article: z.string() }),
   },
+  handle: (_state, { type, data }): CustomerEvent =>
+    type === 'Register' ? { type: 'Registered', data } : { type: 'Ordered', data },
   apply(state, event) {
     if (event.type === 'Registered') return { ...state, name: event.data.name }
     return { ...state, orders: state.orders + 1 }

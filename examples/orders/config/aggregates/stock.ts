@@ -1,6 +1,6 @@
 // The inventory service: what there is of one article, and how much of it is set aside. It knows nothing of payment, and not for which
 // orders: their process does. So its state stays small, however many orders there were.
-import { defineAggregate, type EventOf, reject } from 'glyn-node'
+import { defineAggregate, reject } from 'glyn-node'
 import { z } from 'glyn-node/zod'
 
 export interface Stock {
@@ -20,7 +20,7 @@ export interface ForOrder extends Quantity {
   readonly orderId: string
 }
 
-const stock = defineAggregate({
+export default defineAggregate({
   type: 'stock',
   emptyState: { available: 0, reserved: 0 },
   snapshotEvery: 100,
@@ -56,6 +56,3 @@ const stock = defineAggregate({
     }
   },
 })
-
-export default stock
-export type StockEvent = EventOf<typeof stock>

@@ -1,7 +1,7 @@
 // From a placed order to a confirmed or a cancelled one: reserves stock, waits for the payment, and not for ever.
 import { after, cancel, defineProcess, end, send } from 'glyn-node'
-import type { OrderEvent } from '../aggregates/order.ts'
-import type { StockEvent } from '../aggregates/stock.ts'
+import order from '../aggregates/order.ts'
+import stock from '../aggregates/stock.ts'
 
 interface Fulfilment {
   readonly sku: string
@@ -14,9 +14,9 @@ interface Fulfilment {
 /** Every node of a cluster should have the same. */
 const paymentTimeout = process.env['PAYMENT_TIMEOUT'] ?? '15m'
 
-export default defineProcess<Fulfilment, OrderEvent | StockEvent>({
+export default defineProcess({
   name: 'fulfilment',
-  filter: { aggregateTypes: ['order', 'stock'] },
+  filter: { aggregates: [order, stock] },
 
   // One instance for each order.
   correlate(event) {
@@ -24,18 +24,18 @@ export default defineProcess<Fulfilment, OrderEvent | StockEvent>({
     return event.type === 'StockReserved' ? event.data.orderId : null
   },
 
-  emptyState: { sku: '', quantity: 0, stock: 'asked', isPaid: false, isCancelled: false },
+  emptyState: { sku: '', quantity: 0, stock: 'asked', isPaid: false, isCancelled: false } as Fulfilment,
 
   react(state, event) {
     switch (event.type) {
       case 'OrderPlaced': {
         const { id: orderId } = event.aggregate
         const { sku, quantity } = event.data
-        const unpaid = send('order', orderId, { type: 'CancelOrder', data: { reason: 'not paid in time' } })
+        const unpaid = send(order, orderId, { type: 'CancelOrder', data: { reason: 'not paid in time' } })
         return {
           state: { ...state, sku, quantity },
           do: [
-            send('stock', sku, { type: 'Reserve', data: { orderId, quantity } }),
+            send(stock, sku, { type: 'Reserve', data: { orderId, quantity } }),
             after(paymentTimeout, unpaid, { name: 'payment' }),
           ],
         }
@@ -66,10 +66,10 @@ export default defineProcess<Fulfilment, OrderEvent | StockEvent>({
     if (command.type !== 'Reserve') return
     if (state.isCancelled) return [end()]
     const { orderId } = command.data as { orderId: string }
-    return [send('order', orderId, { type: 'CancelOrder', data: { reason: 'out of stock' } }), end()]
+    return [send(order, orderId, { type: 'CancelOrder', data: { reason: 'out of stock' } }), end()]
   },
 })
 
-const confirm = (orderId: string) => send('order', orderId, { type: 'ConfirmOrder' })
+const confirm = (orderId: string) => send(order, orderId, { type: 'ConfirmOrder' })
 const release = ({ sku, quantity }: Fulfilment, orderId: string) =>
-  send('stock', sku, { type: 'Release', data: { orderId, quantity } })
+  send(stock, sku, { type: 'Release', data: { orderId, quantity } })

@@ -3,7 +3,7 @@
 //   glyn-node query orders get id=order-1
 //   glyn-node query orders count
 import { defineQuery } from 'glyn-node'
-import type { OrderEvent } from '../aggregates/order.ts'
+import order, { type OrderEvent } from '../aggregates/order.ts'
 
 const statusOf: Readonly<Record<OrderEvent['type'], string>> = {
   OrderPlaced: 'placed',
@@ -12,9 +12,9 @@ const statusOf: Readonly<Record<OrderEvent['type'], string>> = {
   OrderCancelled: 'cancelled',
 }
 
-export default defineQuery<OrderEvent>({
+export default defineQuery({
   name: 'orders',
-  filter: { aggregateTypes: ['order'] },
+  filter: { aggregates: [order] },
   init(db) {
     db.exec('create table if not exists orders (id text primary key, status text not null)')
   },
