@@ -18,9 +18,7 @@ t.test('the problems of an activity name it as an activity', t =>
     t.match(said, 'the filter of activity charge names ordr')
     t.match(said, 'activity charge: the unknown field timeout')
     t.notMatch(said, 'handler charge')
-    await t.rejects(
-      node.deleteAggregate('order', 'o-1', { timeoutMs: 1000 }),
-      /activity charge has parked events/,
-    )
+    const deletion = await node.deleteAggregate('order', 'o-1', { timeoutMs: 1000 })
+    t.match(JSON.stringify(deletion), 'activity charge has parked events')
   }),
 )
