@@ -1,9 +1,10 @@
 // The events of all accounts in one order: each line has the total of the whole bank.
 import { defineQuery } from 'glyn-node'
-import type { BankEvent } from '../../config/aggregates/bank-account.ts'
+import bankAccount from '../../config/aggregates/bank-account.ts'
 
-export default defineQuery<BankEvent>({
+export default defineQuery({
   name: 'ledger',
+  filter: { aggregates: [bankAccount] },
   order: 'cluster',
   init(db) {
     db.exec(

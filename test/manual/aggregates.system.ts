@@ -1,43 +1,78 @@
-// The pages about aggregates and their history, each from an empty project.
+// The pages about aggregates and their history.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { blocksOutside, stepsIn, stepsOf } from './support/page.ts'
+import { createGuideProject, followGuide } from './support/guide.ts'
+import { mentioned } from './support/mentioned.ts'
+import { blocksOf, blockWith, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
-t.test('docs/build/retention.md', async t => follow(t, await createProject(t), stepsOf(t.name)))
-
 t.test('docs/build/aggregates.md', async t => {
+  const page = t.name
   const project = await createProject(t)
-  await follow(t, project, stepsOf(t.name))
-  await check(t, project, 'npx glyn-node snapshot rebuild meter m-1')
+  const file = 'config/aggregates/loan.ts'
+  await follow(t, project, stepsOf(page), { [file]: { after: () => project.node().waitFor(/loan/) } })
+
+  await project.node().stop()
+  project.save(file, project.read(file).replace('emptyState:', 'snapshotEvery: 1, emptyState:'))
+  await project.start(project.node().command)
+  project.replace('book-1', 'book-2')
+  await project.succeed('npx glyn-node send-command loan book-2 Lend days:=1')
+  await check(t, project, mentioned(page, 'snapshot loan'), { output: /sequence 1.*"due"/s })
+  const rebuild = mentioned(page, 'snapshot rebuild')
+  await check(t, project, rebuild, { output: /rebuilt, no differences/ })
+  await check(t, project, `${rebuild} book-2`, { output: '1 snapshot rebuilt, no differences' })
 })
 
-t.test('docs/build/changing-an-application.md', async t => {
-  const project = await createProject(t)
-  const blocks = blocksOutside(t.name, 'Rename, correct and backfill')
-  await follow(t, project, stepsIn(blocks))
-  const [euros, cents] = blocks.filter(({ language }) => language === 'ts')
-  const start = blocks.find(({ language }) => language === 'sh')
-  const error = blocks.find(({ language }) => language === 'text')
-  if (euros === undefined || cents === undefined || start === undefined || error === undefined)
-    throw new Error('The page must show two versions of the file, and the error of a quarantine.')
+t.test('the pages with aggregate types of their own, on one node', async t => {
+  const project = await createGuideProject(t)
+  project.copy('examples/erasure/config', 'config')
+  const steps = [
+    'docs/build/unique-values.md',
+    'docs/build/groups.md',
+    'docs/build/retention.md',
+    'docs/build/erasure.md',
+  ].flatMap(page => stepsOf(page))
+  await followGuide(
+    t,
+    project,
+    [...steps.filter(step => 'file' in step), ...steps.filter(step => 'command' in step)],
+    {
+      'delete parcel': { after: output => t.match(output, /can remain.*glyn\.db.*backups/s) },
+      'forget customer': { after: output => t.match(output, /cannot erase.*read models of .*names.*logs/s) },
+    },
+  )
+})
+
+t.test('docs/build/event-versions.md', async t => {
+  const page = t.name
+  const project = await createGuideProject(t)
+  await followGuide(t, project, stepsOf(page))
+  const [euros, cents] = blocksOf(page).filter(({ language }) => language === 'ts')
+  if (euros === undefined || cents === undefined)
+    throw new Error('The page must show two versions of the file.')
+  async function deploy(text: string): Promise<void> {
+    await project.node().stop()
+    project.save('config/aggregates/account.ts', text)
+    await project.start('npx glyn-node start')
+  }
+  const deposit = 'npx glyn-node send-command account acc-1 Deposit amount:=4'
+  await check(t, project, deposit, { output: /2 Deposited \{"cents":400\}/ })
 
   await t.test('the old file quarantines only the aggregate that has a newer event', async t => {
-    await follow(t, project, stepsIn([euros, start]))
-    await check(t, project, 'npx glyn-node send-command account acc-1 Deposit amount:=5', {
-      output: error.text,
-    })
-    await check(t, project, 'npx glyn-node send-command account acc-2 Deposit amount:=5')
+    await deploy(euros.text)
+    await check(t, project, deposit, { output: blockWith(page, 'is quarantined').text })
+    await check(t, project, deposit.replace('acc-1', 'acc-2'))
     for (const command of ['status', 'explain account acc-1'])
       await check(t, project, `npx glyn-node ${command}`, { output: /quarantine/i, exitCode: [0, 1] })
     await check(t, project, 'npx glyn-node doctor', { exitCode: 1 })
   })
 
   await t.test('the new file ends the quarantine', async t => {
-    await follow(t, project, stepsIn([cents, start]))
-    await check(t, project, 'npx glyn-node send-command account acc-1 Deposit amount:=5')
+    await deploy(cents.text)
+    await check(t, project, deposit)
+    await check(t, project, 'npx glyn-node state account acc-1 --at 2', { output: /"cents": 700/ })
     // `doctor` fails on any problem in `status`, and a busy machine can cause a temporary one.
     await check(t, project, 'npx glyn-node doctor --deep', { poll: true })
   })
@@ -48,10 +83,4 @@ t.test('docs/start/designing-an-application.md', async t => {
   await follow(t, project, stepsOf(t.name), { 'zenith/zoe': { exitCode: 2 } })
   await check(t, project, 'npx glyn-node state account ann', { output: /"cents": 700/ })
   await check(t, project, 'npx glyn-node processes', { output: /^transfer: .*2 ended/m })
-})
-
-t.test('docs/build/erasure.md', async t => {
-  const project = await createProject(t)
-  project.copy('examples/erasure')
-  await follow(t, project, stepsOf('docs/build/erasure.md'))
 })

@@ -1,18 +1,18 @@
-// The files of examples/fines work together on a node that has older events, and the commands of docs/build/changing-an-application.md#rename-correct-and-backfill do what the page says.
+// The files of examples/fines work together on a node that has older events, and the commands of docs/build/changing-an-application.md do what the page says.
 import t from 'tap'
 import { eventually } from '../support/eventually.ts'
 import { clientOf } from './support/client.ts'
 import { check, follow } from './support/follow.ts'
+import { createGuideProject } from './support/guide.ts'
 import { stepsOf } from './support/page.ts'
-import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
-t.test('docs/build/changing-an-application.md#rename-correct-and-backfill', async t => {
-  const project = await createProject(t)
+t.test('docs/build/changing-an-application.md', async t => {
+  const project = await createGuideProject(t)
   project.copy('examples/fines', '.')
   await check(t, project, 'node test/account.test.ts', { output: /^ℹ pass [1-9]/m })
-  const server = await project.start('npx glyn-node start --topic library')
+  const server = await project.start('npx glyn-node dev')
   const node = clientOf(t, project)
   const happened = async (id: string, sequence: number, type: string, time: string): Promise<void> => {
     const [result] = await node.append([
@@ -54,12 +54,13 @@ t.test('docs/build/changing-an-application.md#rename-correct-and-backfill', asyn
     },
   )
 
-  await t.test('the commands of the page, and the batch a second time', async t => {
-    await follow(t, project, stepsOf('docs/build/changing-an-application.md#rename-correct-and-backfill'), {
+  await t.test('the commands of the page, and a batch that is sent twice', async t => {
+    await follow(t, project, stepsOf('docs/build/changing-an-application.md'), {
       Correct: { after: async () => t.equal(await owes('ann'), 250) },
     })
     project.copy('examples/fines/payments.ndjson', 'payments.ndjson')
-    await check(t, project, 'npx glyn-node send-command --batch payments.ndjson')
+    const batch = 'npx glyn-node send-command --batch payments.ndjson'
+    await check(t, project, `${batch} && ${batch}`)
     t.equal(await owes('ann'), 0, 'a charge, its correction, and one payment')
     t.equal(await owes('bob'), -1200)
   })

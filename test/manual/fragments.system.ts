@@ -1,15 +1,17 @@
 // Some code blocks are not whole programs. These tests supply the code around them.
 import t from 'tap'
-import { clientOf } from './support/client.ts'
 import { check } from './support/follow.ts'
-import { blocksOf, blockWith } from './support/page.ts'
+import { blocksOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
-t.test('the schedules and dates of docs/build/timers.md fire when the page says', async t => {
+t.test('the schedules and dates fire when their pages say', async t => {
   const project = await createProject(t)
-  const timers = blocksOf('docs/build/timers.md', 'Recurring schedules', 'After downtime', 'Time zones')
+  const timers = [
+    ...blocksOf('docs/build/schedules.md').slice(0, 1),
+    ...blocksOf('docs/build/timers.md', 'After downtime', 'Time zones'),
+  ]
     .filter(({ language }) => language === 'ts')
     .flatMap(({ text }) => text.trim().split('\n'))
   // The test clock starts on Thursday, 1 January 2026. Berlin is one hour ahead of UTC in winter.
@@ -35,21 +37,4 @@ t.test('the schedules and dates of docs/build/timers.md fire when the page says'
      }`,
   )
   await check(t, project, 'node timers.ts', { output: '' })
-})
-
-t.test('the client of docs/connect/browsers.md asks a query that it knows only by name', async t => {
-  const project = await createProject(t)
-  project.copy('config')
-  await project.start('npx glyn-node start --http 127.0.0.1:8080')
-  const node = clientOf(t, project)
-  await node.execute('bank_account', 'acc-1', { type: 'OpenAccount', data: {} })
-  project.save(
-    'ask.ts',
-    `const url = 'http://127.0.0.1:8080'
-     const ticket = async ({ query, question, parameters }) =>
-       (await createClient({ url }).createAnswerTicket(query, question, parameters)).ticket
-     ${blockWith('docs/connect/browsers.md', 'createClient({ url, ticket })').text}
-     console.log(account)`,
-  )
-  await check(t, project, 'node ask.ts', { output: "{ id: 'acc-1', amount: 0, status: 'open' }", poll: true })
 })

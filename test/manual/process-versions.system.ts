@@ -1,12 +1,13 @@
 // Follows the recipes for changing a running process manager.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { blocksOf, stepsOf } from './support/page.ts'
-import { createBankProject, quotedIn } from './support/prose.ts'
+import { createGuideProject } from './support/guide.ts'
+import { stepsOf } from './support/page.ts'
+import { quotedIn } from './support/prose.ts'
 
 t.setTimeout(900_000)
 
-const page = 'docs/build/process-managers.md#change-a-running-process-manager'
+const page = 'docs/build/process-migrations.md'
 
 /** Each account is charged by exactly one process manager, and an account from before the cut-over can still be closed. */
 const cutOverTest = `
@@ -27,15 +28,21 @@ const cutOverTest = `
     })`
 
 t.test(page, async t => {
-  const project = await createBankProject(t, page)
+  const project = await createGuideProject(t)
   await follow(t, project, stepsOf(page))
-  const guard = quotedIn(page, "if (type === 'AccountOpened' && isAfterCutOver(time)) return []")
-  const fees = blocksOf(page, 'Rename a timer')[0]?.text ?? ''
-  const edited = fees.replace(
-    'react(state, { type, aggregate: { id } }) {',
-    `react(state, { type, time, aggregate: { id } }) {\n${guard}`,
+  const guard = quotedIn(
+    page,
+    "if (event.type === 'AccountOpened' && Date.parse(event.time) >= cutover) return []",
   )
-  project.save('config/processes/fees.ts', `import { isAfterCutOver } from './_cut-over.ts'\n${edited}`)
+  const fees = project
+    .read('config/processes/fees.ts')
+    .replace('react(_state, event) {', `$&\nconst cutover = Date.parse('2027-03-01T00:00:00Z')\n${guard}`)
+  const successor = fees
+    .replace("name: 'fees'", "name: 'account-fees'")
+    .replace('correlate: event => ', "$&'account-' + ")
+    .replace('>= cutover', '< cutover')
+  project.save('config/processes/fees.ts', fees)
+  project.save('config/processes/account-fees.ts', successor)
   project.save('test/cut-over.test.ts', cutOverTest)
   await check(t, project, 'node --test test/cut-over.test.ts', { output: /pass 2$/m })
 })

@@ -3,20 +3,20 @@ import t from 'tap'
 import { eventually } from '../support/eventually.ts'
 import { clientOf } from './support/client.ts'
 import { follow } from './support/follow.ts'
+import { createGuideProject, followGuide } from './support/guide.ts'
 import { stepsOf } from './support/page.ts'
-import { createProject } from './support/project.ts'
 
 t.setTimeout(900_000)
 
 t.test('queries', async t => {
-  const project = await createProject(t)
+  const project = await createGuideProject(t)
   const addExample = (name: string): void => {
     const text = project.read(`node_modules/glyn-node/examples/queries/${name}.ts`)
     project.save(`config/queries/${name}.ts`, text.replace("'../../config/", "'../"))
   }
 
   await t.test('docs/build/queries.md', t =>
-    follow(t, project, stepsOf(t.name), {
+    followGuide(t, project, stepsOf(t.name), {
       'queries --watch': {
         output: /^turnover /m,
         after: async () => t.equal(await project.job('--watch').stop(), 0, 'Ctrl-C ends it'),
@@ -24,6 +24,8 @@ t.test('queries', async t => {
       sqlite_schema: { output: /CREATE TABLE/i },
     }),
   )
+
+  await t.test('docs/build/global-order.md', t => follow(t, project, stepsOf(t.name)))
 
   await t.test('docs/runbooks/failed-events.md: queries', async t => {
     addExample('rates')

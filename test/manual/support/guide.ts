@@ -1,0 +1,24 @@
+// Follows a guide that starts from "a new, running project": the bank of `init`, under `dev`.
+import type { Test } from 'tap'
+import { follow, type Rules } from './follow.ts'
+import type { Step } from './page.ts'
+import { createProject, type Project } from './project.ts'
+
+/** `init` copies the same files. */
+export async function createGuideProject(t: Test): Promise<Project> {
+  const project = await createProject(t)
+  project.copy('config')
+  return project
+}
+
+/** Starts the node only before the first command, because a test would send that command before `dev` has noticed a new file. */
+export async function followGuide(
+  t: Test,
+  project: Project,
+  steps: readonly Step[],
+  rules: Rules = {},
+): Promise<void> {
+  const dev = { location: 'a new, running project', command: 'npx glyn-node dev', output: null }
+  const firstCommand = steps.findIndex(step => 'command' in step)
+  await follow(t, project, steps.toSpliced(firstCommand === -1 ? steps.length : firstCommand, 0, dev), rules)
+}
