@@ -4,7 +4,7 @@ import { follow, type Rules } from './follow.ts'
 import type { Step } from './page.ts'
 import { createProject, type Project } from './project.ts'
 
-/** `init` copies the same files. */
+/** Copies the folder from which `init` takes its files, which is quicker than running it. */
 export async function createGuideProject(t: Test): Promise<Project> {
   const project = await createProject(t)
   project.copy('config')
