@@ -12,7 +12,9 @@ t.test('docs/build/aggregates.md', async t => {
   const page = t.name
   const project = await createProject(t)
   const file = 'config/aggregates/loan.ts'
-  await follow(t, project, stepsOf(page), { [file]: { after: () => project.node().waitFor('loan: the new code is live') } })
+  await follow(t, project, stepsOf(page), {
+    [file]: { after: () => project.node().waitFor('loan: the new code is live') },
+  })
 
   await project.node().stop()
   project.save(file, project.read(file).replace('emptyState:', 'snapshotEvery: 1, emptyState:'))
