@@ -1,34 +1,42 @@
 // The programs of docs/connect/library.md and examples/library.
 import t from 'tap'
 import { check, follow } from './support/follow.ts'
-import { blocksOutside, blockWith, stepsIn, stepsOf } from './support/page.ts'
+import { blockWith, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
+import { quotedIn } from './support/prose.ts'
 
 t.setTimeout(900_000)
-
-t.test('docs/connect/library.md#express-and-fastify', async t => {
-  const project = await createProject(t)
-  project.copy('config')
-  project.replace('?? 3000', `?? ${new URL(project.adapt('http://127.0.0.1:3000')).port}`)
-  await follow(t, project, stepsOf(t.name), {
-    curl: { before: () => project.background('exec node server.ts').waitFor('listening on') },
-  })
-  t.equal(await project.job('server.ts').stop('SIGTERM'), 0)
-})
 
 t.test('docs/connect/library.md', async t => {
   const project = await createProject(t)
   project.copy('config')
   project.copy('examples/library')
-  const blocks = blocksOutside(t.name, 'Express and Fastify', 'Next.js and NestJS')
-  await follow(t, project, stepsIn(blocks))
-  const [embedded, client] = blocks.filter(({ language }) => language === 'text')
-  if (embedded === undefined || client === undefined)
-    throw new Error('The page must show the output of both programs.')
+  const node = await project.start(quotedIn(t.name, 'npx glyn-node dev --http 127.0.0.1:8080'))
+  await follow(t, project, stepsOf(t.name, 'Connect as a client'))
 
-  await t.test('an embedded node prints nothing itself, and lets the process exit', async t => {
-    await check(t, project, 'node embedded.ts', { output: embedded.text })
+  await t.test('a client connects to each kind of target', async t => {
+    const targets = [await node.ready(), 'http://127.0.0.1:8080', './data', './data/control.sock']
+    project.save(
+      'targets.ts',
+      `import { connect } from 'glyn-node'
+       import bankAccount from './config/aggregates/bank-account.ts'
+       for (const target of process.argv.slice(2)) {
+         const client = await connect(target)
+         await client.execute(bankAccount, 'acc-2', { type: 'OpenAccount', data: {} })
+         const { token } = await client.execute(bankAccount, 'acc-2', { type: 'DepositMoney', data: { amount: 1 } })
+         const { amount } = await client.query('balance', 'get', { id: 'acc-2' }, { after: token })
+         const filter = { aggregates: [bankAccount], eventTypes: ['CustomerDepositedCash'] }
+         const deposits = await Array.fromAsync(client.subscribe({ from: 'start', until: 'now', filter }))
+         console.log('balance', amount, 'deposits', deposits.length)
+         await client.close()
+       }`,
+    )
+    const output = targets.map((_, index) => `balance ${index + 1} deposits ${index + 2}`).join('\n')
+    await check(t, project, `node targets.ts ${targets.join(' ')}`, { output })
   })
+
+  await node.stop()
+  await follow(t, project, stepsOf(t.name, 'Run a node in your program'))
 
   await t.test('the program decides what a signal does', async t => {
     const program = [
@@ -86,20 +94,5 @@ t.test('docs/connect/library.md', async t => {
     ]
     project.save('use-account.ts', program.join('\n'))
     await check(t, project, 'node use-account.ts', { output: '' })
-  })
-
-  await t.test('a client connects to each kind of target', async t => {
-    // The page asks for a new account, and the embedded node has opened it.
-    await project.succeed('rm -rf data')
-    const node = await project.start('npx glyn-node start --http 127.0.0.1:8080')
-    await check(t, project, 'npx glyn-node send-command bank_account acc-1 OpenAccount')
-    await check(t, project, 'node client.ts', { output: client.text })
-    const targets = [await node.ready(), 'http://127.0.0.1:8080', './data/control.sock']
-    for (const [index, target] of targets.entries()) {
-      const amount = index + 2
-      const events = Array.from({ length: amount }, (_, n) => `bank_account/acc-1/${n + 2} 1\n`)
-      const output = `{ id: 'acc-1', amount: ${amount}, status: 'open' }\n${events.join('')}`
-      await check(t, project, `node client.ts ${target}`, { output })
-    }
   })
 })

@@ -1,9 +1,10 @@
 // The pages about export, import and backup files.
 import t from 'tap'
 import { clientOf } from './support/client.ts'
-import { follow } from './support/follow.ts'
-import { blocksOf, stepsIn, stepsOf } from './support/page.ts'
+import { check, follow } from './support/follow.ts'
+import { stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
+import { createBankProject, quotedIn } from './support/prose.ts'
 
 t.setTimeout(900_000)
 
@@ -18,10 +19,7 @@ t.test('docs/connect/import-and-export.md', async t => {
   await client.execute('bank_account', 'acc-1', { type: 'DepositMoney', data: { amount: 100 } })
 
   const hashes: string[] = []
-  const steps = [
-    ...stepsOf(t.name, 'Export and import'),
-    ...stepsOf('docs/operate/backups.md', 'Backup files'),
-  ]
+  const steps = [...stepsOf(t.name), ...stepsOf('docs/operate/backups.md', 'Backup files')]
   await follow(t, project, steps, {
     'glyn-node': { masks: [hash], after: output => hashes.push(...(output.match(hash) ?? [])) },
     'glyn-node restore': {
@@ -38,25 +36,26 @@ t.test('docs/connect/import-and-export.md', async t => {
 
   await follow(t, project, stepsOf('proto/README.md', 'CloudEvents'))
   t.match(project.read('bank.cloudevents'), /^\{"specversion":"1\.0","id":"bank_account\/acc-1\/1"/m)
-
-  const records = blocksOf('docs/connect/import-and-export.md', 'Records of your own')
-  await follow(t, project, stepsIn(records.filter(({ headings }) => !headings.includes('Map columns'))))
-  t.match(await client.loadEvents('bank_account', 'old-1'), [
-    { type: 'AccountOpened', time: '2019-03-01T00:00:00.000Z' },
-    { type: 'CustomerDepositedCash', time: '2020-01-01T07:30:00.000Z', data: { amount: 100, balance: 100 } },
-  ])
 })
 
-t.test(
-  'docs/connect/import-and-export.md#sql-over-the-history, after the import that it starts from',
-  async t => {
-    const project = await createProject(t)
-    project.copy('config')
-    await project.start('npx glyn-node start')
-    await follow(t, project, stepsOf('docs/connect/import-and-export.md', 'Map columns'))
-    // The token lists every partition that has entries.
-    await follow(t, project, stepsOf('docs/connect/import-and-export.md#sql-over-the-history'), {
-      export: { masks: [/^token .*/gm] },
-    })
-  },
-)
+t.test('docs/connect/import-records.md', async t => {
+  const project = await createBankProject(t, t.name)
+  await project.start(quotedIn(t.name, 'npx glyn-node dev'))
+  await follow(t, project, stepsOf(t.name))
+  const client = clientOf(t, project)
+  t.match(await client.loadEvents('bank_account', 'acc-1'), [
+    { type: 'AccountOpened', time: '2026-01-05T00:00:00.000Z' },
+    { type: 'CustomerDepositedCash', time: '2026-01-05T09:00:00.000Z', data: { amount: 100, balance: 100 } },
+  ])
+
+  await follow(t, project, stepsOf('docs/connect/history-sql.md'))
+  const statement = 'select sequence, event_type from events where aggregate_id = :id order by sequence'
+  await check(t, project, `npx glyn-node sql --events "${statement}" id=acc-2 --csv`, {
+    output: 'sequence,event_type 1,AccountOpened 2,CustomerDepositedCash',
+  })
+
+  t.comment('The page only checks the mapped file. Without --check, the same command imports it.')
+  project.replace(' --check', '')
+  await follow(t, project, stepsOf(t.name, 'Map columns'), { '--column': { output: /2 events written/ } })
+  t.match(await client.loadAggregate('bank_account', 'acc-3'), { state: { balance: 1100.5 } })
+})

@@ -8,19 +8,23 @@ import { clientOf } from './support/client.ts'
 import { check, follow } from './support/follow.ts'
 import { blockWith, stepsIn, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
+import { quotedIn } from './support/prose.ts'
 
 t.setTimeout(900_000)
 
+const page = 'docs/connect/subscriptions.md'
+
 /** Defines the names that the page leaves to the reader. */
-const programWith = (fragment: string): string => `
+const programWith = (code: string): string => `
   import { readFile, writeFile } from 'node:fs/promises'
   import { connect } from 'glyn-node'
-  const node = await connect('./data')
+  import bankAccount from './config/aggregates/bank-account.ts'
+  const client = await connect('./data')
   const notify = event => console.log(event.type)
-  ${blockWith('docs/connect/subscriptions.md', fragment).text}
-  await node.close()`
+  ${code}
+  await client.close()`
 
-t.test('docs/connect/subscriptions.md', async t => {
+t.test(page, async t => {
   const project = await createProject(t)
   project.copy('config')
   project.copy('examples/queries/exchange-rates.ts', 'config/queries/exchange-rates.ts')
@@ -40,13 +44,23 @@ t.test('docs/connect/subscriptions.md', async t => {
       async () => (await client.status()).queries.every(({ state }) => state === 'running'),
       'the queries run',
     )
-    await follow(t, project, stepsOf('docs/connect/subscriptions.md', 'Send messages to queries'), {
-      'publish RateChanged': { output: 'published RateChanged to this node alone…' },
-      'query rates': { output: '1.08' },
-      subscribers: { output: /^a +\w+ +rates +1 +running +0 +2 messages handled$/m },
-      '/v1/messages': { output: /"peers":0/, after: () => untilRateIs(1.09) },
+    await follow(t, project, stepsOf(page, 'Send messages to queries'))
+    await check(
+      t,
+      project,
+      `npx glyn-node publish Viewed ${quotedIn(page, '--aggregate bank_account/acc-1')}`,
+      {
+        output: 'published Viewed to this node alone…',
+      },
+    )
+    await check(t, project, 'npx glyn-node subscribers', {
+      output: /^a +\w+ +rates +1 +running +0 +2 messages handled$/m,
     })
-    project.save('publish.ts', programWith('node.publish('))
+    const message = (rate: number) => JSON.stringify({ type: 'RateChanged', data: { currency: 'EUR', rate } })
+    const curl = "curl -s --unix-socket data/control.sock -H 'content-type: application/json'"
+    await check(t, project, `${curl} -d '${message(1.09)}' http://glyn/v1/messages`, { output: /"peers":0/ })
+    await untilRateIs(1.09)
+    project.save('publish.ts', programWith(`await client.publish(${message(1.1)})`))
     await check(t, project, 'node publish.ts')
     await untilRateIs(1.1)
   })
@@ -54,10 +68,25 @@ t.test('docs/connect/subscriptions.md', async t => {
   await t.test('the subscriber resumes from its token', async t => {
     await client.execute('bank_account', 'acc-1', { type: 'OpenAccount', data: {} })
     await deposit(5)
-    project.save('subscribe.ts', programWith('node.subscribe({ from: saved'))
+    project.save('subscribe.ts', programWith(blockWith(page, 'client.subscribe(').text))
     await check(t, project, 'node subscribe.ts', { output: 'AccountOpened CustomerDepositedCash' })
     await deposit(1)
     await check(t, project, 'node subscribe.ts', { output: 'CustomerDepositedCash' })
+  })
+
+  await t.test('one aggregate can be followed', async t => {
+    const filter = `{ aggregates: [bankAccount], ${quotedIn(page, "aggregateId: 'acc-1'")}, fromSequence: 3 }`
+    project.save(
+      'one.ts',
+      programWith(
+        `for await (const { id } of client.subscribe({ from: 'start', until: 'now', filter: ${filter} })) console.log(id)`,
+      ),
+    )
+    await check(t, project, 'node one.ts', { output: 'bank_account/acc-1/3' })
+    const events = project.background(quotedIn(page, 'npx glyn-node events bank_account acc-1 --follow'))
+    await events.waitFor('bank_account/acc-1 1 AccountOpened {}')
+    await deposit(2)
+    await t.resolves(events.waitFor('bank_account/acc-1 4 CustomerDepositedCash'))
   })
 
   await t.test('the listener of proto/README.md prints events', async t => {

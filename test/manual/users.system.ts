@@ -1,19 +1,32 @@
-// The help desk and the cookie-session recipe of docs/connect/users.md.
+// The pages about signed-in users.
 import t from 'tap'
-import { follow } from './support/follow.ts'
+import { check, follow } from './support/follow.ts'
 import { stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
+import { quotedIn } from './support/prose.ts'
 
 t.setTimeout(600_000)
 
 t.test('docs/connect/users.md', async t => {
-  await follow(t, await createProject(t), stepsOf('docs/connect/users.md'), {
+  const project = await createProject(t)
+  await follow(t, project, stepsOf(t.name), {
     'glyn-node dev': { output: /dashboard and HTTP API at \S+ with the access token \w{32}/ },
     'org=globex': { exitCode: 0 },
-    'node web.ts': { background: true, output: 'listening' },
-    // The node needs a moment to reload the rules.
-    'session=s-1': { poll: true },
   })
+
+  const recipe = 'docs/connect/identity-providers.md#cookie-sessions'
+  await follow(t, project, stepsOf(recipe))
+  const jwt = quotedIn(recipe, "jwt: { issuer: 'desk-web', audience: 'desk', jwks }")
+  const rules = project.read('config/users.ts').replace(/jwt: \{.*\}/, jwt)
+  project.save('config/users.ts', `${quotedIn(recipe, "import jwks from './_keys.ts'")}\n${rules}`)
+  project.save(
+    'session.ts',
+    `import { signJwt } from './sign-jwt.ts'
+     console.log(await signJwt({ sub: 'ann', org: 'acme', role: 'member' }))`,
+  )
+  const ask = `curl -s '127.0.0.1:8080/v1/queries/desk/open?org=acme' -H "authorization: Bearer $(node session.ts)"`
+  // The node needs a moment to reload the rules.
+  await check(t, project, ask, { output: '[{"id":"acme/17","title":"No coffee"}]', poll: true })
 })
 
 t.test('docs/connect/members.md', async t => {
