@@ -96,6 +96,12 @@ module.exports = {
       from: { path: '^src/readers/reactions/' },
       to: { path: '^src/readers/(reaction-host|handler|activity|process|consumer|query)/' },
     },
+    {
+      name: 'readers-know-no-log-engine',
+      severity: 'error',
+      from: { path: '^src/(pubsub|readers|api|client)/' },
+      to: { path: '^src/log-engine/' },
+    },
     { name: 'no-cycles', severity: 'error', from: {}, to: { circular: true } },
     { name: 'no-unresolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },
     {

@@ -2,12 +2,13 @@
 // and replies once they commit. This file wires the parts together and forwards Raft's notifications to them.
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey, CommandEnvelope } from '../core/command.ts'
+import type { GroupStatus } from '../core/group-status.ts'
 import type { Log } from '../core/log.ts'
 import type { Outcome } from '../core/outcome.ts'
 import type { Positions } from '../core/position.ts'
 import { forgetIdPrefix, removeIdPrefix } from '../core/system-types.ts'
 import { createPairCounts, createTimings, type Timings } from '../core/timings.ts'
-import type { ConfirmedRead, RaftStatus, RoleChange } from '../raft/raft.ts'
+import type { ConfirmedRead, RoleChange } from '../raft/raft.ts'
 import type { Append } from '../store/shared-store.ts'
 import { actorName } from './aggregate-actor.ts'
 import { createAggregateActors } from './aggregate-actors.ts'
@@ -36,8 +37,8 @@ const listedMax = 10
 
 export interface AggregateHostInit {
   readonly journal: Journal
-  /** Returns a partition's Raft status, for redirects. */
-  readonly statusOf: (partition: number) => RaftStatus | undefined
+  /** Returns a partition's status, for redirects. */
+  readonly statusOf: (partition: number) => GroupStatus | undefined
   readonly clock: Clock
   readonly log: Log
   readonly aggregates: AggregateBindings

@@ -1,8 +1,9 @@
 // Tracks the partitions that a host leads and the state of each leadership. Raft reports when a leadership begins and
 // ends. The state of an ended leadership is never reused, even if this node leads the partition again.
 import { GlynError } from '../core/errors.ts'
+import type { GroupStatus } from '../core/group-status.ts'
 import { peerIdOf } from '../core/replica-id.ts'
-import type { RaftStatus, RoleChange } from '../raft/raft.ts'
+import type { RoleChange } from '../raft/raft.ts'
 import type { AggregateActor, Proposal } from './aggregate-actor.ts'
 import type { Journal, PartitionJournal } from './journal.ts'
 
@@ -43,7 +44,7 @@ export interface Leaderships {
 }
 
 export function createLeaderships(init: {
-  readonly statusOf: (partition: number) => RaftStatus | undefined
+  readonly statusOf: (partition: number) => GroupStatus | undefined
   readonly journal: Pick<Journal, 'lead'>
   /** Called after the leadership has ended. */
   readonly onLost: (leadership: Leadership) => void
@@ -101,7 +102,7 @@ export function createLeaderships(init: {
 }
 
 /** `details` names the leader, if known, so that routers can follow. The caller may retry with the same command id. */
-export function notLeader(partition: number, status: RaftStatus | undefined): GlynError {
+export function notLeader(partition: number, status: GroupStatus | undefined): GlynError {
   const known = status?.role === 'leader' ? null : (status?.leader ?? null)
   const leader = known === null ? null : peerIdOf(known)
   const who = leader === null ? 'and knows of no leader' : `the leader is ${leader}`

@@ -9,6 +9,7 @@ export const callStatusFields = {
     .enum(['operator', 'restore'])
     .exactOptional()
     .describe('Set if the handler is paused. The activities of a restored cluster start paused.'),
+  waitsForServer: z.literal(true).exactOptional().describe('Set if a new database server causes a pause.'),
   calls: z
     .object({
       running: count().describe(

@@ -24,9 +24,11 @@ const blockedStates = {
 } as const
 
 /** A pause and a wait are not values of `state`, whose released values cannot grow. */
-export function describeState({ state, pausedBy, waitsFor, version, activeVersion }: Reaction): string {
+export function describeState(reaction: Reaction): string {
+  const { state, pausedBy, waitsFor, version, activeVersion } = reaction
   if (state === 'failed' || state === 'stopped') return state
   if (version !== activeVersion) return `held: version ${version} is not active`
+  if (reaction.waitsForServer) return 'paused: the database server has changed'
   if (pausedBy !== undefined) return pausedBy === 'restore' ? 'paused since the restore' : 'paused'
   return waitsFor === undefined ? state : blockedStates[waitsFor]
 }
@@ -34,10 +36,11 @@ export function describeState({ state, pausedBy, waitsFor, version, activeVersio
 /** What events wait for, and what an operator can do if they wait for too long. */
 export function describeWait(
   reason: WaitReason,
-  { name, kind }: Reaction,
+  { name, kind, waitsForServer }: Reaction,
 ): { readonly what: string; readonly todo: string } {
   switch (reason) {
     case 'paused':
+      if (waitsForServer) return { what: 'a confirmed database server', todo: 'see glyn-node store status' }
       return { what: 'the end of the pause', todo: `resume it with glyn-node handlers resume ${name}` }
     case 'level':
       return { what: "the cluster's level", todo: 'upgrade all members; the level rises an hour later' }
@@ -64,10 +67,7 @@ export function describeWait(
         todo: 'raise giveUpAfter, or remove what delays the calls',
       }
     case 'checkpoint':
-      return {
-        what: 'its checkpoint',
-        todo: 'check that the partitions have a quorum, and that no disk is slow or full',
-      }
+      return { what: 'its checkpoint', todo: 'check that commands work, and that no disk is slow or full' }
     case 'global-order':
       return { what: 'the global order', todo: 'check that every partition has a leader' }
     case 'rate-limit':

@@ -1,6 +1,7 @@
 // The types with which a feature declares its health checks. Released output calls a health check a "promise".
 
 import type { ClusterState } from '../cluster/cluster-state.ts'
+import type { EngineAdvice } from '../replication/partition-engine.ts'
 import type { ArchiveState } from './archive-status.ts'
 import type { MemberStatus, ProblemKind } from './node-api.ts'
 
@@ -108,6 +109,7 @@ export interface ClusterSources {
   /** Wall-clock time. */
   readonly nowMs: number
   readonly state: ClusterState
+  readonly advice: EngineAdvice
   /** This node and the members that were polled. */
   readonly running: readonly MemberWorkload[]
   /** The members that did not respond to the request for their problems. */

@@ -4,7 +4,7 @@ import { oddAtMost } from '../core/placement.ts'
 
 /** Returns the warning, or null if enough replicas remain or the member holds none. */
 export function fewerCopies(
-  { cluster, members }: Pick<NodeStatus, 'cluster' | 'members'>,
+  { cluster, members, database }: Pick<NodeStatus, 'cluster' | 'members' | 'database'>,
   peerId: string,
 ): string | null {
   const isHolder = members.some(
@@ -13,7 +13,7 @@ export function fewerCopies(
   const left = members.filter(
     ({ state, role, peerId: id }) => id !== peerId && state === 'active' && role === 'full',
   ).length
-  if (!isHolder || left >= cluster.replicas) return null
+  if (database !== undefined || !isHolder || left >= cluster.replicas) return null
   const voters = oddAtMost(left)
   const copies =
     voters === left

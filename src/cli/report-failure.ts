@@ -100,7 +100,7 @@ function nextStepOf(error: unknown, command: string | undefined): string | undef
   if (!isGlynError(error) || isPermanentFailure(error)) return undefined
   const { commandId, wasSilent } = detailsOf(error)
   // These messages have their own advice, and that about the data directory would be wrong.
-  const isOfDatabase = error.code.startsWith('STORE_') && /^(key )?store postgres:/.test(error.message)
+  const isOfDatabase = /^(STORE|ALREADY)_/.test(error.code) && /^(key )?store postgres:/.test(error.message)
   if (isOfDatabase || wasSilent !== undefined) return undefined
   const again = typeof commandId === 'string' ? `--id ${quoted(commandId)} --retry` : 'its --id and --retry'
   return (command === 'send-command' ? nextSteps : nextStepsOfOthers)[error.code]?.replace('<again>', again)

@@ -9,7 +9,7 @@ import { peerIdOf } from '../core/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
-import type { RaftTiming } from '../replication/raft-engine.ts'
+import type { RaftEngine, RaftTiming } from '../replication/raft-engine.ts'
 import { levelSetting } from '../store/check-write.ts'
 import type { LocalStore } from '../store/store.ts'
 import { createProcessActivator, type ProcessActivator } from './activate-processes.ts'
@@ -21,7 +21,7 @@ import type { CopyLimits } from './copying.ts'
 import { createLeadershipDecliner, type LeadershipDecliner } from './decline-leaderships.ts'
 import { createDepartures, type Departures } from './decommission/departures.ts'
 import { createLeaving, type Leaving } from './decommission/leaving.ts'
-import { createLeftReplicas, type LeftReplicas } from './decommission/left-replicas.ts'
+import { createLeftReplicas } from './decommission/left-replicas.ts'
 import { lastNodeObstacle, removalObstacle } from './decommission/removal-obstacle.ts'
 import type { PaceLimits } from './disk-pace.ts'
 import type { MemberCalls } from './member-calls.ts'
@@ -36,7 +36,7 @@ import {
 import type { LoadedCode } from './process-versions.ts'
 import { createLevelRaiser, type LevelRaiser } from './raise-level.ts'
 import { createReconciler, type Reconciler, type ReconcilerInit } from './reconciler.ts'
-import { createMemberReplacing, type MemberReplacing, type ReplacingTimes } from './replace-members.ts'
+import { createMemberReplacing, type ReplacingTimes } from './replace-members.ts'
 import { createReplicaSurvey } from './replica-survey.ts'
 import { createSlowDisks, type SlowDisks } from './slow-disks.ts'
 
@@ -59,11 +59,11 @@ export interface ClusterParts {
   readonly leaving: Leaving
   readonly catchUp: CatchUp
   readonly departures: Departures
-  readonly leftReplicas: LeftReplicas
+  /** The parts that delete moved replicas and replace lost members. Only Raft needs any. */
+  readonly replicaUpkeep: readonly { start(): void; stop(): void }[]
   readonly levelRaiser: LevelRaiser
   readonly processActivator: ProcessActivator
   readonly leadershipDecliner: LeadershipDecliner
-  readonly memberReplacing: MemberReplacing
   readonly slowDisks: SlowDisks
   /**
    * Hands over all leaderships and then stops the node, so that a full or broken disk does not take its partitions
@@ -98,6 +98,7 @@ export function assembleCluster(init: {
   readonly onStoreFailed?: (error: Error) => void
   readonly onRemoved?: (error: GlynError, options: { readonly hasLeft: boolean }) => void
   readonly engine: PartitionEngine
+  readonly raft?: RaftEngine | undefined
   readonly lookup: ClusterLookup
   readonly memberContacts: Pick<MemberContacts, 'isThere' | 'lastingLossesOf'>
   /** Erasure delays a change of voters until the new voters hold the encryption keys. */
@@ -107,7 +108,7 @@ export function assembleCluster(init: {
   /** Called when the local log of a partition is dropped and can no longer be read. */
   readonly onLogDropped: (partition: number) => void
 }): ClusterParts {
-  const { mesh, rpc, store, clock, log, engine, lookup, erasure } = init
+  const { mesh, rpc, store, clock, log, engine, raft, lookup, erasure } = init
   /** A member that this node cannot reach may still be running and voting. */
   const { isThere } = init.memberContacts
   const { isMember, isReachable } = lookup
@@ -145,7 +146,7 @@ export function assembleCluster(init: {
     group: () => engine.group(controllerPartition),
     touch: () => engine.touch(controllerPartition),
     obstacleTo: async command =>
-      command.type === 'drain-node' || engine.managesMembers
+      command.type === 'drain-node' || raft === undefined
         ? lastNodeObstacle(state(), command.peerId)
         : removalObstacle({
             configurations: await survey.gather(),
@@ -154,11 +155,10 @@ export function assembleCluster(init: {
             isReachable: isThere,
           }),
     levelLeftMs: () => levelRaiser.leftMs(),
-    database: () => engine.database(),
-    missingVoters() {
+    whyLeaderless() {
       const voters = controllerVoters()
       const missing = voters.filter(peerId => !isThere(peerId))
-      return { voters: voters.length, missing: missing.map(nameOf) }
+      return engine.advice.leaderlessController(voters.length, missing.map(nameOf))
     },
   })
   const slowDisks = createSlowDisks({
@@ -177,6 +177,7 @@ export function assembleCluster(init: {
     controller,
     partitions: () => engine.partitions(),
     group: partition => engine.group(partition),
+    raft,
     revision: () => engine.revision() + slowDisks.revision(),
     leaderOf: partition => engine.leaderOf(partition),
     touch: partition => engine.touch(partition),
@@ -246,7 +247,7 @@ export function assembleCluster(init: {
     self: mesh.peerId,
     clock,
     controller,
-    engine,
+    countsCopies: raft !== undefined,
     survey,
     isReachable: isThere,
     isRemoved: () => isRemoved,
@@ -268,6 +269,37 @@ export function assembleCluster(init: {
       log.warn({ level, error: String(error) }, 'node: the cluster level could not be saved')
     }
   }
+
+  const upkeepOf = (raft: RaftEngine): ClusterParts['replicaUpkeep'] => [
+    createLeftReplicas({
+      clock,
+      log,
+      self: raft.id,
+      state,
+      survey,
+      partitions: () => raft.partitions(),
+      statusOf: partition => raft.status(partition),
+      rest(partition) {
+        raft.deactivate(partition)
+        init.onReplicaRetired(partition)
+      },
+      giveUp(partition) {
+        if (raft.dropLog(partition)) init.onLogDropped(partition)
+      },
+      restMsMin: retiredLogTimeouts * electionMs,
+    }),
+    createMemberReplacing({
+      self: mesh.peerId,
+      clock,
+      log,
+      members: init.members,
+      controller,
+      voters: controllerVoters,
+      isReachable,
+      isMember,
+      times: init.replacing,
+    }),
+  ]
 
   return {
     controller,
@@ -291,38 +323,11 @@ export function assembleCluster(init: {
       state,
       isConnected: peerId => mesh.isConnected(peerId),
     }),
-    memberReplacing: createMemberReplacing({
-      self: mesh.peerId,
-      clock,
-      log,
-      members: init.members,
-      controller,
-      voters: controllerVoters,
-      isReachable,
-      isMember,
-      times: init.replacing,
-    }),
     slowDisks,
     leaving,
     catchUp: createCatchUp({ members: init.members, clock, controller }),
     departures: createDepartures({ clock, log, controller, survey, isReachable: isThere }),
-    leftReplicas: createLeftReplicas({
-      clock,
-      log,
-      self: engine.id,
-      state,
-      survey,
-      partitions: () => engine.partitions(),
-      statusOf: partition => engine.status(partition),
-      rest(partition) {
-        engine.deactivate(partition)
-        init.onReplicaRetired(partition)
-      },
-      giveUp(partition) {
-        if (engine.dropLog(partition)) init.onLogDropped(partition)
-      },
-      restMsMin: retiredLogTimeouts * electionMs,
-    }),
+    replicaUpkeep: raft === undefined ? [] : upkeepOf(raft),
     async storeFailed(error) {
       failure = error
       init.onStoreFailed?.(error)

@@ -45,6 +45,8 @@ export interface ChangeLog {
 export function createChangeLog(init: {
   readonly clock: Clock
   readonly log: Log
+  /** The term for what moves between nodes. */
+  readonly duties: string
   readonly view: () => ClusterView
 }): ChangeLog {
   const { clock, log } = init
@@ -73,7 +75,7 @@ export function createChangeLog(init: {
       if (known === state) continue
       if (known === undefined && state !== 'removed') log.info({ peer, role }, `cluster: ${name} has joined`)
       else if (state === 'draining')
-        log.info({ peer }, `cluster: ${name} is leaving, and its replicas are moving to other nodes`)
+        log.info({ peer }, `cluster: ${name} is leaving, and its ${init.duties} are moving to other nodes`)
       else if (state === 'removed') log.info({ peer }, `cluster: ${name} was removed permanently`)
       else log.info({ peer }, `cluster: ${name} is no longer leaving`)
     }
@@ -131,14 +133,14 @@ export function createChangeLog(init: {
   function logMoves(earlier: ClusterView, now: ClusterView): void {
     const begun = [...now.moving].filter(partition => !earlier.moving.has(partition))
     if (begun.length > 0)
-      log.info({ partitions: begun }, `cluster: replicas of partition ${formatIds(begun)} are moving`)
+      log.info({ partitions: begun }, `cluster: ${init.duties} of partition ${formatIds(begun)} are moving`)
     const ended = [...earlier.moving].filter(
       partition => !now.moving.has(partition) && now.led.has(partition),
     )
     if (ended.length > 0)
       log.info(
         { partitions: ended },
-        `cluster: replicas of partition ${formatIds(ended)} have finished moving`,
+        `cluster: ${init.duties} of partition ${formatIds(ended)} have finished moving`,
       )
   }
 

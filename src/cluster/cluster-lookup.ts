@@ -48,7 +48,7 @@ function peerIdsOf(ids: readonly ReplicaId[]): readonly string[] {
 export function createClusterLookup(init: {
   readonly mesh: Pick<Mesh, 'peerId' | 'isConnected' | 'onPeerChange'>
   readonly clock: Clock
-  readonly engine: Pick<PartitionEngine, 'id' | 'group' | 'revision' | 'quorumOf'>
+  readonly engine: Pick<PartitionEngine, 'id' | 'group' | 'revision' | 'quorumOf' | 'advice'>
   readonly table: LeaderTable
   readonly contacts: Contacts
   readonly memberContacts: Pick<MemberContacts, 'isThere' | 'revision'>
@@ -104,7 +104,8 @@ export function createClusterLookup(init: {
       const voters = votersOf(partition)
       if (voters.every(isThere)) return null
       const quorum = engine.quorumOf(voters.length)
-      return missingReplicas({ voters, quorum, nameOf, contacts, isThere, nowMs: clock.wallTime() })
+      const { advice } = engine
+      return missingReplicas({ voters, quorum, advice, nameOf, contacts, isThere, nowMs: clock.wallTime() })
     },
     isLedWithout: (peerId, partitions) =>
       [controllerPartition, ...partitions].every(partition => {

@@ -13,7 +13,7 @@ import { summarizeMissing } from './missing-replicas.ts'
 
 export function createClusterView(parts: {
   readonly mesh: Pick<Mesh, 'peerId' | 'isConnected'>
-  readonly engine: Pick<PartitionEngine, 'leaderOf' | 'status' | 'group'>
+  readonly engine: Pick<PartitionEngine, 'leaderOf' | 'status' | 'group' | 'advice'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
@@ -30,7 +30,7 @@ export function createClusterView(parts: {
     for (const partition of [controllerPartition, ...parts.dataPartitions()]) {
       const missing = lookup.missingOf(partition)
       if (table.leaderOf(partition).leader === null || missing?.hasMajority === false)
-        leaderless.set(partition, missing === null ? '' : summarizeMissing(missing))
+        leaderless.set(partition, missing === null ? '' : summarizeMissing(missing, engine.advice))
       if (engine.leaderOf(partition)?.leader !== mesh.peerId) continue
       const status = engine.status(partition)
       if (status === undefined || !status.canServe) continue

@@ -8,7 +8,7 @@ import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { RoleChange } from '../raft/raft.ts'
-import type { PartitionEngine, PartitionGroup } from '../replication/partition-engine.ts'
+import type { PartitionGroup } from '../replication/partition-engine.ts'
 import { decodeRecord, encodeRecord } from '../store/record-codec.ts'
 import { pause, withHardDeadline } from '../time/waiting.ts'
 import { checkControllerCommand } from './check-controller-command.ts'
@@ -45,11 +45,8 @@ export interface ControllerLogInit {
     command: Extract<ControllerCommand, { readonly type: 'remove-node' | 'drain-node' }>,
   ) => Promise<Obstacle | null>
   /** On the controller's leader: the milliseconds until the cluster level rises, or null if it will not. */
-  /** The number of the controller's voters, and the names of those that this node cannot reach, for messages. */
   readonly levelLeftMs: () => number | null
-  readonly missingVoters: () => { readonly voters: number; readonly missing: readonly string[] }
-  /** The state of the database that commits the log, if there is one. */
-  readonly database: PartitionEngine['database']
+  readonly whyLeaderless: () => string
 }
 
 export interface ControllerLog {
@@ -212,19 +209,8 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
   const notLeader = (): GlynError =>
     new GlynError('NOT_LEADER', describeLeader(), { details: { leader: leader() } })
 
-  function describeLeader(): string {
-    const known = leader()
-    if (known !== null) return `this node does not lead the controller, ${known} does`
-    const database = init.database()
-    if (database !== null)
-      return `the controller has no leader: ${database.problem?.message ?? 'a node is about to take over'}`
-    const { voters, missing } = init.missingVoters()
-    if (missing.length === 0) return 'the controller has no leader yet; all of its voters are reachable'
-    return (
-      `the controller has no leader: ${missing.length} of its ${voters} voters cannot be reached: ` +
-      `${missing.join(', ')}. Restart them. If they are permanently lost, see glyn-node recover --help`
-    )
-  }
+  const describeLeader = (): string =>
+    leader() === null ? init.whyLeaderless() : `this node does not lead the controller, ${leader()} does`
 
   const levelLeftMs = createLevelLeft({
     members: init.members,

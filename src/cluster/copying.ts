@@ -1,8 +1,8 @@
 // Limits how much new replicas copy at once from the groups that this node leads. A replica that has caught up does not
 // count, and the limits apply per node, so a stuck node blocks no other.
+import type { GroupStatus } from '../core/group-status.ts'
 import type { Placement } from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
-import type { RaftStatus } from '../raft/raft.ts'
 
 /**
  * At most `groupsMax` groups copy to one node at once. More may do so while that node lacks at most `entriesMax`
@@ -17,15 +17,15 @@ export interface CopyLimits {
 export const copyLimits: CopyLimits = { groupsMax: 8, entriesMax: 10_000 }
 
 export interface Copying {
-  hasCapacity(id: ReplicaId, status: RaftStatus): boolean
+  hasCapacity(id: ReplicaId, status: GroupStatus): boolean
   /** Records that a replica has started to copy. */
-  add(id: ReplicaId, status: RaftStatus): void
+  add(id: ReplicaId, status: GroupStatus): void
   /** The number of entries that this replica's node lacks, including groups that have not started to copy. */
   entriesLeft(id: ReplicaId): number
 }
 
 export function copyingOf(
-  groups: readonly { readonly status: RaftStatus; readonly wanted: Placement }[],
+  groups: readonly { readonly status: GroupStatus; readonly wanted: Placement }[],
   limits: CopyLimits,
 ): Copying {
   /** The receiving nodes by peer id. */

@@ -1,5 +1,6 @@
 // Brings a starting node into its cluster: the node forms or joins one, and waits for its copy of the cluster state.
 
+import { invariant } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import { counted } from '../core/counted.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
@@ -7,6 +8,7 @@ import { type ReleaseLevels, thisRelease } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
+import type { RaftEngine } from '../replication/raft-engine.ts'
 import type { LocalStore } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
 import type { ClusterSettings, ClusterState } from './cluster-state.ts'
@@ -27,7 +29,9 @@ const settleTimeoutMs = 10_000
 
 /** The components of the starting node that forming and joining use. */
 export interface EntryNeeds {
-  readonly engine: Pick<PartitionEngine, 'id' | 'bootstrap' | 'managesMembers' | 'isCurrent'>
+  readonly engine: Pick<PartitionEngine, 'id' | 'advice'>
+  readonly raft?: Pick<RaftEngine, 'bootstrap'> | undefined
+  readonly logEngine?: { isCurrent(): boolean } | undefined
   readonly membership: Pick<Membership, 'join' | 'learn' | 'putSelf'>
   readonly controller: Pick<ControllerLog, 'isLeader' | 'submit'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
@@ -80,7 +84,8 @@ export async function formCluster(
   const configuration = { voters: [parts.engine.id], learners: [] }
   const groups = Array.from({ length: partitions + 1 }, (_, partition) => ({ partition, configuration }))
   const isAlone = options.expect === undefined
-  await parts.engine.bootstrap(groups, {
+  invariant(parts.raft !== undefined, 'a database gives a node its cluster before the node is assembled')
+  await parts.raft.bootstrap(groups, {
     ...clusterSettingsRow(settings),
     ...(isAlone ? formedAloneRow : {}),
   })
@@ -132,7 +137,7 @@ export async function awaitClusterState(
 ): Promise<void> {
   const self = parts.engine.id.slice(0, parts.engine.id.indexOf('/'))
   const isListed = (): boolean =>
-    parts.engine.isCurrent() &&
+    parts.logEngine?.isCurrent() !== false &&
     parts.state().nodes.has(self) &&
     parts.state().wanted.size === settings.partitions
   const signal = options.signal
@@ -146,13 +151,13 @@ export async function awaitClusterState(
     if (isListed()) break
     try {
       // With Raft, a joining node may be listed before the founder gets here.
-      if (!parts.engine.managesMembers || parts.state().nodes.size === 0)
+      if (parts.raft !== undefined || parts.state().nodes.size === 0)
         await recordFormation(parts, settings, options.release ?? thisRelease)
       // The node is registered last, because formation is not resumed once a node is listed.
       await parts.membership.putSelf()
     } catch (error) {
       // A database may fail for a while, or give the controller to another node, which then continues.
-      if (!parts.engine.managesMembers || !isTransientClusterError(error)) throw error
+      if (parts.raft !== undefined || !isTransientClusterError(error)) throw error
       options.onProgress?.(`waiting for the controller: ${messageOf(error)}`)
     }
     signal?.throwIfAborted()
@@ -164,19 +169,15 @@ export async function awaitClusterState(
     parts
       .dataPartitions()
       .every(partition => parts.table.leaderOf(partition).leader !== null || !parts.isLocal(partition))
-  const { managesMembers } = parts.engine
-  const need = managesMembers ? '' : ': a majority of its replicas must be up'
-  if (!isLed()) options.onProgress?.(`waiting for a leader of every partition${need}`)
+  const { leaderNeeds } = parts.engine.advice
+  if (!isLed()) options.onProgress?.(`waiting for a leader of every partition: ${leaderNeeds}`)
   const isServing = await waitUntil(isLed, {
     clock: options.clock,
     timeoutMs: settleTimeoutMs,
     ...(signal === undefined ? {} : { signal }),
   })
   if (!isServing)
-    options.log.warn(
-      {},
-      `node: some partitions have no leader yet; their commands wait until ${managesMembers ? 'they have one' : 'a majority of their replicas is up'}`,
-    )
+    options.log.warn({}, `node: commands wait for each partition that has no leader yet: ${leaderNeeds}`)
 }
 
 async function recordFormation(

@@ -23,8 +23,7 @@ export function createIsolationWarning(init: {
   /** Peer ids of the other members, as far as they are known. */
   readonly others: () => readonly string[]
   readonly isConnected: (peerId: string) => boolean
-  /** If the engine manages the members, a node learns their addresses from it. */
-  readonly engine: Pick<PartitionEngine, 'managesMembers'>
+  readonly engine: Pick<PartitionEngine, 'advice'>
   readonly warn: (text: string) => void
   readonly warnAfterMs?: number
 }): IsolationWarning {
@@ -43,10 +42,7 @@ export function createIsolationWarning(init: {
     if (forMs < firstMs) return null
     const since = hadContact ? '' : ', since it was started'
     const whom = known.length === 1 ? 'the only other member' : `any of the ${known.length} other members`
-    const advice = init.engine.managesMembers
-      ? 'A member that is down is removed automatically. If they are running, check that this node has their cluster secret, and check the network and their --listen addresses'
-      : 'Start them, or check the network. If they were replaced while this node was down, restart it with --bootstrap <address of a member>'
-    return `this node has had no contact with ${whom} for ${formatDuration(forMs)}${since}. ${advice}`
+    return `this node has had no contact with ${whom} for ${formatDuration(forMs)}${since}. ${init.engine.advice.isolatedNode}`
   }
 
   function poll(): void {

@@ -1,7 +1,7 @@
 // Describes which voters of a partition are unreachable and since when, for callers that wait for a quorum.
 
 import { formatDuration } from '../core/format.ts'
-import { majorityOf } from '../raft/quorum.ts'
+import type { EngineAdvice } from '../replication/partition-engine.ts'
 import type { Contacts } from './contacts.ts'
 
 export interface MissingReplica {
@@ -23,8 +23,9 @@ export interface MissingReplicas {
 export function missingReplicas(init: {
   /** Peer ids. */
   readonly voters: readonly string[]
-  /** How many voters must run for the partition to commit. Defaults to a majority. */
-  readonly quorum?: number
+  /** How many voters must run for the partition to commit. */
+  readonly quorum: number
+  readonly advice: EngineAdvice
   readonly nameOf: (peerId: string) => string
   readonly contacts: Contacts
   /** Whether any member can reach the peer, even if this node cannot. Defaults to false. */
@@ -41,8 +42,8 @@ export function missingReplicas(init: {
     ({ peerId, sinceMs }) =>
       `${nameOf(peerId)} (${peerId}) since ${new Date(sinceMs).toISOString()}, for ${formatDuration(nowMs - sinceMs)}`,
   )
-  const hasMajority = voters.length - gone.length >= (init.quorum ?? majorityOf(voters.length))
-  const consequence = hasMajority ? '' : '; nothing can be committed without a quorum'
+  const hasMajority = voters.length - gone.length >= init.quorum
+  const consequence = hasMajority ? '' : `; nothing can be committed without a ${init.advice.quorum}`
   return {
     voters: voters.length,
     missing: gone.map(({ peerId, sinceMs }) => ({
@@ -51,10 +52,10 @@ export function missingReplicas(init: {
       since: new Date(sinceMs).toISOString(),
     })),
     hasMajority,
-    text: `${gone.length} of its ${voters.length} voters cannot be reached from here: ${list.join('; ')}${consequence}`,
+    text: `${gone.length} of its ${voters.length} ${init.advice.voters} cannot be reached from here: ${list.join('; ')}${consequence}`,
   }
 }
 
 /** `no contact with 2 of its 3 voters: b, c`. */
-export const summarizeMissing = ({ voters, missing }: MissingReplicas): string =>
-  `no contact with ${missing.length} of its ${voters} voters: ${missing.map(({ name }) => name).join(', ')}`
+export const summarizeMissing = ({ voters, missing }: MissingReplicas, advice: EngineAdvice): string =>
+  `no contact with ${missing.length} of its ${voters} ${advice.voters}: ${missing.map(({ name }) => name).join(', ')}`

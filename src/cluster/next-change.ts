@@ -1,9 +1,10 @@
 // Computes the next single step that brings a group's configuration closer to the desired placement. It is pure and is
 // called again after each step, so an interrupted move resumes where it stopped.
+import type { GroupStatus } from '../core/group-status.ts'
 import type { Placement } from '../core/placement.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import { majorityOf } from '../raft/quorum.ts'
-import type { ConfigurationChange, RaftStatus } from '../raft/raft.ts'
+import type { ConfigurationChange } from '../raft/raft.ts'
 
 export type NextChange =
   | { readonly type: 'change'; readonly change: ConfigurationChange }
@@ -35,7 +36,7 @@ export interface Wait {
  *   work, whereas they only slow it down.
  */
 export function nextChange(
-  status: RaftStatus,
+  status: GroupStatus,
   wanted: Placement,
   isReachable: (id: ReplicaId) => boolean,
   isFit: (id: ReplicaId) => boolean = () => true,
@@ -114,7 +115,7 @@ function dispensable(
 }
 
 const isTransferable = (
-  status: RaftStatus,
+  status: GroupStatus,
   id: ReplicaId,
   isReachable: (id: ReplicaId) => boolean,
 ): boolean =>

@@ -1,11 +1,13 @@
 // Moves the groups that this node leads towards the controller's desired placement, one committed step at a time.
 import type { Cancel, Clock } from '../core/clock.ts'
+import type { GroupStatus } from '../core/group-status.ts'
 import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import type { Placement } from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
-import type { ConfigurationChange, RaftStatus } from '../raft/raft.ts'
+import type { ConfigurationChange } from '../raft/raft.ts'
 import type { PartitionGroup } from '../replication/partition-engine.ts'
+import type { RaftEngine } from '../replication/raft-engine.ts'
 import { pause } from '../time/waiting.ts'
 import { type ClusterState, members, replicaIdOfNode } from './cluster-state.ts'
 import type { ControllerLog } from './controller-log.ts'
@@ -45,6 +47,8 @@ export interface ReconcilerInit {
   readonly controller: ControllerLog
   readonly partitions: () => readonly number[]
   readonly group: (partition: number) => PartitionGroup | undefined
+  /** Without Raft, a configuration follows the placement in one step, and only leaderships move. */
+  readonly raft: Pick<RaftEngine, 'group'> | undefined
   /** Increases with every role change on this node, and with some other changes. */
   readonly revision: () => number
   /** Returns a new object after every role change on this node. */
@@ -97,7 +101,7 @@ export interface Reconciler {
 interface Moving {
   readonly partition: number
   readonly raft: PartitionGroup
-  readonly status: RaftStatus
+  readonly status: GroupStatus
   readonly wanted: Placement
 }
 
@@ -219,7 +223,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       if (needsCapacity && !copying.hasCapacity(change.id, status)) return 'room'
       if (!isNew && init.mayChange?.(partition, votersAfter(status.configuration.voters, change)) === false)
         return 'keys'
-      if (raft.changeConfiguration(change).type === 'refused') return 'commit'
+      if (init.raft?.group(partition)?.changeConfiguration(change).type !== 'appended') return 'commit'
       hasChanged = true
       if (isNew) copying.add(change.id, status)
       init.touch(partition)
@@ -416,7 +420,7 @@ function votersAfter(
 }
 
 /** Whether the group has the desired replicas and is led by the preferred one. */
-function matchesPlacement({ id, configuration }: RaftStatus, wanted: Placement): boolean {
+function matchesPlacement({ id, configuration }: GroupStatus, wanted: Placement): boolean {
   const isSame = (now: readonly ReplicaId[], next: readonly ReplicaId[]): boolean =>
     now.length === next.length && next.every(one => now.includes(one))
   return (

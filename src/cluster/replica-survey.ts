@@ -1,8 +1,8 @@
 // Asks the leaders which replicas each group actually has. The controller's log holds only the desired placement.
 
+import type { GroupStatus } from '../core/group-status.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
-import type { RaftStatus } from '../raft/raft.ts'
 import { answersOf, type MemberCalls } from './member-calls.ts'
 
 const surveyTimeoutMs = 1000
@@ -29,9 +29,12 @@ export interface GroupConfiguration {
  */
 export type GroupConfigurations = ReadonlyMap<number, readonly GroupConfiguration[]>
 
+/** A configuration that is not an entry of the log has no index, and needs no commit. */
+type SurveyedStatus = GroupStatus & { readonly configurationIndex?: number }
+
 export interface ReplicaSurveyInit {
   readonly members: MemberCalls
-  readonly statuses: () => readonly (readonly [partition: number, status: RaftStatus])[]
+  readonly statuses: () => readonly (readonly [partition: number, status: SurveyedStatus])[]
   /** The other members that are believed to be working. */
   readonly peers: () => readonly string[]
 }
@@ -46,13 +49,12 @@ export function createReplicaSurvey(init: ReplicaSurveyInit): ReplicaSurvey {
     init
       .statuses()
       .filter(([, { role, leader }]) => role === 'leader' || leader === null)
-      .map(([partition, status]) => ({
+      .map(([partition, { configurationIndex: index = 0, ...status }]) => ({
         partition,
         term: status.term,
         leader: status.leader === null ? null : peerIdOf(status.leader),
-        isSure:
-          status.role === 'leader' && status.canServe && status.configurationIndex <= status.commitIndex,
-        index: status.configurationIndex,
+        isSure: status.role === 'leader' && status.canServe && index <= status.commitIndex,
+        index,
         configuration: status.configuration,
       }))
 

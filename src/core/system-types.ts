@@ -162,3 +162,9 @@ export function refuseOwnNames({
   if (isSystemType(type)) refuse('aggregate type', type, systemPrefix)
   if (commandId.startsWith(ownIdPrefix)) refuse('command id', commandId, ownIdPrefix)
 }
+
+/** In a restore marker, the database's last confirmed server and its current one. */
+export interface ServerChange {
+  readonly from: string
+  readonly to: string
+}

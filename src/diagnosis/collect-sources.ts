@@ -52,10 +52,8 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
   readonly table: LeaderTable
-  readonly engine: Pick<
-    PartitionEngine,
-    'status' | 'leaderships' | 'quorumOf' | 'database' | 'isServerUnconfirmed'
-  >
+  readonly engine: Pick<PartitionEngine, 'status' | 'leaderships' | 'quorumOf' | 'advice'>
+  readonly engineHealth: StatusSources['engineHealth']
   readonly erasure: Pick<Erasure, 'problem' | 'exposure'>
   readonly contacts: Contacts
   readonly memberContacts: Pick<MemberContacts, 'lostLinks'>
@@ -141,8 +139,8 @@ export function createSourceCollector(
     leaderships: engine.leaderships(),
     missingOf: needs.missingOf,
     quorumOf: voters => engine.quorumOf(voters),
-    database: engine.database(),
-    isServerUnconfirmed: engine.isServerUnconfirmed(),
+    advice: engine.advice,
+    engineHealth: needs.engineHealth,
     keyStoreProblem: needs.erasure.problem(),
     keyExposure: needs.erasure.exposure(),
     stalledMoves: needs.reconciler.stalled(),

@@ -5,20 +5,19 @@ import type { PendingStatus } from '../aggregates/aggregate-host.ts'
 import type { QuarantinedAggregate } from '../aggregates/quarantine.ts'
 import type { Refusal } from '../aggregates/refusals.ts'
 import type { Explanation, LeadershipChange, ReplicaExplanation } from '../api/explanation.ts'
-import { type ClusterState, levelForReplacing, members } from '../cluster/cluster-state.ts'
+import { type ClusterState, members } from '../cluster/cluster-state.ts'
 import type { Contacts } from '../cluster/contacts.ts'
-import { placesFullCopies } from '../cluster/full-copy.ts'
 import { answersOf, type MemberCalls } from '../cluster/member-calls.ts'
 import type { MemberContacts } from '../cluster/member-contacts.ts'
 import { rankPlaceable } from '../cluster/wanted-placement.ts'
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { formatDuration } from '../core/format.ts'
+import type { GroupStatus } from '../core/group-status.ts'
 import { peerIdOf } from '../core/replica-id.ts'
-import type { RaftStatus } from '../raft/raft.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
-import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { RoleRecord } from '../replication/role-history.ts'
+import type { EngineHealth } from './status-sources.ts'
 
 const viewMethod = 'node.partition-view'
 const viewTimeoutMs = 1500
@@ -30,7 +29,7 @@ const refusalsMax = 5
 export interface PartitionView {
   readonly peerId: string
   /** Null if the node has no replica. */
-  readonly status: RaftStatus | null
+  readonly status: GroupStatus | null
   readonly history: readonly RoleRecord[]
   readonly pending: PendingStatus
   readonly queries: readonly Pick<QueryStatus, 'name' | 'state' | 'reason' | 'positions'>[]
@@ -42,7 +41,7 @@ export interface PartitionView {
 
 export interface ExplainerInit {
   readonly members: MemberCalls
-  readonly engine: Pick<PartitionEngine, 'database'>
+  readonly engineHealth: EngineHealth
   readonly clock: Clock
   readonly state: () => ClusterState
   readonly contacts: Contacts
@@ -79,7 +78,7 @@ export function createExplainer(init: ExplainerInit): Explainer {
         partition,
         state,
         views: answersOf(replies),
-        isCached: init.engine.database() !== null,
+        engineHealth: init.engineHealth,
         contacts: init.contacts,
         nowMs: init.clock.wallTime(),
         problems: init.problemsOf(partition),
@@ -93,8 +92,7 @@ interface ExplanationInput {
   readonly partition: number
   readonly state: ClusterState
   readonly views: readonly PartitionView[]
-  /** True if a database holds the log, so that the replicas are only caches. */
-  readonly isCached?: boolean
+  readonly engineHealth: EngineHealth
   readonly contacts: Contacts
   readonly nowMs: number
   readonly problems: readonly string[]
@@ -217,13 +215,12 @@ function replicasOf(
 }
 
 function explainPlacement(
-  { state, partition, isCached }: ExplanationInput,
+  { state, partition, engineHealth }: ExplanationInput,
   ranking: Explanation['ranking'],
 ): string[] {
   const chosen = ranking.filter(({ isChosen }) => isChosen)
   const [first] = chosen
   if (first === undefined) return ['The controller has not placed this partition yet.']
-  const replicas = state.settings?.replicas ?? chosen.length
   const [leader = ''] = state.wanted.get(partition)?.voters ?? []
   const preferred = chosen.find(({ peerId }) => peerId === peerIdOf(leader)) ?? first
   const ranks =
@@ -233,25 +230,7 @@ function explainPlacement(
     preferred === first
       ? `${first.name} ranks first, and is the preferred leader.`
       : `${first.name} ranks first, but ${preferred.name} is the preferred leader, so that all nodes lead about as many partitions.`
-  if (isCached === true) return [ranks, 'The database holds the log, and every full node caches it.', leads]
-  const why = [
-    ranks,
-    chosen.length < replicas
-      ? `The partition has ${chosen.length} of ${replicas} replicas, because only ${ranking.length === 1 ? '1 node' : `${ranking.length} nodes`} can hold one.`
-      : `The first ${chosen.length} hold a replica: ${chosen.map(({ name }) => name).join(', ')}.`,
-    ...(state.level >= levelForReplacing && [...state.nodes.values()].some(({ zone }) => zone !== undefined)
-      ? ['Each zone gets one replica before any zone gets a second.']
-      : []),
-    ...(placesFullCopies(state) && members(state).some(({ oldEvents }) => oldEvents === 'offloaded')
-      ? ['If no voter would keep all events, the first node without --keep-local replaces one of the voters.']
-      : []),
-    leads,
-  ]
-  if (chosen.length % 2 === 0)
-    why.push(
-      'An even number of voters tolerates no more failures than one voter fewer, so the last replica is a learner.',
-    )
-  return why
+  return [ranks, ...engineHealth.explainCopies(state, ranking), leads]
 }
 
 function explainLeadership(

@@ -10,7 +10,6 @@ import { controllerPartition } from '../core/partition-of.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import { oldEventsOf } from '../features/archive/index.ts'
 import { majorityOf } from '../raft/quorum.ts'
-import { databaseStatusOf } from './health/database.ts'
 import type { StatusSources } from './status-sources.ts'
 
 /**
@@ -176,7 +175,7 @@ export function nodeStatus(
   return {
     node,
     store: { ...store, isSlow: sources.slowDisk !== null },
-    ...(sources.database === null ? {} : { database: databaseStatusOf(sources.database) }),
+    ...sources.engineHealth.statusFields?.(),
     disk: sources.disk,
     cluster: {
       id: settings?.clusterId ?? '',

@@ -12,20 +12,15 @@ import { awaitedReplicas } from '../cluster/wanted-placement.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
-import type { DatabaseProblem, PartitionEngine } from '../replication/partition-engine.ts'
+import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { LocalStore } from '../store/store.ts'
 import { repeat } from '../time/waiting.ts'
 import { createRolloutGate, type RolloutGateNeeds } from './rollout-gate.ts'
+import type { EngineHealth } from './status-sources.ts'
 
 const pollIntervalMs = 250
 /** An election takes a second or two, and should not make the node unready. */
 const leaderlessMsMax = 3000
-
-const databaseReasons: Readonly<Record<DatabaseProblem['kind'], string>> = {
-  unreachable: 'it cannot commit to the database',
-  refused: 'the database refuses its statements',
-  halted: 'the cluster is halted, because the database has lost confirmed data',
-}
 
 export interface ReadinessWatch {
   readiness(): Readiness
@@ -34,7 +29,8 @@ export interface ReadinessWatch {
 
 export interface ReadinessNeeds extends RolloutGateNeeds {
   readonly store: LocalStore
-  readonly engine: Pick<PartitionEngine, 'id' | 'status' | 'quorumOf' | 'database' | 'isCurrent'>
+  readonly engine: Pick<PartitionEngine, 'id' | 'status' | 'quorumOf' | 'advice'>
+  readonly engineHealth: Pick<EngineHealth, 'whyUnready'>
   readonly table: Pick<LeaderTable, 'leaderOf'>
   readonly missingOf: (partition: number) => MissingReplicas | null
   readonly dataPartitions: () => readonly number[]
@@ -81,11 +77,10 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
     if (needs.membership.refusal() !== null) return 'it created a second cluster by mistake'
     // Other nodes may still reach the store. If none does, monitoring must not see them as healthy.
     if (needs.isStoreDown()) return 'it cannot write to the shared store'
-    const database = needs.engine.database()
-    if (database !== null && database.problem !== null) return databaseReasons[database.problem.kind]
-    if (!needs.engine.isCurrent()) return 'it is catching up with the database'
+    const ofEngine = needs.engineHealth.whyUnready({ replacesLostNode: () => !wasReady && hasLostNamesake() })
+    if (ofEngine !== null) return ofEngine
     if (clock.now() - lastServedAt >= leaderlessMsMax)
-      return `it cannot reach ${database === null ? 'a quorum' : 'a leader'} for most partitions`
+      return `it cannot reach a ${needs.engine.advice.quorum} for most partitions`
     return (wasReady ? null : (missingReplicasReason() ?? laggingQueriesReason())) ?? rollout.reason()
   }
 
@@ -97,16 +92,12 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
       partition => needs.engine.status(partition)?.configuration,
     )
     if (awaited === null) return 'it is new, and no replicas have been placed on it yet'
-    if (hasLostNamesake()) return 'it is new, and a lost node with the same name still holds replicas'
     return awaited.length === 0
       ? null
       : `it is new, and ${awaited.length} of its replicas are still being copied`
   }
 
-  /** The lost node's partitions are short of a replica, and would not survive the replacement of the next machine. */
   function hasLostNamesake(): boolean {
-    // A database has every entry, so nothing is lost with a node.
-    if (needs.engine.database() !== null) return false
     const { nodes, wanted } = needs.state()
     const name = nodes.get(peerIdOf(needs.engine.id))?.name
     return members(needs.state()).some(

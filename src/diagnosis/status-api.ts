@@ -5,11 +5,11 @@ import type { Quarantine } from '../aggregates/quarantine.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import type { ControllerLog } from '../cluster/controller-log.ts'
 import type { AggregateKey } from '../core/command.ts'
+import type { GroupStatus } from '../core/group-status.ts'
 import { checkAggregateKey } from '../core/names.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { packageVersion } from '../platform/version.ts'
 import type { PluginThreads } from '../plugin/sharing/plugin-threads.ts'
-import type { RaftStatus } from '../raft/raft.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { toStatus } from './cluster-problems.ts'
 import { createExplainer } from './explain.ts'
@@ -105,7 +105,7 @@ export function createStatusApi(needs: StatusNeeds): StatusApi {
 }
 
 /** With a shared store, the commit index comes from the store, because the Raft group only elects a leader. */
-function replicaStatusOf({ engine, sharedFeed }: StatusNeeds, partition: number): RaftStatus | null {
+function replicaStatusOf({ engine, sharedFeed }: StatusNeeds, partition: number): GroupStatus | null {
   const status = engine.status(partition)
   if (status === undefined) return null
   return sharedFeed === undefined ? status : { ...status, commitIndex: sharedFeed.headOf(partition) }

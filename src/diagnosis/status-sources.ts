@@ -2,8 +2,10 @@
 
 import type { QuarantineStatus } from '../aggregates/quarantine.ts'
 import type { SlowLoad } from '../aggregates/slow-loads.ts'
-import type { ClusterSources } from '../api/health-check.ts'
+import type { Explanation } from '../api/explanation.ts'
+import type { ClusterSources, Finding } from '../api/health-check.ts'
 import type { MemberStatus, NodeStatus } from '../api/node-api.ts'
+import type { ClusterState } from '../cluster/cluster-state.ts'
 import type { Contacts } from '../cluster/contacts.ts'
 import type { LostLink } from '../cluster/member-contacts.ts'
 import type { MissingReplicas } from '../cluster/missing-replicas.ts'
@@ -23,8 +25,23 @@ import type { UsersHealthSources } from '../features/users/index.ts'
 import type { StuckTimers } from '../readers/process/timers.ts'
 import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
-import type { DatabaseHealth } from '../replication/partition-engine.ts'
 import type { FilterNameIssues } from './filter-names.ts'
+
+/** An engine's part of the diagnosis: `health/raft.ts` or `health/database.ts`. */
+export interface EngineHealth {
+  /** The findings that only this engine has, by the name of their health check. */
+  readonly checks: Partial<Record<EngineCheck, (sources: StatusSources) => Finding[]>>
+  leaderless(): Pick<Finding, 'todo' | 'gracePeriodMs'>
+  /** Says which nodes hold a partition, and why. */
+  explainCopies(state: ClusterState, ranking: Explanation['ranking']): string[]
+  /** Returns the engine's reason why this node is not ready, or null. */
+  whyUnready(node: { replacesLostNode(): boolean }): string | null
+  /** Whether this member is absent on purpose, and is not needed back. */
+  isScaledDown?(sources: StatusSources, peerId: string): boolean
+  statusFields?(): Pick<NodeStatus, 'database'>
+}
+
+type EngineCheck = 'copies' | 'placement' | 'database' | 'database-snapshots'
 
 /** The sources that the features declare, and those of the kernel's checks and of `status` itself. */
 export interface StatusSources
@@ -55,10 +72,7 @@ export interface StatusSources
   readonly missingOf: (partition: number) => MissingReplicas | null
   /** Returns how many of a partition's voters must run for it to commit. */
   readonly quorumOf: (voters: number) => number
-  /** The database that commits the log, or null if the nodes commit it. */
-  readonly database: DatabaseHealth | null
-  /** True if the database's server has changed, and no cache has confirmed its log. */
-  readonly isServerUnconfirmed: boolean
+  readonly engineHealth: EngineHealth
   /** Why the key database cannot be read, or null. */
   readonly keyStoreProblem: string | null
   /** Why keys can reach the log of the key store's server, if they can. */

@@ -2,7 +2,6 @@
 import type { Cancel, Clock } from '../core/clock.ts'
 import { messageOf } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
-import type { DatabaseHealth, DatabaseProblem } from '../replication/partition-engine.ts'
 import { repeat } from '../time/waiting.ts'
 import type { CommitWatch } from './commit-watch.ts'
 import { type ConfirmedView, isTransient, type LogStore } from './log-store.ts'
@@ -13,6 +12,30 @@ const refusalMsMax = 5000
 const obstacleIntervalMs = 1000
 /** An obstacle is not visible between two attempts of a statement, so it is remembered this long. */
 const obstacleMsMax = 5000
+
+export interface DatabaseProblem {
+  /**
+   * - `unreachable`: this node's heartbeats or commits have not succeeded for seconds. It resumes automatically.
+   * - `refused`: statements fail until an operator acts, for example because a privilege is missing.
+   * - `halted`: a node has found that the database lost confirmed entries.
+   */
+  readonly kind: 'unreachable' | 'refused' | 'halted'
+  readonly message: string
+  /** Wall time. */
+  readonly sinceMs: number
+}
+
+export interface DatabaseHealth {
+  /** The display name, without a password. */
+  readonly location: string
+  readonly problem: DatabaseProblem | null
+  /** The age of the oldest snapshot that any session holds, or null if it is unknown. A long one slows commits. */
+  readonly oldestSnapshotMs: number | null
+  /** True if the server refuses to reveal its identity, so that only a cache can show a restore. */
+  readonly isServerUnknown: boolean
+  /** Whether the last heartbeat of this member said that it has stopped, and not because of its disk. */
+  hasStopped(peerId: string): boolean
+}
 
 export interface HealthRecord {
   /** Records a successful heartbeat. */

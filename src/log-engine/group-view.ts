@@ -1,10 +1,11 @@
 // A group as the other parts of a node see it, in the terms of the seam.
 
+import type { GroupStatus, ReplicaProgress } from '../core/group-status.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import { type Entry, isKnownHash } from '../raft/entry.ts'
 import { entryBytes } from '../raft/entry-bytes.ts'
-import type { FollowerProgress, LogReader, RaftStatus } from '../raft/raft.ts'
+import type { LogReader } from '../raft/raft.ts'
 import type { PartitionGroup } from '../replication/partition-engine.ts'
 import type { Liveness } from './liveness.ts'
 import type { LogGroup } from './log-group.ts'
@@ -34,15 +35,15 @@ export function viewOf(group: LogGroup, init: GroupViewInit): PartitionGroup {
   }
 
   /** Nodes report their lag with each heartbeat. For a node that is down, nothing is known. */
-  function progressOf(id: ReplicaId, voter: boolean): FollowerProgress {
+  function progressOf(id: ReplicaId, voter: boolean): ReplicaProgress {
     const active = liveness.isAlive(id)
     const lag = liveness.nodes().get(id)?.report.lag[partition] ?? 0
     const match = active ? Math.max(0, group.cached.index - lag) : 0
     const caughtUp = active && lag <= init.caughtUpEntriesMax
-    return { id, voter, match, state: active ? 'replicate' : 'probe', active, caughtUp }
+    return { id, voter, match, active, caughtUp }
   }
 
-  function status(): RaftStatus {
+  function status(): GroupStatus {
     const { term, leader, isLeading, canServe, cached } = group
     const current = configuration()
     const others = isLeading ? [...current.voters, ...current.learners].filter(id => id !== self) : []
@@ -56,7 +57,6 @@ export function viewOf(group: LogGroup, init: GroupViewInit): PartitionGroup {
       durableIndex: cached.index,
       lastIndex: isLeading ? group.proposed.index : cached.index,
       configuration: current,
-      configurationIndex: 1,
       transferTarget: group.successor,
       progress: others.map(id => progressOf(id, current.voters.includes(id))),
     }
@@ -67,16 +67,15 @@ export function viewOf(group: LogGroup, init: GroupViewInit): PartitionGroup {
     get configuration() {
       return configuration()
     },
-    // Progress comes from the heartbeats, which cover all partitions at once.
-    isQuiescent: false,
+    get isQuiescent() {
+      return [...liveness.nodes().values()].every(({ report }) => report.lag[partition] === undefined)
+    },
     entries: (from, to, bytesMax) => readEntries(group, init.cache, { from, to, bytesMax }),
     dropCache() {
       group.recent = []
     },
     // The database has the entry. Its standbys are not known here.
     replicasAt: () => 1,
-    // The configuration follows the placement without any step.
-    changeConfiguration: () => ({ type: 'refused', reason: 'change-pending' }),
     propose(payload, before = []) {
       if (!group.isLeading) return { type: 'refused', reason: 'not-leader' }
       if (group.phase === 'transferring') return { type: 'refused', reason: 'transferring' }

@@ -1,16 +1,17 @@
 // A PartitionEngine whose logs a database commits. It connects the parts in this folder, and runs their turns.
 import type { ClusterNode, ClusterSettings } from '../cluster/cluster-state.ts'
-import { InvariantError, invariant } from '../core/assert.ts'
+import { InvariantError } from '../core/assert.ts'
 import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import type { Position } from '../core/position.ts'
 import type { CommandRecord } from '../core/record.ts'
 import { peerIdOf, replicaId } from '../core/replica-id.ts'
+import type { ServerChange } from '../core/system-types.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { caughtUpEntriesMaxDefault } from '../raft/replication.ts'
-import type { PartitionEngine, PartitionGroup } from '../replication/partition-engine.ts'
+import type { LeaderNotes, PartitionEngine, PartitionGroup } from '../replication/partition-engine.ts'
 import type { GroupListener } from '../replication/raft-groups.ts'
 import { createRoleHistory } from '../replication/role-history.ts'
 import { encodeRecord } from '../store/record-codec.ts'
@@ -22,7 +23,7 @@ import { createCacheWriter } from './cache-writer.ts'
 import { createCommitWatch } from './commit-watch.ts'
 import { createCommitter } from './committer.ts'
 import { createCurrency } from './currency.ts'
-import { createHealthRecord } from './database-health.ts'
+import { createHealthRecord, type DatabaseHealth } from './database-health.ts'
 import type { EngineContext } from './engine-context.ts'
 import { cachedEndOf, cachedPartitions } from './fill-cache.ts'
 import { createFollower } from './follower.ts'
@@ -31,12 +32,13 @@ import { createHeartbeats } from './heartbeats.ts'
 import { createLeaderNotes } from './leader-notes.ts'
 import { createLeadership } from './leadership.ts'
 import { createLiveness } from './liveness.ts'
+import { logAdvice } from './log-advice.ts'
 import { LogGroup } from './log-group.ts'
 import type { ConfirmedView, LogStore, NodeReport, NodeRow } from './log-store.ts'
 import { defaultLogTiming, type LogTiming } from './log-timing.ts'
 import { createMemberMirror, type MirroredController } from './mirror-members.ts'
 import { createPlacements } from './placements.ts'
-import { createServerCheck, type ServerChange } from './server-check.ts'
+import { createServerCheck } from './server-check.ts'
 
 /** How long a stop waits for the commits in flight, and then again for the release of the rows. */
 const stopMsMax = 1000
@@ -71,7 +73,18 @@ export interface LogEngineInit {
   readonly onStoreFailed: (error: Error) => void
 }
 
-export function createLogEngine(init: LogEngineInit): PartitionEngine {
+export interface LogEngine extends PartitionEngine {
+  database(): DatabaseHealth
+  /** True while the database runs on a new server that may have lost commits. Handlers and activities must wait. */
+  isServerUnconfirmed(): boolean
+  /** False if the cluster may be about to remove this node without its knowledge, so that it would miss erasures. */
+  isCurrent(): boolean
+  /** Throws UNAVAILABLE with the reason, unless {@link isCurrent}. */
+  checkCurrent(): void
+  readonly notes: LeaderNotes
+}
+
+export function createLogEngine(init: LogEngineInit): LogEngine {
   const { database, store, mesh, rpc, clock, log, maySpeak, controller } = init
   const { clusterId } = init.settings
   const self = replicaId({ peerId: mesh.peerId, storageId: store.storageId })
@@ -302,9 +315,6 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
       announcements.start()
       heartbeats.start()
     },
-    bootstrap() {
-      invariant(false, 'a node forms no groups of its own if a database commits the log')
-    },
     partitions: () => [...groups.keys()],
     group: partition => views.get(partition),
     status: partition => views.get(partition)?.status(),
@@ -314,7 +324,7 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
     history: history.of,
     leaderships: history.leaderships,
     quorumOf: () => 1,
-    managesMembers: true,
+    advice: logAdvice(health.read),
     database: health.read,
     isServerUnconfirmed: serverCheck.isUnconfirmed,
     isCurrent: currency.isCurrent,
@@ -324,9 +334,6 @@ export function createLogEngine(init: LogEngineInit): PartitionEngine {
       const group = groups.get(partition)
       if (group !== undefined) context.schedule(group)
     },
-    // No replica ever moves away.
-    deactivate() {},
-    dropLog: () => false,
     writeSnapshot(snapshot) {
       cache.addSnapshot(snapshot)
       scheduleTurn()

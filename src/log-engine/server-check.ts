@@ -1,6 +1,7 @@
 // Notices that the database's server has changed. Empty nodes have no cache that could reveal a restore, so a new server
 // is trusted only if it continues the cache of a member that followed the old one. Otherwise an operator decides.
 import { messageOf } from '../core/errors.ts'
+import type { ServerChange } from '../core/system-types.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { EngineContext } from './engine-context.ts'
 import type { ConfirmedView, PartitionRow } from './log-store.ts'
@@ -17,12 +18,6 @@ const rememberFollowed = (store: Pick<LocalStore, 'write'>, server: string | nul
 /** Call it for a removed node. The cluster wrote on without it, so its cache would also fit a restored database. */
 export const forgetFollowedServer = (store: Pick<LocalStore, 'write'>): Promise<void> =>
   rememberFollowed(store, null)
-
-/** The last confirmed server and the current one. */
-export interface ServerChange {
-  readonly from: string
-  readonly to: string
-}
 
 export interface ServerCheck {
   /** Call it with each heartbeat's view, before the node acts on it. */

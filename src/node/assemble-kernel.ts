@@ -8,6 +8,8 @@ import { createContacts } from '../cluster/contacts.ts'
 import { createMemberCalls } from '../cluster/member-calls.ts'
 import { createMemberContacts } from '../cluster/member-contacts.ts'
 import { invariant } from '../core/assert.ts'
+import { databaseHealth } from '../diagnosis/health/database.ts'
+import { raftHealth } from '../diagnosis/health/raft.ts'
 import type { EventOrder } from '../features/ordering/index.ts'
 import { createLogEngine } from '../log-engine/log-engine.ts'
 import { createDetours } from '../mesh/detours.ts'
@@ -18,10 +20,9 @@ import { createLeaderWait } from '../registry/leader-wait.ts'
 import { createRouter } from '../registry/router.ts'
 import { createCopyPace } from '../replication/copy-pace.ts'
 import { createLocalPartitions } from '../replication/local-partitions.ts'
-import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { createRaftEngine } from '../replication/raft-engine.ts'
 import type { GroupListener } from '../replication/raft-groups.ts'
-import type { Kernel, NodePartsInit } from './node-parts.ts'
+import type { EngineParts, Kernel, NodePartsInit } from './node-parts.ts'
 import { guardRpc } from './read-guard.ts'
 
 /** The parts that are assembled after the kernel. It calls them only once the node has started. */
@@ -55,7 +56,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     ways: peerId => memberContacts.reachedBy(peerId),
     onChange: peerId => memberContacts.changed(peerId),
   })
-  const rpc = guardRpc(detours, () => engine)
+  const rpc = guardRpc(detours, () => logEngine)
   const memberContacts = createMemberContacts({
     mesh,
     rpc: init.rpc,
@@ -65,7 +66,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     isHeard: rpc.isResponsive,
   })
   const contacts = createContacts({ mesh, clock })
-  const engine: PartitionEngine = createEngine(init, later, {
+  const { engine, raft, logEngine, engineHealth }: EngineParts = createEngine(init, later, {
     rpc,
     clusterId,
     dataPartitions,
@@ -91,7 +92,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
       return [...all.filter(isReachable), ...all.filter(peerId => !isReachable(peerId))]
     },
     missing(partition) {
-      const problem = engine.database()?.problem
+      const problem = logEngine?.database().problem
       if (problem) return { text: problem.message, details: {} }
       const found = missingOf(partition)
       if (found !== null) return { text: found.text, details: { missing: found.missing } }
@@ -109,6 +110,9 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     memberContacts,
     contacts,
     engine,
+    raft,
+    logEngine,
+    engineHealth,
     table,
     lookup,
     locals,
@@ -132,7 +136,7 @@ function createEngine(
   init: NodePartsInit,
   later: () => LaterParts,
   kernel: Pick<Kernel, 'rpc' | 'clusterId' | 'dataPartitions'> & { readonly lookup: () => ClusterLookup },
-): PartitionEngine {
+): EngineParts {
   const { database, mesh, store, clock, settings } = init
   const { lookup } = kernel
   const common = {
@@ -150,8 +154,8 @@ function createEngine(
       return init.watch?.(partition, listener) ?? listener
     },
   }
-  if (database === undefined)
-    return createRaftEngine({
+  if (database === undefined) {
+    const raft = createRaftEngine({
       ...common,
       peerId: mesh.peerId,
       // A node vouches only for the data directories that it meets directly, so this takes no detours.
@@ -165,9 +169,11 @@ function createEngine(
       isLedWithout: peerId => lookup().isLedWithout(peerId, kernel.dataPartitions()),
       isPartition: partition => partition >= 0 && partition <= (settings()?.partitions ?? -1),
     })
+    return { engine: raft, raft, engineHealth: raftHealth }
+  }
   const known = settings()
   invariant(known !== undefined, 'the database gives a node its cluster before the node is assembled')
-  return createLogEngine({
+  const logEngine = createLogEngine({
     ...common,
     database,
     rpc: kernel.rpc,
@@ -181,4 +187,5 @@ function createEngine(
       serverChangeRecord(store, end, { timeMs: Math.floor(clock.wallTime()), serverChange }),
     onNodes: nodes => later().cluster.membership.learn(nodes),
   })
+  return { engine: logEngine, logEngine, engineHealth: databaseHealth(logEngine) }
 }

@@ -88,7 +88,8 @@ export function assembleNode(init: NodePartsInit): NodeParts {
     restorePoints: createRestorePoints(common),
   }
   const shutdownReasonOf = (peerId: string): string | null => membership.shutdownReasonOf(peerId)
-  const changeLog = createChangeLog({ ...common, view: createClusterView({ ...common, shutdownReasonOf }) })
+  const view = createClusterView({ ...common, shutdownReasonOf })
+  const changeLog = createChangeLog({ ...common, view, duties: kernel.engine.advice.duties })
   const isolationWarning = createIsolationWarning({
     ...common,
     others: () => membership.others(),

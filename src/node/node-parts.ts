@@ -22,11 +22,13 @@ import type { AggregateKey } from '../core/command.ts'
 import type { GlynError } from '../core/errors.ts'
 import type { ReleaseLevels } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
+import type { EngineHealth } from '../diagnosis/status-sources.ts'
 import type { RestorePoints } from '../features/backup/index.ts'
 import type { ClaimReservations, DuplicateClaims } from '../features/claims/index.ts'
 import type { Erasure, ExternalKeys } from '../features/erasure/index.ts'
 import type { EventOrder } from '../features/ordering/index.ts'
 import type { RemovalMarks } from '../features/retention/index.ts'
+import type { LogEngine } from '../log-engine/log-engine.ts'
 import type { LogStore } from '../log-engine/log-store.ts'
 import type { LogTiming } from '../log-engine/log-timing.ts'
 import type { Detours } from '../mesh/detours.ts'
@@ -50,7 +52,7 @@ import type { LeaderWait } from '../registry/leader-wait.ts'
 import type { Router } from '../registry/router.ts'
 import type { LocalPartitions } from '../replication/local-partitions.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
-import type { GroupListener, RaftTiming } from '../replication/raft-engine.ts'
+import type { GroupListener, RaftEngine, RaftTiming } from '../replication/raft-engine.ts'
 import type { CreateSubjectKey } from '../store/event-cipher.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import type { SharedStore } from '../store/shared-store.ts'
@@ -130,8 +132,18 @@ export interface NodePartsInit {
   readonly watch?: (partition: number, listener: GroupListener) => GroupListener
 }
 
+/** Exactly one of `raft` and `logEngine` is set. It is `engine`, with the members that the other kind lacks. */
+export interface EngineParts {
+  readonly engine: PartitionEngine
+  readonly raft?: RaftEngine | undefined
+  readonly logEngine?: LogEngine | undefined
+  readonly engineHealth: EngineHealth
+}
+
 /** The engine, the members, and the routes to them. */
-export interface Kernel extends Pick<ClusterLookup, 'revision' | 'checkMember' | 'replicasOf' | 'missingOf'> {
+export interface Kernel
+  extends EngineParts,
+    Pick<ClusterLookup, 'revision' | 'checkMember' | 'replicasOf' | 'missingOf'> {
   /** The peer id of this node. */
   readonly self: string
   /** The supplied RPC layer, extended to route around broken links. Features use `members` instead. */
@@ -139,7 +151,6 @@ export interface Kernel extends Pick<ClusterLookup, 'revision' | 'checkMember' |
   readonly members: MemberCalls
   readonly memberContacts: MemberContacts
   readonly contacts: Contacts
-  readonly engine: PartitionEngine
   readonly table: LeaderTable
   readonly lookup: ClusterLookup
   readonly locals: LocalPartitions

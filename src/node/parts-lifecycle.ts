@@ -2,13 +2,12 @@
 // directory, the shared store, the mesh and the queries.
 
 import type { ProcessActivator } from '../cluster/activate-processes.ts'
+import type { ClusterParts } from '../cluster/assemble-cluster.ts'
 import type { ChangeLog } from '../cluster/change-log.ts'
 import type { LeadershipDecliner } from '../cluster/decline-leaderships.ts'
 import type { Departures } from '../cluster/decommission/departures.ts'
-import type { LeftReplicas } from '../cluster/decommission/left-replicas.ts'
 import type { IsolationWarning } from '../cluster/isolation-warning.ts'
 import type { LevelRaiser } from '../cluster/raise-level.ts'
-import type { MemberReplacing } from '../cluster/replace-members.ts'
 import type { ClaimReservations } from '../features/claims/index.ts'
 import type { Mesh, RecordRules, TopicHandler } from '../mesh/mesh.ts'
 import type { ReactionLeadership } from '../readers/reaction-host/reaction-leadership.ts'
@@ -25,11 +24,10 @@ type ManagedParts = Omit<
   readonly claimReservations: ClaimReservations
   readonly reactionLeadership: ReactionLeadership
   readonly departures: Departures
-  readonly leftReplicas: LeftReplicas
+  readonly replicaUpkeep: ClusterParts['replicaUpkeep']
   readonly levelRaiser: LevelRaiser
   readonly processActivator: ProcessActivator
   readonly leadershipDecliner: LeadershipDecliner
-  readonly memberReplacing: MemberReplacing
   readonly changeLog: ChangeLog
   readonly isolationWarning: IsolationWarning
 }
@@ -56,11 +54,10 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       parts.reconciler.start()
       if (parts.sharedFeed === undefined) parts.removalMarks.start()
       parts.departures.start()
-      if (!parts.engine.managesMembers) parts.leftReplicas.start()
+      for (const part of parts.replicaUpkeep) part.start()
       parts.levelRaiser.start()
       parts.processActivator.start()
       parts.leadershipDecliner.start()
-      if (!parts.engine.managesMembers) parts.memberReplacing.start()
     },
 
     /**
@@ -77,11 +74,10 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       parts.reconciler.stop()
       parts.leaving.stop()
       parts.departures.stop()
-      parts.leftReplicas.stop()
+      for (const part of parts.replicaUpkeep) part.stop()
       parts.levelRaiser.stop()
       parts.processActivator.stop()
       parts.leadershipDecliner.stop()
-      parts.memberReplacing.stop()
       parts.membership.stop()
       parts.memberContacts.stop()
       parts.announcer.stop()

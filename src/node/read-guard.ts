@@ -1,18 +1,18 @@
 // A node that is out of touch with its database may have missed an erasure, so it must not answer from its own copies.
 // Requests enter a node through its API or as calls of members. Both refuse whatever this file does not exempt.
 import type { NodeApi } from '../api/node-api.ts'
+import type { LogEngine } from '../log-engine/log-engine.ts'
 import type { Rpc } from '../mesh/rpc.ts'
-import type { Feed } from '../pubsub/feed.ts'
-import type { PartitionEngine } from '../replication/partition-engine.ts'
 
-type Engine = Pick<PartitionEngine, 'isCurrent' | 'checkCurrent'>
+/** Undefined with Raft, where a removal needs an operator or a replacement. */
+type Engine = Pick<LogEngine, 'isCurrent' | 'checkCurrent'> | undefined
 type Call = (...input: unknown[]) => unknown
 
 /** The calls and groups of the API that return no application data from this node's copies. */
 const openCalls: ReadonlySet<string> = new Set([
   // A leader answers these, after the database has confirmed that it leads.
   ...(['execute', 'executeNext', 'append', 'loadAggregate', 'loadEvents', 'heads'] as const),
-  // These loops outlast an outage. Their events come from the leaders, or through `guardFeed`.
+  // These loops outlast an outage. Their events come from the leaders, or through `guardRead`.
   ...(['consume', 'project'] as const),
   // Diagnosis.
   ...([
@@ -49,7 +49,8 @@ const openMethods: readonly RegExp[] = [
 
 /** A refusal has the form of the call's other errors: `subscribe` throws, a stream fails when read, and the rest rejects. */
 export function guardApi<Api extends object>(api: Api, engine: Engine, group = ''): Api {
-  function guard(name: string, call: Call): Call {
+  if (engine === undefined) return api
+  const guard = (name: string, call: Call): Call => {
     const checked: Call = (...input) => {
       engine.checkCurrent()
       return call(...input)
@@ -77,17 +78,16 @@ export const guardRpc = <Channel extends Rpc>(rpc: Channel, engine: () => Engine
   serve(...[method, handle]: Parameters<Rpc['serve']>) {
     const isOpen = openMethods.some(pattern => pattern.test(method))
     rpc.serve(method, (...request) => {
-      if (!isOpen) engine().checkCurrent()
+      if (!isOpen) engine()?.checkCurrent()
       return handle(...request)
     })
   },
 })
 
-/** For streams that were opened earlier. They repeat a refused read, and so resume when the node has caught up. */
-export const guardFeed = (feed: Feed, engine: Engine): Feed => ({
-  ...feed,
-  async read(...input) {
-    engine.checkCurrent()
-    return await feed.read(...input)
-  },
-})
+/** For streams and watches that were opened earlier, and so read again without passing the guard of the API. */
+export const guardRead =
+  <Input extends unknown[], Result>(read: (...input: Input) => Promise<Result>, engine: Engine) =>
+  async (...input: Input): Promise<Result> => {
+    engine?.checkCurrent()
+    return await read(...input)
+  }

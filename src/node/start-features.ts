@@ -49,7 +49,8 @@ import type { LocalStore } from '../store/store.ts'
 import type { ApplicationCode } from './application-code.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeTuning } from './node-tuning.ts'
-import { guardFeed } from './read-guard.ts'
+import { guardRead } from './read-guard.ts'
+import { refuseSettings } from './start-log.ts'
 
 /** What features can ask for. Each declares the subset that it uses. */
 export interface NodeContext extends NodeParts {
@@ -114,7 +115,8 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
 
   const commands = createAggregateApi({ ...node, counts })
   const copies = createRunningCopies(node)
-  const feed = guardFeed(node.feed, node.engine)
+  const feed = { ...node.feed, read: guardRead(node.feed.read, node.logEngine) }
+  const watched = { ...node.queries.host, askJson: guardRead(node.queries.host.askJson, node.logEngine) }
   const subscriptions = createSubscriptionsApi({ ...node, feed, followed, copies, history })
   const backup = createBackupApi({ ...node, copies })
   const consumers = startConsumers({ ...node, commands, heads: backup.heads })
@@ -203,7 +205,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       readiness: inputs.readiness,
       ...commands,
       ...queries.api,
-      ...startLiveQueries({ ...context, history, resolveAfter: queries.resolveAfter }),
+      ...startLiveQueries({ ...context, host: watched, history, resolveAfter: queries.resolveAfter }),
       ...subscriptions,
       ...backup,
       ...consumers.api,
@@ -224,6 +226,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       ...(users && { [usersField]: users.api }),
       ...startMessages(context),
       ...startAdministration(context),
+      ...(node.logEngine && { changeSettings: refuseSettings }),
       noteBackup: createNoteBackup(context),
       resumeReactions: createResumeReactions(context),
     },

@@ -45,6 +45,13 @@ export function checkLogOptions(input: NodeOptions): void {
   }
 }
 
+export async function refuseSettings(): Promise<never> {
+  throw new GlynError(
+    'INVALID_ARGUMENT',
+    'replicas and replaceAfterMs cannot be changed, because a database holds the log of this cluster. Every full node caches all of it, and a node that is down for a minute is removed automatically',
+  )
+}
+
 /** Throws CLUSTER_MISMATCH if the data directory is a cache, and the node was started without its database. */
 export function refuseCache(directory: DataDirectory, settings: ClusterSettings | undefined): void {
   if (settings?.engine !== 'database') return

@@ -147,7 +147,7 @@ async function attemptStart(
     const { api, finish, retryProcess } = serve(start, storage, context, unknownHeads)
     if (wrapper !== undefined)
       shutdown.onClose(
-        attachStore(wrapper, { ...context, append: api.append }, store => guardApi(store, parts.engine)),
+        attachStore(wrapper, { ...context, append: api.append }, store => guardApi(store, parts.logEngine)),
       )
     shutdown.started(finish)
     clients.attach(api)
@@ -463,8 +463,9 @@ function serve(
     const written = (): number => [...feed.heads().values()].reduce((sum, head) => sum + head, 0)
     shutdown.onClose(releaseMemoryWhenIdle({ log, written }))
   }
+  const guarded = guardApi(api, context.logEngine)
   return {
-    api: { ...guardApi(api, context.engine), unsentBytes: () => start.unsent, close: () => shutdown.close() },
+    api: { ...guarded, unsentBytes: () => start.unsent, close: () => shutdown.close() },
     async finish() {
       const deadline = clock.now() + finishMsMax
       await finishWork({ ...context, waitingQuestions: queries.waiting }, deadline)

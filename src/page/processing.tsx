@@ -269,7 +269,7 @@ function ReactionItem(props: {
   const labels = partitions === 0 ? ['Pause', 'Resume'] : [isPaused ? 'Resume' : 'Pause']
   const change = (label: string): void =>
     void doing.run(async () => {
-      if (pausedBy === 'restore') {
+      if (pausedBy === 'restore' && !reaction.waitsForServer) {
         const isSure = await confirm({
           title: `Resume ${name}?`,
           text: 'This cluster was restored. Resume only if the old cluster is stopped and this one may call outside services. Calls since the restore point can be repeated.',

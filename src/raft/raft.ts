@@ -5,13 +5,14 @@
 // 2. Make `persist` durable (one write at a time), call `persisted()`, and then send `persist.messages`.
 // 3. Act on `committed`, `reads` and `role`.
 import type { Random } from '../core/clock.ts'
+import type { GroupStatus, ReplicaProgress } from '../core/group-status.ts'
 import type { ReplicaId } from '../core/replica-id.ts'
 import type { Configuration, ConfigurationEntry } from './configuration.ts'
 import type { Entry, HashEntry } from './entry.ts'
 import type { RaftMessage } from './message.ts'
 
 /** The current role of a replica. */
-export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
+export type Role = GroupStatus['role']
 
 export interface HardState {
   readonly term: number
@@ -163,17 +164,8 @@ export interface CommittedEnd {
   readonly configurations: readonly ConfigurationEntry[]
 }
 
-export interface FollowerProgress {
-  readonly id: ReplicaId
-  readonly voter: boolean
-  readonly match: number
+export interface FollowerProgress extends ReplicaProgress {
   readonly state: 'probe' | 'replicate'
-  /** True if the follower responded within the last election timeout. */
-  readonly active: boolean
-  /**
-   * True if the follower lags little enough to be promoted or take over. A learner must also keep up with new entries.
-   */
-  readonly caughtUp: boolean
 }
 
 /** A lagging follower whose catch-up the driver paces. */
@@ -184,20 +176,8 @@ export interface Copy {
   readonly isInFlight: boolean
 }
 
-export interface RaftStatus {
-  readonly id: ReplicaId
-  readonly role: Role
-  readonly term: number
-  readonly leader: ReplicaId | null
-  readonly canServe: boolean
-  readonly commitIndex: number
-  /** Last index in memory or on disk; may be ahead of `durableIndex`. */
-  readonly lastIndex: number
-  readonly durableIndex: number
-  readonly configuration: Configuration
+export interface RaftStatus extends GroupStatus {
   readonly configurationIndex: number
-  readonly transferTarget: ReplicaId | null
-  /** Empty unless this replica is the leader. */
   readonly progress: readonly FollowerProgress[]
 }
 

@@ -8,9 +8,10 @@ import { peerIdOf, type ReplicaId, replicaId } from '../core/replica-id.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { bootstrapEntry } from '../raft/bootstrap-entry.ts'
+import type { Configuration } from '../raft/configuration.ts'
 import type { RaftMessage } from '../raft/message.ts'
 import { majorityOf } from '../raft/quorum.ts'
-import type { RaftOptions, Ready } from '../raft/raft.ts'
+import type { Raft, RaftOptions, RaftStatus, Ready } from '../raft/raft.ts'
 import { caughtUpEntriesMaxDefault } from '../raft/replication.ts'
 import { hashEntry } from '../store/hash-entry.ts'
 import type { LocalStore, PartitionWrite, RecoveredPartition, Snapshot } from '../store/store.ts'
@@ -21,6 +22,7 @@ import { createDroppedLogs } from './dropped-logs.ts'
 import { createNodeHeartbeats } from './node-heartbeats.ts'
 import { createPacedCopies } from './paced-copies.ts'
 import type { PartitionEngine } from './partition-engine.ts'
+import { raftAdvice } from './raft-advice.ts'
 import type { PartitionMessage } from './raft-frame.ts'
 import { createRaftGroups, type GroupListener, type RaftGroup } from './raft-groups.ts'
 import { createRaftTicker } from './raft-ticker.ts'
@@ -107,7 +109,27 @@ const raftOptionsOf = ({
   ...(caughtUpEntriesMax === undefined ? {} : { caughtUpEntriesMax }),
 })
 
-export function createRaftEngine(init: RaftEngineInit): PartitionEngine {
+export interface RaftEngine extends PartitionEngine {
+  group(partition: number): Raft | undefined
+  status(partition: number): RaftStatus | undefined
+  /** Forms a cluster: writes the first entry of new groups in one transaction and opens them. */
+  bootstrap(
+    groups: readonly { readonly partition: number; readonly configuration: Configuration }[],
+    settings: Readonly<Record<string, string>>,
+  ): Promise<void>
+  /**
+   * Deactivates a replica that has moved away, until a leader writes to it again. A silent replica is always safe, and
+   * it keeps all its state.
+   */
+  deactivate(partition: number): void
+  /**
+   * Gradually deletes an inactive replica's log, once all replicas of its partition are elsewhere. Returns false if the
+   * replica is no longer inactive.
+   */
+  dropLog(partition: number): boolean
+}
+
+export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   const { peerId, store, mesh, clock, log, timing, clusterId, maySpeak = () => true } = init
   const { storageId } = store
   const id = replicaId({ peerId, storageId })
@@ -412,12 +434,7 @@ export function createRaftEngine(init: RaftEngineInit): PartitionEngine {
     history: partition => history.of(partition),
     leaderships: history.leaderships,
     quorumOf: majorityOf,
-    managesMembers: false,
-    database: () => null,
-    isServerUnconfirmed: () => false,
-    isCurrent: () => true,
-    checkCurrent() {},
-    notes: null,
+    advice: raftAdvice,
     touch(partition, { inFlight } = { inFlight: 0 }) {
       const group = awake.get(partition)
       if (group === undefined) return

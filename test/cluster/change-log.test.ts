@@ -26,7 +26,7 @@ function setUp(first: ClusterView = view()) {
     void lines.push(`${level} ${message}`)
   const log = { debug: tell('debug'), info: tell('info'), warn: tell('warn'), error: tell('error') }
   let current = first
-  const changes = createChangeLog({ clock, log, view: () => current })
+  const changes = createChangeLog({ clock, log, duties: 'replicas', view: () => current })
   changes.start()
   return {
     changes,

@@ -1,6 +1,8 @@
 // A node that reaches no member logs a warning with advice, at growing intervals.
+
 import t from 'tap'
 import { createIsolationWarning } from '../../src/cluster/isolation-warning.ts'
+import { raftAdvice } from '../../src/replication/raft-advice.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { membersOf, settle, startCluster, startMember } from '../support/steering.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
@@ -11,7 +13,7 @@ t.test('the warning comes after 30 s, and its interval doubles up to an hour', a
   let contacts: readonly string[] = []
   const noContact = createIsolationWarning({
     clock,
-    engine: { managesMembers: false },
+    engine: { advice: raftAdvice },
     others: () => ['b', 'c'],
     isConnected: peerId => contacts.includes(peerId),
     warn: () => told.push(Math.round(clock.now() / 1000)),
@@ -49,7 +51,7 @@ t.test('a single node never warns', async t => {
   const clock = createManualClock()
   const noContact = createIsolationWarning({
     clock,
-    engine: { managesMembers: false },
+    engine: { advice: raftAdvice },
     others: () => [],
     isConnected: () => false,
     warn: text => t.fail(text),

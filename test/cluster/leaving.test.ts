@@ -106,7 +106,7 @@ t.test('a replica does not count as moved while its leader is unreachable', asyn
   const leaving = createLeaving({
     self: 'a',
     clock,
-    engine: { managesMembers: false },
+    countsCopies: true,
     controller: {
       state: () => ({ ...emptyClusterState, settings }),
       leader: () => 'b',

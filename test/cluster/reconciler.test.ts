@@ -88,6 +88,7 @@ function setting(init: {
     controller: { state: () => state, isLeader: () => false } as Partial<ControllerLog> as ControllerLog,
     partitions: () => [...groups.keys()],
     group: partition => groups.get(partition),
+    raft: { group: partition => groups.get(partition) },
     leaderOf:
       init.leaderOf ?? (partition => ({ leader: peerIdOf(groups.get(partition)?.status().leader ?? '') })),
     touch: () => {},

@@ -9,7 +9,7 @@ import { createMetrics } from '../../src/server/metrics.ts'
 import { onDatabase } from '../log-engine/database-world.ts'
 import { counter } from '../support/counter.ts'
 import type { World } from '../support/virtual-cluster.ts'
-import { reaction, sources } from './some-sources.ts'
+import { sources } from './some-sources.ts'
 
 const options = { aggregates: [counter], partitions: 2 }
 const add = (node: GlynNode, id = 'c-1') => node.execute('counter', id, { type: 'Add', data: { by: 1 } })
@@ -135,16 +135,6 @@ t.test('a changed server and an unreadable key store are reported with advice', 
     { text: /handlers and activities wait.*store confirm-failover.*store adopt/ },
     { text: /cannot use the key store.*no route.*--keys-store/ },
   ])
-})
-
-t.test('while the server is unconfirmed, no advice says to resume a handler', async t => {
-  const database = { location: 'db', problem: null, oldestSnapshotMs: null }
-  const textsOf = (isServerUnconfirmed: boolean): string =>
-    problemsOf(sources({ database, isServerUnconfirmed, reactions: [reaction({ pausedBy: 'restore' })] }))
-      .map(({ text }) => text)
-      .join()
-  t.match(textsOf(false), /handlers resume/)
-  t.notMatch(textsOf(true), /handlers resume/)
 })
 
 t.test('a snapshot is reported after five minutes, with its age', async t => {

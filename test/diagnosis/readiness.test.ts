@@ -1,13 +1,17 @@
 // `/readyz` decides who replaces a machine next, and where a proxy sends calls: no yes too early, and no no for want of another.
+
 import t, { type Test } from 'tap'
 import type { ClusterNode, ClusterState } from '../../src/cluster/cluster-state.ts'
 import { emptyClusterState, replicaIdOfNode } from '../../src/cluster/cluster-state.ts'
 import { placementChanges } from '../../src/cluster/wanted-placement.ts'
 import { silentLog } from '../../src/core/log.ts'
 import type { Placement } from '../../src/core/placement.ts'
+import { databaseHealth } from '../../src/diagnosis/health/database.ts'
+import { raftHealth } from '../../src/diagnosis/health/raft.ts'
 import { watchReadiness } from '../../src/diagnosis/readiness.ts'
 import { majorityOf } from '../../src/raft/quorum.ts'
 import type { QueryState } from '../../src/readers/query/query.ts'
+import { raftAdvice } from '../../src/replication/raft-advice.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
@@ -50,7 +54,7 @@ function watch(t: Test, store = createMemoryStore()) {
     connected: ['a', 'b', 'c', 'new'],
     unknownHeads: 0,
     isStoreAway: false,
-    isCurrent: true,
+    engineHealth: raftHealth,
     /** How often somebody asked who leads a partition. */
     looks: 0,
   }
@@ -62,9 +66,9 @@ function watch(t: Test, store = createMemoryStore()) {
       id: self,
       status: (id: number) => ({ configuration: facts.seats.get(id) }) as never,
       quorumOf: majorityOf,
-      database: () => null,
-      isCurrent: () => facts.isCurrent,
+      advice: raftAdvice,
     },
+    engineHealth: { whyUnready: node => facts.engineHealth.whyUnready(node) },
     state: () => facts.state,
     table: {
       leaderOf(id: number) {
@@ -166,7 +170,7 @@ t.test('while the shared store is away it is not ready, also if it was', async t
 t.test('a node that is catching up with the database is not ready', async t => {
   const { clock, facts, readiness } = watch(t)
   await clock.advance(1000)
-  facts.isCurrent = false
+  facts.engineHealth = databaseHealth({ database: () => ({ problem: null }), isCurrent: () => false })
   t.match(readiness(), { isReady: false, reason: 'it is catching up with the database' })
 })
 

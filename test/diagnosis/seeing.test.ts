@@ -1,10 +1,12 @@
 // What `status`, `placement` and `explain` say, from views made up: every degradation has its line and its next step.
+
 import t from 'tap'
 import { placementChanges } from '../../src/cluster/wanted-placement.ts'
 import type { Placement } from '../../src/core/placement.ts'
 import { mergeProblems, toStatus } from '../../src/diagnosis/cluster-problems.ts'
 import { savedBytes } from '../../src/diagnosis/disk.ts'
 import { explanationOf, type PartitionView } from '../../src/diagnosis/explain.ts'
+import { raftHealth } from '../../src/diagnosis/health/raft.ts'
 import { nodeStatus, partitionStatuses } from '../../src/diagnosis/node-status.ts'
 import { placementStatus } from '../../src/diagnosis/placement-status.ts'
 import { problemsOf } from '../../src/diagnosis/problems.ts'
@@ -416,6 +418,7 @@ t.test('explain: one picture of what the nodes say', async t => {
     reads: 2,
   }
   const seen = explanationOf({
+    engineHealth: raftHealth,
     aggregate: { type: 'account', id: 'x' },
     partition: 1,
     state: stateOf([node('a'), node('b'), node('c'), node('d')], ['bad']),
@@ -504,6 +507,7 @@ t.test(
   async t => {
     const { contacts } = sources({ gone: 'b' })
     const seen = explanationOf({
+      engineHealth: raftHealth,
       aggregate: { type: 'account', id: 'x' },
       partition: 1,
       state: stateOf([node('a'), node('b'), node('c')], ['bac']),

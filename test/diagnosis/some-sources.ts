@@ -1,12 +1,18 @@
 // The world as one node sees it, made up: all is well, but for what a test says.
+
 import type { ArchiveState } from '../../src/api/archive-status.ts'
 import type { MemberWorkload } from '../../src/api/health-check.ts'
 import { type ClusterNode, type ClusterState, emptyClusterState } from '../../src/cluster/cluster-state.ts'
 import { missingReplicas } from '../../src/cluster/missing-replicas.ts'
 import { createCallCounts } from '../../src/diagnosis/call-counts.ts'
+import { databaseHealth } from '../../src/diagnosis/health/database.ts'
+import { raftHealth } from '../../src/diagnosis/health/raft.ts'
 import type { StatusSources } from '../../src/diagnosis/status-sources.ts'
+import type { DatabaseHealth } from '../../src/log-engine/database-health.ts'
+import { logAdvice } from '../../src/log-engine/log-advice.ts'
 import { majorityOf } from '../../src/raft/quorum.ts'
 import type { FollowerProgress, RaftStatus } from '../../src/raft/raft.ts'
+import { raftAdvice } from '../../src/replication/raft-advice.ts'
 
 export const nowMs = Date.parse('2026-01-31T12:00:00Z')
 export const node = (name: string, partial: Partial<ClusterNode> = {}): ClusterNode => ({
@@ -62,6 +68,9 @@ export const follower = (
 /** The world as node a sees it: partitions 0 to 2, a leads them all unless said otherwise. */
 export function sources(
   given: Partial<Omit<StatusSources, 'missingOf'>> & {
+    /** Makes it a cluster whose log is in this database. */
+    readonly database?: DatabaseHealth
+    readonly isServerUnconfirmed?: boolean
     readonly gone?: string
     /** Of those that are gone from here: others reach them. */
     readonly isThere?: (peerId: string) => boolean
@@ -70,6 +79,8 @@ export function sources(
   } = {},
 ): StatusSources {
   const { gone = '', leaders = {}, statuses = {}, isThere = () => false, ...rest } = given
+  const { database, isServerUnconfirmed = false } = given
+  const advice = database ? logAdvice(() => database) : raftAdvice
   const contacts = {
     of: (peerId: string) => ({
       isConnected: ![...gone].some(name => peerId === `peer-${name}`),
@@ -93,6 +104,8 @@ export function sources(
     missingOf: () =>
       missingReplicas({
         voters: ['peer-a', 'peer-b', 'peer-c'],
+        quorum: 2,
+        advice,
         nameOf: peerId => peerId.slice(5),
         contacts,
         isThere,
@@ -100,8 +113,10 @@ export function sources(
       }),
     disk: { path: '/data', freeBytes: 1024 ** 4, totalBytes: 2 * 1024 ** 4, daysLeft: 400 },
     quorumOf: majorityOf,
-    database: null,
-    isServerUnconfirmed: false,
+    advice,
+    engineHealth: database
+      ? databaseHealth({ database: () => database, isServerUnconfirmed: () => isServerUnconfirmed })
+      : raftHealth,
     keyStoreProblem: null,
     diskProblems: [],
     truncations: [],

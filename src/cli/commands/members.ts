@@ -72,7 +72,7 @@ export function createMembersCommand({ io }: CommandContext): Command {
         else await warn(io, removalWarnings(await client.status(), peerId))
         await suggesting({ ENTITY_NOT_FOUND: peerId }, client.removeMember(peerId))
         if (flags.json === true) await writeJson(io.stdout, { removed: peerId })
-        else await writeLine(io.stdout, `removed ${peerId}; its replicas move to other members`)
+        else await writeLine(io.stdout, `removed ${peerId}; other members take over its partitions`)
       })
     })
   return members

@@ -5,7 +5,6 @@ import { GlynError } from '../../core/errors.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { oddAtMost } from '../../core/placement.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
-import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { pause } from '../../time/waiting.ts'
 import { type ClusterNode, type ClusterState, placeableNodes, queriesPlacedOn } from '../cluster-state.ts'
 import type { ControllerLog } from '../controller-log.ts'
@@ -59,7 +58,8 @@ export function createLeaving(init: {
   readonly self: string
   readonly clock: Clock
   readonly controller: ControllerLog
-  readonly engine: Pick<PartitionEngine, 'managesMembers'>
+  /** Whether the progress warns that fewer copies of the events remain. */
+  readonly countsCopies: boolean
   readonly survey: ReplicaSurvey
   readonly isReachable: (peerId: string) => boolean
   readonly isRemoved: () => boolean
@@ -105,7 +105,7 @@ export function createLeaving(init: {
         answered,
         total,
         state: controller.state(),
-        countsCopies: !init.engine.managesMembers,
+        countsCopies: init.countsCopies,
         isReachable: init.isReachable,
         hasLasted: conditions.hasLasted,
         controllerTrouble: controller.leader() === null ? controller.describeLeader() : null,

@@ -68,6 +68,6 @@ export const skipped = (name: string, text: string, remedy: string | null = null
 })
 
 export const replaceDamagedNode =
-  'keep the damaged file, and replace the node with an empty one, which copies the history from the other replicas (see docs/runbooks/node-and-disk-faults.md#replace-a-node). A single node needs a restore (see docs/runbooks/restore.md)'
+  'keep the damaged file, and replace the node with an empty one, which copies the history from the other replicas or the database (see docs/runbooks/node-and-disk-faults.md#replace-a-node). If the file was the only copy, restore a backup (see docs/runbooks/restore.md)'
 
 export const textOf = (error: unknown): string => messageOf(error)

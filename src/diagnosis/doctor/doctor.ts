@@ -238,7 +238,7 @@ async function dialMembers(store: StoreReader, self: string | undefined): Promis
     `no connection to ${unreachable.map(({ node, error }) => `${node.name} (${error})`).join(', ')}`,
     {
       state: 'warning',
-      remedy: 'start them, or check the network; this node needs a quorum to work',
+      remedy: 'start them, or check the network',
       details: { unreachable: unreachable.map(({ node }) => node.peerId) },
     },
   )

@@ -1,10 +1,12 @@
 // Health checks for the database that commits the log. `status`, the dashboard and `doctor` show the same findings.
 import type { DatabaseStatus } from '../../api/cluster-status.ts'
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { gracefulStopReason } from '../../cluster/goodbyes.ts'
 import { formatDuration } from '../../core/format.ts'
 import { levelForLockingCommits } from '../../core/level.ts'
-import type { DatabaseHealth } from '../../replication/partition-engine.ts'
-import type { StatusSources } from '../status-sources.ts'
+import type { DatabaseHealth } from '../../log-engine/database-health.ts'
+import type { LogEngine } from '../../log-engine/log-engine.ts'
+import type { EngineHealth, StatusSources } from '../status-sources.ts'
 
 type Problem = NonNullable<DatabaseStatus['problem']>
 
@@ -15,16 +17,22 @@ const snapshotLimitAt = (level: number): { readonly slowed: string; readonly age
     ? { slowed: 'commits', ageMsMax: 5 * 60_000 }
     : { slowed: 'heartbeats and checkpoints', ageMsMax: 60 * 60_000 }
 
-const descriptions: Readonly<Record<Problem['kind'], { what(location: string): string; todo: string }>> = {
+/** A planned transfer leaves its partition without a leader for a few statements. */
+const transferMsMax = 2000
+
+const descriptions: Record<Problem['kind'], { what(at: string): string; unready: string; todo: string }> = {
   unreachable: {
+    unready: 'it cannot commit to the database',
     what: location => `this node cannot commit to the database ${location}`,
     todo: `check the server, its locks, its free connections, its synchronous standbys and the network. The node resumes automatically. See ${runbook}#the-database-is-unreachable`,
   },
   refused: {
+    unready: 'the database refuses its statements',
     what: location => `the database ${location} refuses the statements of this node`,
     todo: `correct the cause in the database, such as a missing privilege. The node then resumes automatically. See ${runbook}#the-database-refuses-statements`,
   },
   halted: {
+    unready: 'the cluster is halted, because the database has lost confirmed data',
     what: location => `the cluster is halted, because the database ${location} has lost confirmed data`,
     todo: `keep the data directories, which may hold the only copy, and follow ${runbook}#the-cluster-is-halted`,
   },
@@ -54,7 +62,7 @@ export function describeLongSnapshot(
   }
 }
 
-export function databaseStatusOf({ location, problem, oldestSnapshotMs }: DatabaseHealth): DatabaseStatus {
+function databaseStatusOf({ location, problem, oldestSnapshotMs }: DatabaseHealth): DatabaseStatus {
   return {
     location,
     problem: problem && {
@@ -66,24 +74,18 @@ export function databaseStatusOf({ location, problem, oldestSnapshotMs }: Databa
   }
 }
 
-function checkDatabase({ self, database }: StatusSources): Finding[] {
-  if (database === null || database.problem === null) return []
-  const { location, problem } = database
+function checkDatabase({ location, problem }: DatabaseHealth, { self }: StatusSources): Finding[] {
+  if (problem === null) return []
   // A halt concerns the whole cluster, whereas each node has its own connections.
   const id = problem.kind === 'halted' ? problem.kind : `${self} ${problem.kind}`
   return [{ id, ...describeDatabaseProblem(location, problem), sinceMs: problem.sinceMs }]
 }
 
-function checkServer({ database, isServerUnconfirmed }: StatusSources): Finding[] {
-  if (database === null || !isServerUnconfirmed) return []
-  return [
-    {
-      id: 'server',
-      what: `handlers and activities wait, because the database ${database.location} has another server or timeline, and no cache shows whether it has lost entries`,
-      todo: 'if a synchronous standby was promoted, run glyn-node store confirm-failover. Otherwise stop all nodes at once, because subscriptions that had read lost events skip new ones, and run glyn-node store adopt. See docs/runbooks/database.md',
-    },
-  ]
-}
+const unconfirmedServer = (database: DatabaseHealth): Finding => ({
+  id: 'server',
+  what: `handlers and activities wait, because the database ${database.location} has another server or timeline, and no cache shows whether it has lost entries`,
+  todo: 'if a synchronous standby was promoted, run glyn-node store confirm-failover. Otherwise stop all nodes at once, because subscriptions that had read lost events skip new ones, and run glyn-node store adopt. See docs/runbooks/database.md',
+})
 
 function checkKeyStore({ self, keyStoreProblem }: StatusSources): Finding[] {
   if (keyStoreProblem === null) return []
@@ -98,9 +100,9 @@ function checkKeyStore({ self, keyStoreProblem }: StatusSources): Finding[] {
 }
 
 /** Managed services may allow no fix for these limits, so they are only notes. */
-function checkServerLimits({ database, keyExposure }: StatusSources): Finding[] {
+function checkServerLimits(database: DatabaseHealth, { keyExposure }: StatusSources): Finding[] {
   const found: Finding[] = []
-  if (database?.isServerUnknown === true)
+  if (database.isServerUnknown)
     found.push({
       id: 'identity',
       what: `the database ${database.location} does not reveal its identity, so empty nodes would not notice a restore`,
@@ -114,10 +116,37 @@ function checkServerLimits({ database, keyExposure }: StatusSources): Finding[] 
   return found
 }
 
-function checkSnapshots({ database, state }: StatusSources): Finding[] {
-  const found = database && describeLongSnapshot(database, state.level)
-  return found === null ? [] : [{ id: 'snapshot', ...found }]
-}
+export const databaseHealth = ({ database, isServerUnconfirmed, isCurrent }: LogEngine): EngineHealth => ({
+  checks: {
+    database: sources => [
+      ...checkDatabase(database(), sources),
+      ...(isServerUnconfirmed() ? [unconfirmedServer(database())] : []),
+      ...checkKeyStore(sources),
+      ...checkServerLimits(database(), sources),
+    ],
+    'database-snapshots'({ state }) {
+      const found = describeLongSnapshot(database(), state.level)
+      return found === null ? [] : [{ id: 'snapshot', ...found }]
+    },
+  },
+  leaderless() {
+    const todo = 'a takeover takes a few seconds; if this persists, check the logs of the nodes'
+    if (database().problem === null) return { todo, gracePeriodMs: transferMsMax }
+    return { todo: 'fix the problem of the database; the partitions then get leaders automatically' }
+  },
+  explainCopies: () => ['The database holds the log, and every full node caches it.'],
+  whyUnready() {
+    const { problem } = database()
+    if (problem !== null) return descriptions[problem.kind].unready
+    return isCurrent() ? null : 'it is catching up with the database'
+  },
+  // A stopped node takes nothing with it. A member that started later has missed its goodbye.
+  isScaledDown({ shutdownReasonOf }, peerId) {
+    const reason = shutdownReasonOf(peerId)
+    return reason === null ? database().hasStopped(peerId) : reason === gracefulStopReason
+  },
+  statusFields: () => ({ database: databaseStatusOf(database()) }),
+})
 
 export const databaseCheck: HealthCheck<StatusSources> = {
   name: 'database',
@@ -126,8 +155,7 @@ export const databaseCheck: HealthCheck<StatusSources> = {
   kind: 'store',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
-  find: sources =>
-    [checkDatabase, checkServer, checkKeyStore, checkServerLimits].flatMap(check => check(sources)),
+  find: sources => sources.engineHealth.checks.database?.(sources) ?? [],
 }
 
 export const databaseSnapshotsCheck: HealthCheck<StatusSources> = {
@@ -137,5 +165,5 @@ export const databaseSnapshotsCheck: HealthCheck<StatusSources> = {
   kind: 'store',
   severity: 'warning',
   reportedWithinMs: 60_000,
-  find: checkSnapshots,
+  find: sources => sources.engineHealth.checks['database-snapshots']?.(sources) ?? [],
 }

@@ -1,7 +1,6 @@
 // Health checks for nodes: each is reachable, has a correct clock, and runs a release that can read what the others
 // write.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
-import { gracefulStopReason } from '../../cluster/goodbyes.ts'
 import { hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
 import { majorityOf } from '../../raft/quorum.ts'
@@ -22,7 +21,7 @@ function checkThisNode(sources: StatusSources): Finding[] {
             id: `${self} stops`,
             what: 'this node is stopping, because its store failed',
             because: failure.message,
-            todo: 'fix the disk and restart the node; the other replicas have the acknowledged events',
+            todo: sources.advice.failedStore,
           },
     )
   }
@@ -30,12 +29,6 @@ function checkThisNode(sources: StatusSources): Finding[] {
   if (noContact !== null && partitionConditions(sources).every(({ condition }) => condition !== 'stopped'))
     found.push({ id: `${self} is alone`, what: noContact, todo: null })
   return found
-}
-
-/** If a database holds the log, a stopped node takes nothing with it. A member that started later has missed its goodbye. */
-function isScaledDown({ database, shutdownReasonOf }: StatusSources, peerId: string): boolean {
-  const reason = shutdownReasonOf(peerId)
-  return database !== null && (reason === null ? database.hasStopped(peerId) : reason === gracefulStopReason)
 }
 
 /** Reports unreachable members whose absence stops no partition. The quorum check reports the others. */
@@ -49,7 +42,7 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
       if (state === 'removed' || reachable || without.some(({ condition }) => condition === 'stopped'))
         return []
       if (sources.only !== undefined && without.length === 0) return []
-      if (isScaledDown(sources, peerId)) {
+      if (sources.engineHealth.isScaledDown?.(sources, peerId)) {
         const what = `node ${name} has stopped, and the cluster is about to remove it`
         return [{ id: peerId, what, todo: null, tone: 'note' }]
       }
@@ -58,15 +51,11 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
         : without.length > 0
           ? `. Until then, a replica of ${formatPartitions(without, { all: partitions, inWords: 'every partition' })} is missing`
           : ''
-      const todo =
-        sources.database === null
-          ? `restart the node. If it is permanently lost, run glyn-node members remove ${peerId}${replicas}`
-          : 'start a replacement. The database has all events, and the cluster removes a node a minute after its last heartbeat. If it is still running, check that it has the same cluster secret, and the network between the nodes'
       return [
         {
           id: peerId,
           what: `node ${name} (${peerId}) cannot be reached, ${formatAbsence(sources, peerId, unreachableSince ?? '')}`,
-          todo,
+          todo: sources.advice.lostMember(peerId, replicas),
           sinceMs: sources.contacts.of(peerId).sinceMs,
         },
       ]
@@ -76,9 +65,11 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
 
 /** Reports each broken link once, grouped by node, starting with the node that has the most. */
 function checkMemberLinks(sources: StatusSources): Finding[] {
-  const { self, state, only } = sources
+  const { self, state, only, engineHealth } = sources
   // A stopping node closes its connections one after the other.
-  const lostLinks = sources.lostLinks.filter(link => !link.some(peerId => isScaledDown(sources, peerId)))
+  const lostLinks = sources.lostLinks.filter(
+    link => !link.some(id => engineHealth.isScaledDown?.(sources, id)),
+  )
   if (only !== undefined && !lostLinks.some(link => link.includes(self))) return []
   const found: Finding[] = []
   const nameOf = (peerId: string): string =>
@@ -104,7 +95,7 @@ const checkLeavingMembers = (sources: StatusSources): Finding[] =>
       ? [
           {
             id: `${peerId} leaves`,
-            what: `node ${name} (${peerId}) is leaving: its replicas are moving to other nodes`,
+            what: `node ${name} (${peerId}) is leaving: its ${sources.advice.duties} are moving to other nodes`,
             todo: 'no action is needed',
             tone: 'passing',
           },

@@ -1,13 +1,11 @@
 // Health checks for partitions: each accepts commands and has its replicas on the planned nodes.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { entriesBehindMax } from '../../api/reader-health.ts'
-import { placeableNodes } from '../../cluster/cluster-state.ts'
 import type { StalledMove } from '../../cluster/move-watch.ts'
 import { formatDuration, formatIds } from '../../core/format.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
-import { oddAtMost } from '../../core/placement.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
-import { movesOf, partitionConditions } from '../node-status.ts'
+import { partitionConditions } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { formatAbsence, formatPartitions } from './format.ts'
 
@@ -23,38 +21,19 @@ function checkPartitionQuorums(sources: StatusSources): Finding[] {
   const names = [...missing.values()].map(
     ({ name, peerId, since }) => `${name} (${formatAbsence(sources, peerId, since)})`,
   )
-  const [node, them, theyAre] = names.length === 1 ? ['node', 'it', 'it is'] : ['nodes', 'them', 'they are']
+  const [node, them] = names.length === 1 ? ['node', 'it'] : ['nodes', 'them']
   const waiting = stopped.every(({ id }) => id === controllerPartition)
     ? 'the data partitions still accept commands, but no node can join, leave or be removed'
     : 'commands are blocked'
-  const replaced =
-    sources.noContact === null
-      ? ''
-      : '. If the other members were replaced while this node was down, restart it with --bootstrap <address of a member>'
-  const todo =
-    sources.database === null
-      ? `restart ${them}. If ${theyAre} permanently lost, see docs/runbooks/quorum-loss.md and glyn-node recover --help${replaced}`
-      : 'start a full node, which reads the history from the database, or check the network between the nodes'
   return [
     {
       id: 'majority',
-      what: `${node} ${names.join(', ')} cannot be reached, and without ${them} there is no quorum for ${formatPartitions(stopped, { all: partitions, inWords: 'any partition' })}`,
+      what: `${node} ${names.join(', ')} cannot be reached, and without ${them} there is no ${sources.advice.quorum} for ${formatPartitions(stopped, { all: partitions, inWords: 'any partition' })}`,
       because: waiting,
-      todo,
+      todo: sources.advice.lostQuorum({ nodes: names.length, isIsolated: sources.noContact !== null }),
     },
   ]
 }
-
-function leaderAdvice({ database }: StatusSources): string {
-  if (database === null)
-    return 'an election takes a second or two; if this persists, check the logs of the replicas'
-  return database.problem === null
-    ? 'a takeover takes a few seconds; if this persists, check the logs of the nodes'
-    : 'fix the problem of the database; the partitions then get leaders automatically'
-}
-
-/** A planned transfer through a database leaves its partition without a leader for a few statements. */
-const transferMsMax = 2000
 
 function checkPartitionLeaders(sources: StatusSources): Finding[] {
   const partitions = partitionConditions(sources)
@@ -64,23 +43,7 @@ function checkPartitionLeaders(sources: StatusSources): Finding[] {
     {
       id: 'leader',
       what: `no leader is known for ${formatPartitions(electing, { all: partitions, inWords: 'any partition' })}`,
-      todo: leaderAdvice(sources),
-      ...(sources.database?.problem === null && { gracePeriodMs: transferMsMax }),
-    },
-  ]
-}
-
-function checkPendingMoves(sources: StatusSources): Finding[] {
-  // Every full node caches every partition of a database, so nothing has to be copied.
-  if (sources.database !== null) return []
-  const moving = new Set(movesOf(sources).map(({ partition }) => partition))
-  if (moving.size === 0) return []
-  return [
-    {
-      id: 'moves',
-      what: `replicas of partition ${formatIds([...moving])} are moving to their assigned nodes`,
-      todo: 'no action is needed',
-      tone: 'passing',
+      ...sources.engineHealth.leaderless(),
     },
   ]
 }
@@ -106,44 +69,6 @@ function checkReplicaLag(sources: StatusSources): Finding[] {
     what: `the replica on ${sources.state.nodes.get(peerId)?.name ?? peerId} of partition ${formatIds(partitions)} is up to ${most} entries behind`,
     todo: 'it catches up automatically; glyn-node explain shows its progress',
   }))
-}
-
-/** The default replication factor. */
-const replicasDefault = 3
-
-/**
- * Reports fewer copies of each event than `replicas` requires. A new cluster of one or two nodes gets only a note. It
- * is a problem if the cluster once had more nodes, or if an operator chose the replication factor.
- */
-function checkReplicaCount({ state, store, database }: StatusSources): Finding[] {
-  const wanted = state.settings?.replicas ?? 0
-  const holding = placeableNodes(state)
-  const count = holding.length
-  // A shared store or a database does its own replication, and a new node does not know its cluster yet.
-  if (store.type === 'shared' || database !== null || count === 0 || count >= wanted) return []
-  const id = 'copies'
-  const hadMore = [...state.nodes.values()].some(({ role, state }) => role === 'full' && state !== 'active')
-  const nodes = wanted - count === 1 ? 'another node' : `${wanted - count} more nodes`
-  if (!hadMore && wanted === replicasDefault) {
-    const where = count === 1 ? 'on this machine only' : 'on two machines, and the cluster needs both'
-    return [
-      {
-        id,
-        what: `events are stored ${where}; with ${nodes}, the cluster tolerates the loss of any one node`,
-        todo: null,
-        tone: 'note',
-      },
-    ]
-  }
-  // With an even number of replicas, one is a learner.
-  const survives = (oddAtMost(count) - 1) / 2
-  return [
-    {
-      id,
-      what: `each partition should have ${wanted} replicas, but only ${count === 1 ? '1 node' : `${count} nodes`} can hold one: the cluster tolerates the loss of ${survives === 0 ? 'no node' : survives === 1 ? '1 node' : `${survives} nodes`}`,
-      todo: `start ${nodes}. If the smaller cluster is intended, run glyn-node settings replicas=${oddAtMost(count)}`,
-    },
-  ]
 }
 
 const stepDescriptions: Readonly<Record<StalledMove['step'], string>> = {
@@ -209,7 +134,7 @@ export const copiesCheck: HealthCheck<StatusSources> = {
   kind: 'replica',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
-  find: checkReplicaCount,
+  find: sources => sources.engineHealth.checks.copies?.(sources) ?? [],
 }
 
 export const placementCheck: HealthCheck<StatusSources> = {
@@ -221,7 +146,10 @@ export const placementCheck: HealthCheck<StatusSources> = {
   // A move may take hours. This limit applies to the time without progress.
   reportedWithinMs: 60_000 + healthCheckIntervalMs,
   scope: 'partition',
-  find: sources => [...checkStalledMoves(sources), ...checkPendingMoves(sources)],
+  find: sources => [
+    ...checkStalledMoves(sources),
+    ...(sources.engineHealth.checks.placement?.(sources) ?? []),
+  ],
 }
 
 export const replicasCheck: HealthCheck<StatusSources> = {

@@ -29,12 +29,7 @@ function checkReactionHealth(sources: StatusSources): Finding[] {
     const waiting = archiveWaitOf({ state, lag, lastError }, who, sources)
     if (waiting !== null) return [{ id: `${kind} ${name}`, ...waiting }]
     // The check of the database reports this pause, which `resume` cannot end.
-    if (
-      sources.isServerUnconfirmed &&
-      reaction.pausedBy === 'restore' &&
-      !['failed', 'stopped'].includes(state)
-    )
-      return []
+    if (reaction.waitsForServer && !['failed', 'stopped'].includes(state)) return []
     const ofCalls = findCallProblem(reaction)
     if (ofCalls !== undefined) return [ofCalls]
     if (state === 'running' && lost.length === 0 && lagSeconds > secondsBehindMax) {

@@ -11,14 +11,12 @@ import type { ControllerLog } from '../../cluster/controller-log.ts'
 import type { Leaving } from '../../cluster/decommission/leaving.ts'
 import type { Membership } from '../../cluster/membership.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { PartitionEngine } from '../../replication/partition-engine.ts'
 
 const changeTimeoutMs = 10_000
 
 export interface AdministrationNeeds {
   readonly state: () => ClusterState
   readonly settings: ClusterSettings
-  readonly engine: Pick<PartitionEngine, 'managesMembers'>
   readonly controller: Pick<ControllerLog, 'submit'>
   readonly membership: Pick<Membership, 'refusal' | 'keepCluster'>
   readonly leaving: Pick<Leaving, 'leave' | 'cancel'>
@@ -41,11 +39,6 @@ export function startAdministration(
     },
     async changeSettings(input) {
       const changed = checkSharedSettings(input)
-      if (needs.engine.managesMembers)
-        throw new GlynError(
-          'INVALID_ARGUMENT',
-          'replicas and replaceAfterMs cannot be changed, because a database holds the log of this cluster. Every full node caches all of it, and a node that is down for a minute is removed automatically',
-        )
       await controller.submit({ type: 'change-settings', settings: changed }, { timeoutMs: changeTimeoutMs })
       // The change is committed, but this node's copy of the log may get it a moment later.
       const { replicas, replaceAfterMs = replaceAfterMsDefault } = state().settings ?? settings

@@ -17,7 +17,6 @@ import { findLoss } from '../../core/history-identity.ts'
 import type { Positions } from '../../core/position.ts'
 import { formatToken, packedLevel, packToken, parseToken } from '../../core/token.ts'
 import type { QueryHost } from '../../readers/query/query-host.ts'
-import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { interruptible } from '../../time/interruptible.ts'
 import type { ResolveAfter } from '../queries/index.ts'
 import { QueryWatches } from './query-watches.ts'
@@ -26,10 +25,7 @@ import { Watcher } from './watcher.ts'
 
 export interface LiveQueriesNeeds {
   readonly clock: Clock
-  readonly engine: Pick<PartitionEngine, 'checkCurrent'>
-  readonly queries: {
-    readonly host: Pick<QueryHost, 'askJson' | 'revisionOf' | 'onChange' | 'mayBeIncomplete'>
-  }
+  readonly host: Pick<QueryHost, 'askJson' | 'revisionOf' | 'onChange' | 'mayBeIncomplete'>
   readonly resolveAfter: ResolveAfter
   /** Returns the identity of the cluster's history. */
   readonly history: () => string | undefined
@@ -41,15 +37,7 @@ export interface LiveQueriesNeeds {
 type WatchArguments = Parameters<WatchJsonApi['watchJson']>
 
 export function startLiveQueries(needs: LiveQueriesNeeds): WatchApi & WatchJsonApi {
-  const { clock, closed } = needs
-  const host: LiveQueriesNeeds['queries']['host'] = {
-    ...needs.queries.host,
-    // An open watch asks again without passing the guard of the node's API.
-    async askJson(...question) {
-      needs.engine.checkCurrent()
-      return await needs.queries.host.askJson(...question)
-    },
-  }
+  const { clock, closed, host } = needs
   const byQuery = new Map<string, QueryWatches>()
   const kept = { characters: 0 }
   const watchers = new Set<Watcher>()

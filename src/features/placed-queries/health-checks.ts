@@ -10,7 +10,7 @@ import type { Contacts } from '../../cluster/contacts.ts'
 import type { LostLink } from '../../cluster/member-contacts.ts'
 import { namesOf } from './list-queries.ts'
 
-export interface PlacedQueriesHealthSources extends Pick<ClusterSources, 'self' | 'state'> {
+export interface PlacedQueriesHealthSources extends Pick<ClusterSources, 'self' | 'state' | 'advice'> {
   readonly contacts: Contacts
   readonly lostLinks: readonly LostLink[]
 }
@@ -32,7 +32,7 @@ function checkCopies(
       {
         id: name,
         what: `query ${name} ${effect}, because ${list(down)} cannot be reached`,
-        todo: `start ${list(down)}; otherwise the copy is rebuilt on another node that has the query, ${left === 0 ? 'which begins within a minute' : 'once the setting replace-after has passed'}`,
+        todo: `start ${list(down)}; otherwise the copy is rebuilt on another node that has the query, ${left === 0 ? 'which begins within a minute' : sources.advice.whenReplaced}`,
       },
     ]
   }

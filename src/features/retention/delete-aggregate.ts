@@ -12,8 +12,8 @@ import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { checkAggregateKey } from '../../core/names.ts'
 import { isDeletion, isSystemType, removedEventType, removeIdPrefix } from '../../core/system-types.ts'
+import type { LogEngine } from '../../log-engine/log-engine.ts'
 import type { Router } from '../../registry/router.ts'
-import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import { pause, within } from '../../time/waiting.ts'
 import type { Blocker } from './blocker.ts'
 import type { BlockerFinder } from './find-blockers.ts'
@@ -64,7 +64,7 @@ export type DeleteAggregate = (
 export interface DeletionNeeds extends UnpreparedReadersNeeds {
   readonly clock: Clock
   readonly members: MemberCalls
-  readonly engine: Pick<PartitionEngine, 'database'>
+  readonly logEngine?: Pick<LogEngine, 'database'> | undefined
   readonly router: Pick<Router, 'route'>
   readonly host: Pick<AggregateHost, 'sequenceOf' | 'loadEvents' | 'execute'>
   readonly partitionOf: (aggregate: AggregateKey) => number
@@ -99,7 +99,7 @@ export function createDeleteAggregate(needs: DeletionNeeds): DeleteAggregate {
       blockerFinder.ask(partition, { isDeleting: true, aggregates, timeoutMs: askMs })
     const askedMs = clock.now()
     const answers = await ask([aggregate])
-    const notReached = remainingDataOf(aggregate, answers, needs.engine.database()?.location)
+    const notReached = remainingDataOf(aggregate, answers, needs.logEngine?.database().location)
     const warnings = warningsOfDeletion(needs, { aggregate, answers, leader: blockerFinder.ownName() })
     const blocked = (blockers: readonly Blocker[]): Attempt => ({
       isDeleted: false,

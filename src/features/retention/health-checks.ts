@@ -22,7 +22,7 @@ export interface RetentionBlockingQuery extends Pick<QueryReads, 'form'> {
   readonly mayLack: boolean
 }
 
-export interface RetentionHealthSources extends Pick<ClusterSources, 'nowMs'> {
+export interface RetentionHealthSources extends Pick<ClusterSources, 'nowMs' | 'advice'> {
   /** The queries on this node that block retention. Defaults to none. */
   readonly retentionBlockingQueries?: readonly RetentionBlockingQuery[]
   /** Blocked removals of events in the partitions that this node leads. Defaults to none. */
@@ -48,6 +48,7 @@ export function findRetentionBlockingQueries(
 
 export const checkRetentionBlockingQueries = ({
   retentionBlockingQueries: queries = [],
+  advice,
 }: RetentionHealthSources): Finding[] =>
   queries.map(({ name, form, types, mayLack }) => {
     const lacks = mayLack ? '; it lacks any that were removed before it was added' : ''
@@ -55,7 +56,7 @@ export const checkRetentionBlockingQueries = ({
     return {
       id: name,
       what: `query ${name} needs all events of ${types.join(', ')} for a rebuild, so ends and carry remove none of them${lacks}`,
-      todo: `${declare}, or remove the type from its filter. To keep all events but save disk space, use --keep-local instead of ends and carry`,
+      todo: `${declare}, or remove the type from its filter. To keep all events but save disk space, use ${advice.spaceFlag} instead of ends and carry`,
     }
   })
 

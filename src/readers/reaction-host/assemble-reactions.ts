@@ -18,7 +18,7 @@ import { isEventOf } from '../../pubsub/feed-batch.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
 import type { LeaderTable } from '../../registry/leader-table.ts'
 import type { Router } from '../../registry/router.ts'
-import type { PartitionEngine } from '../../replication/partition-engine.ts'
+import type { LeaderNotes, PartitionEngine } from '../../replication/partition-engine.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import { readWithFetch } from '../../store/read-with-fetch.ts'
 import type { SharedLog } from '../../store/shared-log.ts'
@@ -33,7 +33,7 @@ import { processOf } from '../process/process-aggregate.ts'
 import { createProgressReader } from '../process/process-progress.ts'
 import type { AllEvents } from '../reactions/all-events.ts'
 import { createBacklogCommands } from '../reactions/backlog-commands.ts'
-import { createCheckpointNotes } from '../reactions/checkpoint-notes.ts'
+import { createCheckpointNotes, storeInNotes } from '../reactions/checkpoint-notes.ts'
 import type { ReactionEnvironment, ReactionLog } from '../reactions/reaction.ts'
 import { readEvent } from '../read-event.ts'
 import { type EventUpcaster, upcastPage } from '../upcast-events.ts'
@@ -79,7 +79,9 @@ export function assembleReactions(init: {
   readonly state: () => ClusterState
   readonly remote: RemoteAggregates
   readonly members: MemberCalls
-  readonly engine: Pick<PartitionEngine, 'status' | 'notes' | 'database' | 'isServerUnconfirmed'>
+  readonly engine: Pick<PartitionEngine, 'status'>
+  /** Set if a database commits the log. It keeps the checkpoints, and may be restored under a running cluster. */
+  readonly logEngine?: { readonly notes: LeaderNotes; isServerUnconfirmed(): boolean } | undefined
   readonly isConnected: (peerId: string) => boolean
   readonly clusterId: () => string
   readonly dataPartitions: () => readonly number[]
@@ -87,7 +89,7 @@ export function assembleReactions(init: {
   /** A getter, because the host runs the reactions' aggregates and is created after them. */
   readonly host: () => AggregateHost
 }): Reactions {
-  const { store, shared, sharedFeed, clock, log, cipher, upcaster, router, remote, host } = init
+  const { store, shared, sharedFeed, clock, log, cipher, upcaster, router, remote, host, logEngine } = init
   const reactions: Reactions = createReactions({
     startThread: init.startThread,
     activeVersions: init.activeVersions,
@@ -114,15 +116,17 @@ export function assembleReactions(init: {
       budget: init.readBudget,
       backlogCommands: createBacklogCommands(clock, init.eventRouter),
       router: init.eventRouter,
-      ...(shared === undefined ? { all: readAll(init) } : {}),
+      ...(shared === undefined
+        ? { all: readAll({ ...init, mayGainRestores: logEngine !== undefined }) }
+        : {}),
       renamed: upcaster.renamed,
-      isServerUnconfirmed: init.engine.isServerUnconfirmed,
+      ...(logEngine && { isServerUnconfirmed: logEngine.isServerUnconfirmed }),
       whyUnread: type =>
         type !== undefined && init.aggregates.has(type) ? undefined : init.aggregateProblems?.()[0],
       reasons: createReasons(cipher, init.isPersonal),
       level: init.level,
       ...(shared === undefined ? {} : { checkpointScope: () => `${init.clusterId()}/` }),
-      ...(shared === undefined ? { places: createCheckpointNotes(init) } : {}),
+      ...(!shared && { places: logEngine ? storeInNotes(logEngine.notes) : createCheckpointNotes(init) }),
       clock,
       log,
       execute: (partition, command) => host().execute(partition, command),
@@ -162,7 +166,7 @@ export function assembleReactions(init: {
 
 /** Creates the event source for consumers in the global order. */
 function readAll(init: {
-  readonly engine: Pick<PartitionEngine, 'database'>
+  readonly mayGainRestores: boolean
   readonly readBudget: ReadBudget
   readonly feed: Feed
   readonly cipher: SubjectCipher
@@ -186,7 +190,7 @@ function readAll(init: {
   return {
     heads: feed.heads,
     partitionOf,
-    mayGainRestores: init.engine.database() !== null,
+    mayGainRestores: init.mayGainRestores,
     forgotten: () => forgotten,
     readCuts: (afterIndex, options) => order().readCuts(afterIndex, options),
     findPassed: (positions, options) => order().findPassed(positions, options),

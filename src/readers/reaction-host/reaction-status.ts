@@ -99,6 +99,7 @@ export function createStatusReader({
   headHistory,
   misnamed,
   passedOver,
+  isServerUnconfirmed,
 }: {
   readonly clock: Clock
   readonly led: ReadonlyMap<number, PartitionReactions>
@@ -109,6 +110,7 @@ export function createStatusReader({
   readonly misnamed: ReadonlyMap<string, LastError>
   /** The number of events for ended instances, by process. */
   readonly passedOver: ReadonlyMap<string, number>
+  readonly isServerUnconfirmed: (() => boolean) | undefined
 }): StatusReader {
   return { statusOf, workOf }
 
@@ -144,7 +146,7 @@ export function createStatusReader({
     const { state, lag, lastError, cursors } = workOf(reaction)
     const here = [...led.values()]
     const isProcess = info.kind === 'process'
-    const isOpening = state === 'loading' && own.state === 'running'
+    const waits = state === 'loading' && own.state === 'running' ? { checkpoint: 0 } : undefined
     return {
       ...info,
       ...(formerly === info.name ? {} : { formerly }),
@@ -157,7 +159,7 @@ export function createStatusReader({
       passedOver: isProcess ? (passedOver.get(info.name) ?? 0) : 0,
       lost: here.filter(one => one.loss() !== undefined).map(one => one.partition),
       ...(own.unhandledRejections && { unhandledRejections: own.unhandledRejections }),
-      ...sumCallStatus(isOpening ? [...cursors, { waits: { checkpoint: 0 } }] : cursors),
+      ...sumCallStatus([...cursors, { waits, waitsForServer: isServerUnconfirmed?.() || undefined }]),
       lastError,
       ...meter.read(),
     }

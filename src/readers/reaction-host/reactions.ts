@@ -198,6 +198,7 @@ export function createReactions(init: ReactionsInit): Reactions {
   const { led, need, heads, headHistory } = leaderships
   const { statusOf, workOf } = createStatusReader({
     clock,
+    isServerUnconfirmed: init.environment.isServerUnconfirmed,
     led,
     heads,
     headHistory,

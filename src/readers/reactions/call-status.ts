@@ -29,6 +29,8 @@ export interface UnhandledRejections {
 export interface CallStatus {
   /** Set if the handler is paused. The activities of a restored cluster start paused. */
   readonly pausedBy?: PausedBy
+  /** Set with `pausedBy` while the database's server is unconfirmed. Until then, `resume` is refused. */
+  readonly waitsForServer?: true
   /** The events of an activity, or of a handler with `concurrency`, that are in progress. */
   readonly calls?: {
     /** The events whose call is running, or whose result is being recorded or sent. */
@@ -67,6 +69,7 @@ export function sumCallStatus(all: readonly PartitionCallStatus[]): CallStatus {
   const fanOuts = all.flatMap(one => one.fanOuts ?? []).sort((a, b) => a.startedAt.localeCompare(b.startedAt))
   return {
     ...(pausedBy === undefined ? {} : { pausedBy }),
+    ...(pausedBy !== undefined && all.some(one => one.waitsForServer) && { waitsForServer: true }),
     ...(counts.length === 0
       ? {}
       : { calls: { running: sum('running'), waiting: sum('waiting'), deferred: sum('deferred') } }),

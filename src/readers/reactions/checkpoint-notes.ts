@@ -33,11 +33,10 @@ const settingOf = (partition: number): string => `places/${partition}`
 export function createCheckpointNotes(init: {
   readonly members: MemberCalls
   readonly store: Pick<LocalStore, 'settings' | 'write' | 'log' | 'fetch'>
-  readonly engine: Pick<PartitionEngine, 'status' | 'notes'>
+  readonly engine: Pick<PartitionEngine, 'status'>
   readonly isConnected: (peerId: string) => boolean
 }): PositionStore {
   const { members, store, engine } = init
-  if (engine.notes !== null) return storeInNotes(engine.notes)
   const { self } = members
   let number = 0
   /** The newest note that was accepted for each partition. Asking the store instead would read all partitions' notes. */
@@ -141,7 +140,7 @@ export function createCheckpointNotes(init: {
 }
 
 /** The engine keeps the note together with the log, so the note needs no term and no hash. */
-const storeInNotes = (notes: LeaderNotes): PositionStore => ({
+export const storeInNotes = (notes: LeaderNotes): PositionStore => ({
   keep: (partition, positions) => notes.save(partition, JSON.stringify(positions)),
   kept: async partition => JSON.parse((await notes.read(partition)) ?? '{}') as CheckpointPositions,
 })

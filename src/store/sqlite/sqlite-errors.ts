@@ -33,7 +33,7 @@ const explanations: readonly (readonly [prefix: string, code: ErrorCode, explana
   [
     'SQLITE_CORRUPT',
     'STORE_CORRUPT',
-    'the file is damaged; keep it, and restore its content from another replica',
+    'the file is damaged; keep it, and restore its content from another replica, or with mode=log start an empty node',
   ],
   [
     'SQLITE_IOERR',

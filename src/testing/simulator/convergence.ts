@@ -5,10 +5,10 @@ import type { ClusterState } from '../../cluster/cluster-state.ts'
 import { controllerPlacement, placementChanges } from '../../cluster/wanted-placement.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import type { GroupStatus } from '../../core/group-status.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import type { Placement } from '../../core/placement.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
-import type { RaftStatus } from '../../raft/raft.ts'
 import type { AnyQuery } from '../../readers/query/define-query.ts'
 import { type CommitOracle, sameBytes } from './commit-oracle.ts'
 import { findMisplacedQuery } from './copy-watch.ts'
@@ -112,10 +112,10 @@ function inspectReplicas(
   nodes: readonly SimulatedNode[],
   state: ClusterState,
   partition: number,
-): { readonly leader: RaftStatus; readonly statuses: ReadonlyMap<string, RaftStatus> } | string {
+): { readonly leader: GroupStatus; readonly statuses: ReadonlyMap<string, GroupStatus> } | string {
   const wanted = wantedOf(state, partition)
   if (wanted === undefined) return 'it has no assigned replicas'
-  const statuses = new Map<string, RaftStatus>()
+  const statuses = new Map<string, GroupStatus>()
   for (const { peerId, parts } of nodes) {
     const status = parts?.engine.status(partition)
     if (status !== undefined) statuses.set(peerId, status)
@@ -157,7 +157,7 @@ function findPartitionLag(
   return leader.lastIndex === committed ? null : `entry ${leader.lastIndex} is not committed`
 }
 
-function describe(status: RaftStatus): string {
+function describe(status: GroupStatus): string {
   const { id, role, term, commitIndex, lastIndex, configuration, transferTarget } = status
   const { voters, learners } = configuration
   const who = `voters ${names(voters)}${learners.length === 0 ? '' : `, learners ${names(learners)}`}`

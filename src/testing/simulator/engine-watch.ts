@@ -1,6 +1,6 @@
 // What the nodes and the ledger report to the checks of an engine: `raft-watch.ts`, or `database/log-watch.ts`.
 import type { Accepted } from '../../core/outcome.ts'
-import type { PartitionGroup } from '../../replication/partition-engine.ts'
+import type { Raft } from '../../raft/raft.ts'
 import type { GroupListener } from '../../replication/raft-groups.ts'
 import type { LocalStore, StoreBatch } from '../../store/store.ts'
 
@@ -23,7 +23,7 @@ export interface EngineWatch {
   listener(
     replica: WatchedReplica,
     partition: number,
-    init: { readonly listener: GroupListener; readonly raft: () => PartitionGroup | undefined },
+    init: { readonly listener: GroupListener; readonly raft: () => Raft | undefined },
   ): GroupListener
   /** Checks guarantee G1 for an acknowledged command. Returns what is wrong, as a predicate of a sentence, or null. */
   findNotDurable(outcome: Accepted): string | null

@@ -121,7 +121,7 @@ export function createHealthWatch(init: {
         .nodes()
         .every(one => one.peerId !== other.peerId || lasts(one, 'down') > reportMsMax)
       // If a database holds the log, a graceful stop is only a note.
-      const database = node.parts?.engine.database()
+      const database = node.parts?.logEngine?.database()
       const hasSaidGoodbye = node.parts?.membership.shutdownReasonOf(other.peerId) === gracefulStopReason
       const isScaledDown = database != null && (hasSaidGoodbye || database.hasStopped(other.peerId))
       if (isDown && !isReported && !isScaledDown)

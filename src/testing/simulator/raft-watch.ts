@@ -6,8 +6,7 @@ import { type Configuration, type ConfigurationEntry, decodeConfiguration } from
 import { type Entry, isKnownHash } from '../../raft/entry.ts'
 import type { Append, RaftMessage } from '../../raft/message.ts'
 import { majorityOf } from '../../raft/quorum.ts'
-import type { HardState, LogEnd, LogReader, RoleChange } from '../../raft/raft.ts'
-import type { PartitionGroup } from '../../replication/partition-engine.ts'
+import type { HardState, LogEnd, LogReader, Raft, RoleChange } from '../../raft/raft.ts'
 import type { GroupListener } from '../../replication/raft-engine.ts'
 import { decodeRaftFrame } from '../../replication/raft-frame.ts'
 import { isWithNext } from '../../store/record-codec.ts'
@@ -170,7 +169,7 @@ export class RaftWatch implements EngineWatch {
   }
 
   /** A leader uses the last configuration that it has appended, even before that entry is durable anywhere. */
-  #rememberCounting(partition: number, raft: PartitionGroup | undefined): void {
+  #rememberCounting(partition: number, raft: Raft | undefined): void {
     const status = raft?.status()
     if (status?.role !== 'leader') return
     const { configurationIndex: index, configuration, term } = status
@@ -272,7 +271,7 @@ export class RaftWatch implements EngineWatch {
   listener(
     replica: WatchedReplica,
     partition: number,
-    init: { readonly listener: GroupListener; readonly raft: () => PartitionGroup | undefined },
+    init: { readonly listener: GroupListener; readonly raft: () => Raft | undefined },
   ): GroupListener {
     const { peerId, storageId } = replica
     const key = `${partition}/${storageId}`
@@ -318,7 +317,7 @@ export class RaftWatch implements EngineWatch {
     replica: WatchedReplica,
     partition: number,
     { term }: RoleChange,
-    raft: PartitionGroup | undefined,
+    raft: Raft | undefined,
   ): void {
     const { peerId, storageId } = replica
     const id = replicaId({ peerId, storageId })
@@ -355,7 +354,7 @@ export class RaftWatch implements EngineWatch {
     replica: WatchedReplica,
     partition: number,
     { term }: RoleChange,
-    raft: PartitionGroup | undefined,
+    raft: Raft | undefined,
   ): void {
     const id = replicaId(replica)
     const candidacy = `${partition}/${id}/${term}`

@@ -351,7 +351,7 @@ export function createSimulatedNode(
       watchGroup: (partition, listener) =>
         world.watch.listener(replica, partition, {
           listener,
-          raft: () => assembled?.engine.group(partition),
+          raft: () => assembled?.raft?.group(partition),
         }),
       onAssembled(created) {
         assembled = created

@@ -46,7 +46,6 @@ function createReplicas(names: readonly string[]) {
       members: { self, method: (name, handle) => calls.method(name, handle, { authorize() {} }) },
       isConnected: peerId => !away.has(peerId),
       engine: {
-        notes: null,
         status: () =>
           ({
             term: facts.term,

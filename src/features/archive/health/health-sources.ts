@@ -1,11 +1,11 @@
 // The data that the health checks of the archive read.
 import type { ClusterSources } from '../../../api/health-check.ts'
-import type { RaftStatus } from '../../../raft/raft.ts'
+import type { GroupStatus } from '../../../core/group-status.ts'
 import type { MissingLocations } from '../known-locations.ts'
 
 export interface ArchiveHealthSources extends ClusterSources {
   /** Returns the state of this node's replica, or undefined if it has none. */
-  readonly statusOf: (partition: number) => RaftStatus | undefined
+  readonly statusOf: (partition: number) => GroupStatus | undefined
   /** The partitions whose events this node has offloaded to the archive. Defaults to none. */
   readonly offloadedPartitions?: readonly number[]
   /** Whether another member offloads old events, as it last reported. Undefined if it has not reported recently. */
