@@ -14,7 +14,8 @@ services:
       context: ..
       dockerfile: deploy/Dockerfile
     deploy: { replicas: 3 }
-    restart: on-failure
+    # A node that was removed for its silence exits, and rejoins when it is restarted.
+    restart: unless-stopped
     stop_grace_period: 20s
     depends_on:
       postgres: { condition: service_healthy }
@@ -29,7 +30,7 @@ services:
 
   postgres:
     image: postgres:15
-    restart: on-failure
+    restart: unless-stopped
     environment:
       POSTGRES_USER: bank
       POSTGRES_DB: bank

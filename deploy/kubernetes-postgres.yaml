@@ -10,6 +10,7 @@
 #   kubectl create configmap glyn-queries --from-file=config/queries
 #   kubectl apply -f deploy/kubernetes-postgres.yaml
 # If an aggregate has a `subject`, add the URL of the key database to the secret glyn-database, as keys-store.
+# If the server has a private CA, as with RDS, add --from-file=ca.pem to the secret glyn, and &sslrootcert=/etc/glyn/ca.pem to the URL.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,0 +1,49 @@
+// A node that was removed for its silence exits, so each deployment file must restart it.
+import { readdirSync, readFileSync } from 'node:fs'
+import t from 'tap'
+import { parse, parseAllDocuments } from 'yaml'
+import { reportFailure } from '../../src/cli/report-failure.ts'
+import { removedError } from '../../src/cluster/removed-peers.ts'
+import { createMemoryIo } from '../support/memory-io.ts'
+
+const folder = new URL('../../deploy/', import.meta.url)
+const read = (name: string): string => readFileSync(new URL(name, folder), 'utf8')
+
+function exitCode(wasSilent: boolean): Promise<number> {
+  const error = removedError('peer', 'cluster', { engine: 'database', wasSilent })
+  return reportFailure(createMemoryIo('.'), error, { isJson: true, command: 'start' })
+}
+
+/** Says for each service of the file whether it is restarted after this exit code, which is not 0. */
+function restarts(name: string, code: number): boolean[] {
+  const text = read(name)
+  if (name.endsWith('.service')) {
+    const prevented =
+      text
+        .match(/^(RestartPrevent|Success)ExitStatus=.*/gm)
+        ?.join(' ')
+        .split(/[ =]/) ?? []
+    return [/^Restart=(always|on-failure)$/m.test(text) && !prevented.includes(String(code))]
+  }
+  if (name.startsWith('compose'))
+    return Object.values(parse(text, { merge: true }).services).map(({ restart }) =>
+      ['always', 'unless-stopped', 'on-failure'].includes(restart),
+    )
+  return parseAllDocuments(text)
+    .flatMap(document => document.toJS().spec?.template?.spec ?? [])
+    .map(({ restartPolicy = 'Always' }) => restartPolicy === 'Always')
+}
+
+t.test('every file that runs nodes restarts one that was removed for its silence', async t => {
+  const code = await exitCode(true)
+  t.not(code, 0)
+  const names = readdirSync(folder).filter(name =>
+    /^(?!.*backup)(compose|kubernetes|.*\.service$)/.test(name),
+  )
+  t.ok(names.length >= 5)
+  for (const name of names) t.strictSame([...new Set(restarts(name, code))], [true], name)
+})
+
+t.test('systemd does not restart a node that an operator has removed', async t => {
+  t.strictSame(restarts('glyn-node.service', await exitCode(false)), [false])
+})
