@@ -495,7 +495,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seedsMax: 50,
     changes: [
       {
-        file: 'src/diagnosis/health/partitions.ts',
+        file: 'src/diagnosis/health/raft.ts',
         find: 'count >= wanted) return []',
         replace: 'count > wanted) return []',
       },
