@@ -80,6 +80,8 @@ export interface ControllerLog {
   readonly levelLeftMs: LevelLeft
   committed(range: { readonly from: number; readonly to: number }): void
   roleChanged(change: RoleChange): void
+  /** Makes pending and later calls of `submit` throw SHUTTING_DOWN, instead of waiting for their deadlines. */
+  stop(): void
 }
 
 interface PendingCommand {
@@ -104,6 +106,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
    */
   let sequence = 0
   const pending = new Map<number, PendingCommand>()
+  const stopped = new AbortController()
   const listeners: (() => void)[] = []
   /** Nodes are removed one at a time, because the safety of a removal depends on the outcome of the previous one. */
   let isCheckingRemoval = false
@@ -203,7 +206,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
 
   const proposeWithin = (command: ControllerCommand, timeoutMs: number): Promise<void> => {
     const late = (): GlynError => new GlynError('TIMEOUT', `the controller took longer than ${timeoutMs} ms`)
-    return withHardDeadline(clock, timeoutMs, () => proposeHere(command), { late })
+    return withHardDeadline(clock, timeoutMs, () => proposeHere(command), { late, outer: stopped.signal })
   }
 
   const notLeader = (): GlynError =>
@@ -253,6 +256,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
         if (last === undefined || !isCutOff) last = error
       }
       await pause(clock, retryMs)
+      stopped.signal.throwIfAborted()
     }
     const why = last instanceof Error ? `: ${last.message}` : ''
     throw new GlynError(
@@ -285,6 +289,7 @@ export function createControllerLog(init: ControllerLogInit): ControllerLog {
     levelLeftMs,
     committed,
     roleChanged,
+    stop: () => stopped.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping')),
   }
 }
 

@@ -118,6 +118,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
   const warmingUp = createWarmingUpPeers(init)
   const moves = createMoveWatch(init)
   let cancel: Cancel = () => {}
+  let isStopped = false
   let isPlacing = false
   /** The last leadership offer of each partition that has not succeeded yet. An offer outlives changes of term. */
   const offers = new Map<number, Offer>()
@@ -342,7 +343,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       await init.sayGoodbye()
       const led = handOverRound()
       let left = led
-      while (left > 0 && clock.now() < deadline) {
+      while (left > 0 && !isStopped && clock.now() < deadline) {
         await pause(clock, 20)
         left = handOverRound()
       }
@@ -350,7 +351,10 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
     },
     stalled: () =>
       moves.stalled().filter(({ partition }) => init.leaderOf(partition)?.leader === peerIdOf(init.self)),
-    stop: () => cancel(),
+    stop() {
+      isStopped = true
+      cancel()
+    },
   }
 }
 

@@ -90,6 +90,7 @@ export function lifecycleOf(parts: ManagedParts): Pick<NodeParts, 'start' | 'sta
       await parts.engine.stop()
       parts.host.stop()
       parts.rpc.close()
+      parts.controller.stop()
     },
   }
 }

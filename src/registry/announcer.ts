@@ -49,10 +49,10 @@ export function createAnnouncer(init: AnnouncerInit): Announcer {
    */
   let lastIssuedAtMs = 0
   let isRunning = false
-  let isStopped = false
+  const stopped = new AbortController()
 
   function schedule(delayMs: number): void {
-    if (isStopped || isRunning) return
+    if (stopped.signal.aborted || isRunning) return
     cancelRun ??= clock.after(delayMs, () => {
       cancelRun = undefined
       void run()
@@ -64,7 +64,7 @@ export function createAnnouncer(init: AnnouncerInit): Announcer {
     isRunning = true
     const failed: number[] = []
     for (const partition of waiting) {
-      if (isStopped) break
+      if (stopped.signal.aborted) break
       waiting.delete(partition)
       if (!(await put(partition))) failed.push(partition)
     }
@@ -82,13 +82,13 @@ export function createAnnouncer(init: AnnouncerInit): Announcer {
     try {
       const value = await sealPlacementRecord({ ...record, issuedAtMs }, mesh)
       const key = placementKey(init.scope, partition)
-      const { acknowledged } = await withDeadline(clock, putTimeoutMs, signal =>
-        mesh.putRecord(key, value, { signal }),
-      )
+      const write = (signal: AbortSignal): ReturnType<Mesh['putRecord']> =>
+        mesh.putRecord(key, value, { signal })
+      const { acknowledged } = await withDeadline(clock, putTimeoutMs, write, stopped.signal)
       // A node without peers needs no acknowledgement. Its own copy answers lookups.
       return acknowledged > 0 || mesh.connectedPeers().length === 0
     } catch (error) {
-      if (!isStopped)
+      if (!stopped.signal.aborted)
         log.debug({ partition, error: String(error) }, 'registry: a record could not be written; retrying')
       return false
     }
@@ -125,7 +125,7 @@ export function createAnnouncer(init: AnnouncerInit): Announcer {
       scheduleRefresh()
     },
     stop() {
-      isStopped = true
+      stopped.abort()
       cancelRun?.()
       cancelRefresh()
       waiting.clear()

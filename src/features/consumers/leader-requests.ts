@@ -41,12 +41,19 @@ export interface LeaderRequestsNeeds {
   readonly engine: Pick<PartitionEngine, 'status'>
   readonly reactions: Pick<Reactions, 'consumers' | 'owners' | 'leftBehind'>
   readonly list: Pick<ConsumerList, 'find' | 'known'>
+  readonly closed: AbortSignal
 }
 
-export function createLeaderRequests({ engine, reactions, list }: LeaderRequestsNeeds): LeaderRequests {
+export function createLeaderRequests({
+  engine,
+  reactions,
+  list,
+  closed,
+}: LeaderRequestsNeeds): LeaderRequests {
   return {
     pull: async body => (await reactions.consumers.pull(await list.find(body.name), body)) ?? null,
-    wait: async ({ name, timeoutMs }) => await reactions.consumers.wait(await list.find(name), timeoutMs),
+    wait: async ({ name, timeoutMs }) =>
+      await reactions.consumers.wait(await list.find(name), timeoutMs, closed),
     async settle(body) {
       const status = engine.status(body.partition)
       if (status?.role !== 'leader') throw notLeader(body.partition, status)

@@ -30,6 +30,7 @@ const stepsPerRead = 200
 
 export interface LocalInstancesNeeds {
   readonly clock: Clock
+  readonly closed: AbortSignal
   readonly readBudget: ReadBudget
   readonly host: Pick<AggregateHost, 'head'>
   readonly store: LocalStore
@@ -75,7 +76,8 @@ export async function readLocalPage(needs: LocalInstancesNeeds, request: PageReq
   )
   const steps = needs.gate === undefined ? localSteps(needs, heads) : sharedSteps(needs.gate.store)
   const type = instanceType(request.process)
-  const nextPage = (): Promise<void> => readBudget.nextPage('awaited')
+  const nextPage = (): Promise<void> =>
+    readBudget.nextPage('awaited').then(() => needs.closed.throwIfAborted())
   const untilMs = clock.now() + pageMsMax
   const instances: ListedInstance[] = []
   let { after } = request

@@ -44,7 +44,7 @@ export interface ConsumerHost {
   /** Returns undefined if no events are available. */
   pull(consumer: StoredConsumer, options: PullOptions): Promise<Pulled | undefined>
   /** Resolves when `pull` may return events, or after the timeout. */
-  wait(consumer: StoredConsumer, timeoutMs: number): Promise<void>
+  wait(consumer: StoredConsumer, timeoutMs: number, signal: AbortSignal): Promise<void>
   /** Throws LEASE_ENDED if this node does not lead the partition, and any error of `ConsumerPartition.settle`. */
   settle(
     partition: number,
@@ -101,14 +101,16 @@ export function createConsumerHost(init: {
   async function withWaker<Result>(
     consumer: StoredConsumer,
     action: (waker: Waker) => Promise<Result>,
+    signal: AbortSignal = new AbortController().signal,
   ): Promise<Result> {
     const topic = topicOf(consumer)
-    const waker = createWaker(new AbortController().signal, clock)
+    const waker = createWaker(signal, clock)
     const wakers = waiting.get(topic) ?? new Set()
     waiting.set(topic, wakers.add(waker))
     try {
       return await action(waker)
     } finally {
+      waker.close()
       wakers.delete(waker)
       notified.delete(waker)
       if (wakers.size === 0) waiting.delete(topic)
@@ -153,17 +155,22 @@ export function createConsumerHost(init: {
       return undefined
     },
 
-    wait: (consumer, timeoutMs) =>
-      withWaker(consumer, async waker => {
-        const untilMs = clock.now() + timeoutMs
-        for (;;) {
-          const { partitions, isWhole } = open(consumer)
-          let nextMs = isWhole ? untilMs : Math.min(untilMs, clock.now() + openingMs)
-          for (const partition of partitions.values()) nextMs = Math.min(nextMs, await partition.poll())
-          if (nextMs <= clock.now()) return
-          await waker.next(nextMs - clock.now())
-        }
-      }),
+    wait: (consumer, timeoutMs, signal) =>
+      withWaker(
+        consumer,
+        async waker => {
+          const untilMs = clock.now() + timeoutMs
+          for (;;) {
+            signal.throwIfAborted()
+            const { partitions, isWhole } = open(consumer)
+            let nextMs = isWhole ? untilMs : Math.min(untilMs, clock.now() + openingMs)
+            for (const partition of partitions.values()) nextMs = Math.min(nextMs, await partition.poll())
+            if (nextMs <= clock.now()) return
+            await waker.next(nextMs - clock.now())
+          }
+        },
+        signal,
+      ),
 
     async settle(id, { name, lease, settlement }) {
       const partition = init.led().get(id)?.openConsumer(name)

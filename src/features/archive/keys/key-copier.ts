@@ -81,6 +81,7 @@ export function startKeyCopier(init: KeyCopierInit): KeyCopier {
     new GlynError('UNAVAILABLE', `the keys could not be copied to ${store.location}: ${why}`)
 
   const update = sharingNext(async (): Promise<string | null> => {
+    signal.throwIfAborted()
     if (keys.isEmpty()) return null
     // If the location is empty because it is not mounted, a new copy there would pass for one without erasures.
     if (init.awaitsErasures()) throw notCopied('its erasures have not been applied since the recovery')
