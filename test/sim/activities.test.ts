@@ -3,6 +3,7 @@ import t from 'tap'
 import { defineAggregate } from '../../src/index.ts'
 import { simulate } from '../../src/testing/index.ts'
 import { charge, order, record, recordUnknown } from '../readers/activity/orders.ts'
+import './port-rules.ts'
 
 const run = (handlers, more = {}) =>
   simulate({

@@ -3,6 +3,7 @@ import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { archiveWorld } from './archive-world.ts'
 import { plantedArchiveBugs } from './planted-archive-bugs.ts'
+import './port-rules.ts'
 
 t.setTimeout(600_000)
 

@@ -1,6 +1,7 @@
 // The simulator's options for an archive. The runs are in `archive.long.ts`.
 import t from 'tap'
 import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
+import './port-rules.ts'
 
 t.test('invalid options for the archive are refused', async t => {
   const refused = (options: object, message: RegExp) =>

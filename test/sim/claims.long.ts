@@ -1,6 +1,7 @@
 // What only one aggregate may have, in clusters that break: never two holders, and nobody is refused without a reason.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import './port-rules.ts'
 
 t.test('names have one holder, while members take them from each other', async t => {
   let taken = 0

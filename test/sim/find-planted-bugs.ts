@@ -8,6 +8,7 @@ import Table from 'cli-table3'
 import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { plant } from './plant.ts'
 import { type PlantedBug, plantedBugs } from './planted-bugs.ts'
+import { plantedPortBugs } from './planted-port-bugs.ts'
 import type { Search } from './seeds-until-found.ts'
 
 const searchTimeoutMs = 60 * 60_000
@@ -84,10 +85,8 @@ async function plantAndSearch(bug: PlantedBug): Promise<Result> {
   }
 }
 
-function searchIn(
-  folder: string,
-  { seedsMax, world = {}, inGroups = false, inWorld = 'any' }: PlantedBug,
-): Promise<Search> {
+function searchIn(folder: string, bug: PlantedBug): Promise<Search> {
+  const { seedsMax, world = {}, inGroups = false, inWorld = 'any' } = bug
   return new Promise((resolve, reject) => {
     const program = join(folder, 'test', 'sim', 'seeds-until-found.ts')
     const child = spawn(
@@ -95,6 +94,8 @@ function searchIn(
       [program, String(seedsMax), JSON.stringify(world), String(inGroups), inWorld],
       {
         stdio: ['ignore', 'pipe', 'pipe'],
+        // Every other bug must be found by its own invariant.
+        env: { ...process.env, PORT_RULES: plantedPortBugs.includes(bug) ? 'fail' : 'warn' },
       },
     )
     let output = ''

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { isGlynError } from '../../src/core/errors.ts'
 import { simulate } from '../../src/testing/simulate.ts'
+import './port-rules.ts'
 
 t.setTimeout(600_000)
 

@@ -5,6 +5,7 @@ import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { counter, totals } from '../../src/testing/default-setup.ts'
 import { simulate } from '../../src/testing/simulate.ts'
 import type { SimulatedClient } from '../../src/testing/simulator/client.ts'
+import './port-rules.ts'
 
 const seeds = [2, 1, 3, 4, 5, 6]
 t.setTimeout(300_000)

@@ -5,6 +5,7 @@ import type { DomainEvent } from '../../src/core/event.ts'
 import { defineAggregate, defineHandler, defineProcess, defineQuery, send } from '../../src/index.ts'
 import { simulate } from '../../src/testing/index.ts'
 import { seedsToRun } from './test-seeds.ts'
+import './port-rules.ts'
 
 const shop = defineAggregate({
   type: 'shop',

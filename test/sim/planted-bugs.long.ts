@@ -6,7 +6,13 @@ import t from 'tap'
 
 t.setTimeout(600_000)
 
-for (const name of ['loads-twice', 'load-outlasts-its-leader', 'copies-before-the-write']) {
+for (const name of [
+  'loads-twice',
+  'load-outlasts-its-leader',
+  'copies-before-the-write',
+  'timer-outlives-its-node',
+  'retries-without-a-pause',
+]) {
   t.test(`the simulator finds ${name}`, async t => {
     const program = join(import.meta.dirname, 'find-planted-bugs.ts')
     const { stdout } = await promisify(execFile)(process.execPath, [program, '--only', name])

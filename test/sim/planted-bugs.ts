@@ -7,6 +7,7 @@ import { featureBugs } from './planted-bugs-of-features.ts'
 import { plantedDatabaseBugs } from './planted-database-bugs.ts'
 import { plantedForkBugs } from './planted-fork-bugs.ts'
 import { migrationBugs } from './planted-migration-bugs.ts'
+import { plantedPortBugs } from './planted-port-bugs.ts'
 import { routedReactionBugs } from './planted-reaction-bugs.ts'
 import type { WorldName } from './worlds.ts'
 
@@ -147,6 +148,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...plantedArchiveBugs,
   ...featureBugs,
   ...plantedForkBugs,
+  ...plantedPortBugs,
   ...plantedDatabaseBugs,
   ...activityBugs,
   ...routedReactionBugs,

@@ -12,6 +12,7 @@ import {
   send,
 } from '../../src/index.ts'
 import { simulate } from '../../src/testing/index.ts'
+import './port-rules.ts'
 
 t.test('every event is told once, every command has one outcome, every timer fires once', async t => {
   let reacted = 0

@@ -1,6 +1,7 @@
 // A cluster that is restored from a backup that was made while things broke goes on as the old one would have.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import './port-rules.ts'
 
 for (const [name, world] of Object.entries({
   'no command of a process is lost or done twice': { reacts: true, claims: false },

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { backlogWorld, reactionWorld } from './reaction-world.ts'
+import './port-rules.ts'
 
 t.setTimeout(300_000)
 

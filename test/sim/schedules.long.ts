@@ -3,6 +3,7 @@ import t from 'tap'
 import { after, again, at, cancel, defineProcess, every, send } from '../../src/index.ts'
 import { addLoadAndQuery, counter, tally, totals } from '../../src/testing/default-setup.ts'
 import { simulate } from '../../src/testing/simulate.ts'
+import './port-rules.ts'
 
 const occurrences = 3
 const count = (id: string) => send('tally', id, { type: 'Count', data: { by: 1 } })

@@ -3,6 +3,7 @@
 import t from 'tap'
 import { simulate } from '../../src/testing/simulate.ts'
 import { seedsToRun } from './test-seeds.ts'
+import './port-rules.ts'
 
 /** Seed 2 is short, so it is the one that is replayed. */
 const fixed = [2, ...seedsToRun([4, 1, 3])]

@@ -11,6 +11,7 @@ import { createSimulatedDisk, healthyDisk } from '../../src/testing/simulator/si
 import { createSimulatedProcess } from '../../src/testing/simulator/simulated-process.ts'
 import { createVirtualTime } from '../../src/testing/simulator/virtual-time.ts'
 import { seedsToRun } from './test-seeds.ts'
+import './port-rules.ts'
 
 const unexpected = (error: unknown): void => {
   throw error

@@ -24,6 +24,7 @@ import { placingWorld } from './placing-world.ts'
 import { backlogWorld, reactionWorld } from './reaction-world.ts'
 import { routingWorld } from './routing-world.ts'
 import { timerWorld } from './timer-world.ts'
+import './port-rules.ts'
 
 export const worlds = {
   /** The seed chooses every option. */

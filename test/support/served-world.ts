@@ -15,6 +15,7 @@ import { openPackedStore } from '../store/packed-store.ts'
 import { type CliResult, createFolder, runCli } from './memory-io.ts'
 import { seed } from './seed.ts'
 import { createVirtualBucket } from './virtual-bucket.ts'
+import '../sim/port-rules.ts'
 
 export async function createServedWorld(t: Test) {
   const cwd = await createFolder(t)

@@ -9,7 +9,8 @@ import { type ArchiveMoment, archiveAsBackup } from '../../src/features/archive/
 import { fillStore } from '../../src/features/backup/restore-backup.ts'
 import type { NodeParts } from '../../src/node/node-parts.ts'
 import { createVirtualWorld } from '../../src/testing/cluster/virtual-world.ts'
-import { pause } from '../../src/time/waiting.ts'
+import { pause, within } from '../../src/time/waiting.ts'
+import { isThorough, windDownMs } from '../sim/port-rules.ts'
 import { openPackedStore } from '../store/packed-store.ts'
 import { forbidRealTimers } from './real-timers.ts'
 import { scratchRoot } from './scratch-root.ts'
@@ -38,6 +39,7 @@ export async function onVirtualTime(
   )
   try {
     await run(body(world))
+    if (isThorough) await run(stopAll(world))
   } catch (error) {
     t.comment(world.logs.slice(-30).join('\n'))
     throw new Error(`seed ${seed}: ${String(error)}`, { cause: error })
@@ -45,6 +47,12 @@ export async function onVirtualTime(
     if (!t.passing()) t.comment(`Replay this test with SEED=${seed}.`)
     await close()
   }
+}
+
+/** Shows the port rules what the features of a test leave behind. A node that the test has paused never stops. */
+async function stopAll(world: World): Promise<void> {
+  await within(world.clock, 20_000, Promise.all(world.nodes().map(node => node.close())))
+  await world.advance(2 * windDownMs)
 }
 
 function createWorld(seed: number, engine: 'raft' | 'database' | 'instead of raft') {

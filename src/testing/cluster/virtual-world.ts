@@ -10,7 +10,6 @@ import type { ObjectStore } from '../../features/archive/index.ts'
 import { createMemoryNetwork, type MemoryNetwork } from '../../mesh/memory/memory-mesh.ts'
 import type { NodeInternals, NodePorts } from '../../node/node-ports.ts'
 import type { NodeTuning } from '../../node/node-tuning.ts'
-import { startNode } from '../../node/start-node.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import type { DataDirectory } from '../../platform/data-directory.ts'
 import type { KeyStore } from '../../store/key-store.ts'
@@ -22,6 +21,7 @@ import { skippingClock } from '../../time/skipping-clock.ts'
 import { bytesOf, createSeededPorts } from '../simulator/seeded-ports.ts'
 import { seededRandom } from '../simulator/seeded-random.ts'
 import { createSimulatedProcess, type SimulatedProcess } from '../simulator/simulated-process.ts'
+import { virtualNodes } from '../simulator/virtual-start.ts'
 import { createVirtualTime, type VirtualTime } from '../simulator/virtual-time.ts'
 import { createTimeDriver, type TimeDriver } from './time-driver.ts'
 
@@ -230,7 +230,8 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
       const defaults = { topic: 'test', partitions: 2, log: logOf(name), onFatal: driver.fail }
       const all = { ...defaults, name, dataDirectory: name, bootstrap, ...options }
       const ports = portsOf(name, machine)
-      machine.node = await startNode(all, tuning, { ...ports, ...replacePorts(ports) })
+      const world = { time, violated: (text: string) => driver.fail(new Error(text)) }
+      machine.node = await virtualNodes.start(world, all, tuning, { ...ports, ...replacePorts(ports) })
       return machine.node
     },
     async stop(name) {

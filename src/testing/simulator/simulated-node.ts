@@ -19,7 +19,6 @@ import type { MemoryNetwork } from '../../mesh/memory/memory-mesh.ts'
 import type { NodeParts } from '../../node/node-parts.ts'
 import type { NodeInternals, NodePorts } from '../../node/node-ports.ts'
 import type { NodeTuning } from '../../node/node-tuning.ts'
-import { startNode } from '../../node/start-node.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import type { DataDirectory } from '../../platform/data-directory.ts'
 import type { AnyActivity } from '../../readers/activity/define-activity.ts'
@@ -38,6 +37,7 @@ import { createSimulatedMesh } from './simulated-mesh.ts'
 import { createSimulatedProcess, type SimulatedProcess } from './simulated-process.ts'
 import { createSimulatedReadModels } from './simulated-read-models.ts'
 import type { Trace } from './trace.ts'
+import { virtualNodes } from './virtual-start.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
 /** A node that has started. Clients use `api`; the checks of the simulator may also inspect its parts. */
@@ -405,7 +405,8 @@ export function createSimulatedNode(
       internals = started
     }
     const ports = portsOf(own)
-    const api = await startNode(options, tuning, { ...ports, ...world.portsOf?.(ports, disk), onStarted })
+    const allPorts = { ...ports, ...world.portsOf?.(ports, disk), onStarted }
+    const api = await virtualNodes.start(world, options, tuning, allPorts)
     if (process !== own || state !== 'starting' || internals === undefined) return
     running = { ...internals, api, clock: own.clock }
     state = 'ready'
