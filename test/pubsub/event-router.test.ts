@@ -155,3 +155,18 @@ t.test(
     t.same(seen, ['1-1:', '1-3:3', 'discard', '1-1:', '2-2:', '2-3:3'])
   },
 )
+
+t.test('a flush from within a delivery does not overtake the deliveries to other readers', async t => {
+  const { commit, subscribe, router, clock } = setUp()
+  subscribe('Paid', {
+    deliver({ throughIndex }) {
+      if (throughIndex > 1) return
+      void commit('Paid')
+      router.flush()
+    },
+  })
+  const { seen } = subscribe('Paid')
+  await commit('Paid')
+  await clock.advance(0)
+  t.same(seen, ['0-1:1', '1-2:2'])
+})

@@ -51,8 +51,7 @@ export function createInstancePages(
       if (isUnsupportedMethod(error, method))
         throw unavailable(`${name} runs an earlier release, or is starting`, error)
       if (hasCode(error, 'PEER_UNREACHABLE', 'TIMEOUT')) throw unavailable(`${name} does not answer`, error)
-      if (hasCode(error, 'NOT_LEADER') || (isGlynError(error) && error.retryable))
-        throw unavailable(`${name}: ${error.message}`, error)
+      if (isGlynError(error) && error.retryable) throw unavailable(`${name}: ${error.message}`, error)
       throw error
     }
   }

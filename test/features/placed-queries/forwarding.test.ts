@@ -201,3 +201,18 @@ t.test('a handler reads a copy on another node, unless that copy has parked entr
     )
   }),
 )
+
+t.test('a copy that changes all the time is polled twenty times a second', t =>
+  onVirtualTime(t, async ({ clock, advance }) => {
+    let polls = 0
+    const members = { method: () => ({ on: () => advance(1).then(() => `ready ${++polls}`) }) }
+    const closed = new AbortController().signal
+    const revisions = createCopyRevisions(
+      { clock, members },
+      { notify: () => revisions.follow('totals'), closed },
+    )
+    revisions.observe('totals', { peerId: 'b', revision: 'ready 0' })
+    await advance(1000)
+    t.equal(polls, 20)
+  }),
+)

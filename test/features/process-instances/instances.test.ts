@@ -1,6 +1,7 @@
 // Instances are counted by version, and idle ones are migrated, so that old migrations can be deleted.
 import t from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
+import { GlynError } from '../../../src/core/errors.ts'
 import { after, end, send } from '../../../src/readers/process/actions.ts'
 import { type AnyProcess, defineProcess } from '../../../src/readers/process/define-process.ts'
 import { createMemorySharedStore, createSharedMemory } from '../../../src/store/memory/memory-shared-store.ts'
@@ -193,3 +194,24 @@ for (const isShared of [false, true])
       })
     }),
   )
+
+t.test(
+  "a leader's temporary error is reported as UNAVAILABLE with its name, and any other error unchanged",
+  t =>
+    onVirtualTime(t, async world => {
+      const node = await startMember(world, 'a', { ...running(fees()), partitions: 1 })
+      await addTo(node, ['ann'], 1)
+      const unavailable = {
+        code: 'UNAVAILABLE',
+        message: 'the instances in partition 1 cannot be read: a: refused',
+      }
+      for (const [code, expected] of [
+        ['NOT_LEADER', unavailable],
+        ['OVERLOADED', unavailable],
+        ['STORE_CORRUPT', { code: 'STORE_CORRUPT', message: /^refused$/ }],
+      ]) {
+        world.partsOf('a').host.head = () => Promise.reject(new GlynError(code, 'refused'))
+        await t.rejects(node.processes.countInstances('fees'), expected)
+      }
+    }),
+)

@@ -110,6 +110,8 @@ t.test('an unsafe or misspelt definition is refused', async t => {
     [jwt({ issuer: '', jwks: 'https://login.example.org/keys' }), /jwt.issuer/],
     [jwt({ issuer: 'http://login.example.org' }), /an https URL/],
     [jwt({ jwks: 'http://login.example.org/keys' }), /jwt.jwks/],
+    [jwt({ jwks: 'https://ann@login.example.org/keys' }), /jwt.jwks/],
+    [jwt({ jwks: 'https://:hunter2@login.example.org/keys' }), /jwt.jwks/],
     [jwt({ jwks: { keys: [{ kty: 'oct', k: 'hunter2' }] } }), /^(?!.*hunter2).*no private or secret/],
     [jwt({ jwks: { keys: [{ kty: 'EC', d: 'hunter2' }] } }), /^(?!.*hunter2).*no private or secret/],
     [jwt({ algorithms: ['HS256'] }), /jwt.algorithms/],
