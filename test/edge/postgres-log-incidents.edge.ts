@@ -1,10 +1,13 @@
 // Routine incidents on a real server under load: `status` names each, commands resume when it ends, and each counts once.
+
 import { Client } from 'pg'
-import t from 'tap'
-import { createNode, defineAggregate, type GlynNode, postgresLog } from '../../src/index.ts'
+import t, { type Test } from 'tap'
+import { defineAggregate, type GlynNode, postgresLog } from '../../src/index.ts'
+import { startNode } from '../../src/node/start-node.ts'
 import { pause, realTimers } from '../../src/time/waiting.ts'
 import { counter } from '../support/counter.ts'
 import { eventually } from '../support/eventually.ts'
+import { createFolder } from '../support/memory-io.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 import { idIn } from '../support/steering.ts'
 
@@ -29,22 +32,25 @@ const customer = defineAggregate({
   subject: (_, id) => id,
 })
 const failures: unknown[] = []
-const nodes: GlynNode[] = []
-// The second node has a role of its own only so that it alone can run out of connections.
-for (const user of ['bank', 'second'])
-  nodes.push(
-    await createNode({
+const cache = await createFolder(t)
+const start = (user: string): Promise<GlynNode> =>
+  startNode(
+    {
       topic: 'incidents',
-      dataDirectory: null,
+      dataDirectory: user === 'second' ? cache : null,
       store: postgresLog({ connectionString: server.url({ user }) }),
       keysStore: `${server.url({ user: 'keeper' })}?schema=keys`,
       aggregates: [counter, customer],
       partitions,
       mdns: false,
       onFatal: error => void failures.push(error),
-    }),
+    },
+    // A silent node is removed after 20 s instead of a minute.
+    { limits: { logTiming: { removedBeats: 80 } } },
   )
-const [node] = nodes as [GlynNode]
+const node = await start('bank')
+// The second node has a role of its own only so that it alone can run out of connections.
+let second = await start('second')
 
 // One client for each partition, and one whose every command needs a new key.
 const clients = Array.from({ length: partitions + 1 }, (_, partition) => ({ partition, accepted: 0 }))
@@ -64,7 +70,7 @@ const load = clients.map(async client => {
 })
 t.teardown(async () => {
   await admin.end()
-  await Promise.all(nodes.map(one => one.close()))
+  await Promise.all([node, second].map(one => one.close()))
   await server.stop()
 })
 
@@ -140,9 +146,27 @@ const incidents = {
     ],
     end: [],
   },
+  'a node is silent until the cluster removes it': {
+    begin: ['alter role second connection limit 0', endSessions(`usename = 'second'`)],
+    cause: /no connection left/,
+    isSurvived: true,
+    isRemoved: true,
+    end: ['alter role second connection limit -1'],
+  },
 }
 
-for (const [name, { begin, cause, isSurvived, end }] of Object.entries(incidents))
+/** Does what a supervisor does. `log-engine/restart-policies.test.ts` shows that ours restart after this error. */
+async function restartRemoved(t: Test): Promise<void> {
+  t.match(failures.shift(), { code: 'MEMBER_REMOVED', details: { wasSilent: true } })
+  const removed = second
+  await removed.close()
+  second = await start('second')
+  t.not(second.peerId, removed.peerId, 'its data directory gets a new identity')
+  const leads = async () => (await node.placement()).partitions.some(({ leader }) => leader === second.peerId)
+  t.pass(await secondsUntil(async () => (await leads()) && (await isHealthy()), 'it leads again'))
+}
+
+for (const [name, { begin, cause, isSurvived, isRemoved, end }] of Object.entries(incidents))
   await t.test(name, async t => {
     await eventually(isHealthy, 'the cluster is healthy', waitMsMax)
     await untilCommandsWork()
@@ -151,9 +175,11 @@ for (const [name, { begin, cause, isSurvived, end }] of Object.entries(incidents
       if (cause)
         t.pass(await secondsUntil(async () => cause.test(await problems()), 'status names the cause'))
       if (isSurvived) t.pass(`meanwhile, ${await untilCommandsWork()}`)
+      if (isRemoved) t.pass(await secondsUntil(() => failures.length > 0, 'the node stops'))
     } finally {
       for (const statement of end) await admin.query(statement)
     }
+    if (isRemoved) await restartRemoved(t)
     t.pass(await untilCommandsWork())
   })
 
@@ -167,5 +193,5 @@ await t.test('every accepted command is stored once, and no other', async t => {
     Array.from({ length }, (_, at) => `${partition}-${at}`),
   )
   t.same(rows.map(({ id }) => id).sort(), accepted.sort())
-  t.same(failures, [], 'no node has stopped')
+  t.same(failures, [], 'no other incident has stopped a node')
 })

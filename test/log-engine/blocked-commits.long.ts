@@ -61,7 +61,9 @@ t.test(
     await world.advance(35_000)
     for (const node of nodes) t.equal(await node.query('q', 'one', {}), 1)
     lock.resolve()
+    const unlockedAt = world.clock.now()
     await sent
+    t.ok(world.clock.now() - unlockedAt < 15_000, 'commands resume within 15 s')
     await world.advance(5000)
     t.same(moves, [])
     t.equal(await totalOf(required(nodes[0]), 'c'), 1)
