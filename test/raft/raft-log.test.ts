@@ -1,14 +1,10 @@
 // What the log keeps in memory.
 import { setImmediate as turn } from 'node:timers/promises'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import type { Entry } from '../../src/raft/entry.ts'
 import { RaftLog } from '../../src/raft/raft-log.ts'
+import { collectGarbage } from '../support/collect-garbage.ts'
 import { hashEntry } from './replica-disk.ts'
-
-setFlagsFromString('--expose-gc')
-const collectGarbage = runInNewContext('gc') as () => void
 
 t.test('entries that are durable and committed do not stay in memory, however large', async t => {
   const reader = { entries: () => [], term: () => undefined, hash: () => undefined }

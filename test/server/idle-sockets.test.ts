@@ -6,12 +6,11 @@ import { createServer as createTlsServer, request as httpsRequest } from 'node:h
 import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
 import type { TLSSocket } from 'node:tls'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import t, { type Test } from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { watchIdleSockets } from '../../src/server/idle-sockets.ts'
+import { collectGarbage } from '../support/collect-garbage.ts'
 import { eventually } from '../support/eventually.ts'
 
 /** A server whose connections time out once a call is `whole` or `begun`, and that answers only after a timeout. */
@@ -96,12 +95,10 @@ t.test('a connection with TLS that has ended is forgotten', async t => {
   const seen: WeakRef<TLSSocket>[] = []
   server.on('secureConnection', socket => void seen.push(new WeakRef(socket)))
   for (let n = 0; n < 20; n += 1) await ask()
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as () => void
   const left = (): number => seen.filter(each => each.deref() !== undefined).length
   await eventually(
     () => {
-      collect()
+      collectGarbage()
       // Node itself may hold the last one for a while.
       return left() <= 2
     },

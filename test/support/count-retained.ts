@@ -1,9 +1,6 @@
 // Checks that short-lived objects can be garbage-collected.
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
+import { collectGarbage } from './collect-garbage.ts'
 
-setFlagsFromString('--expose-gc')
-const collect = runInNewContext('gc') as () => void
 const attemptsMax = 20
 
 /** Runs the action `times` times. Resolves with the number of its results that are still reachable. */
@@ -14,7 +11,7 @@ export async function countRetained(times: number, action: () => Promise<object>
   for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
     // A dereferenced WeakRef keeps its target alive until the end of the current job.
     await new Promise(resolve => setImmediate(resolve))
-    collect()
+    collectGarbage()
     await new Promise(resolve => setImmediate(resolve))
     if (held() === 0) return 0
   }
