@@ -5,15 +5,15 @@ import { join } from 'node:path'
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
+import { executable } from '../support/executable.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
 import { startMemoryNode } from '../support/memory-node.ts'
-import { checkout } from '../support/test-files.ts'
 
 /** Runs the CLI with a limit on the size of files, in blocks of 512 bytes. The limit cuts a write short, as a full disk does. */
 const runLimited = (cwd: string, blocks: number | 'unlimited', words: string) =>
   new Promise(done => {
     const script = `ulimit -f ${blocks}; exec "$0" "$1" ${words}`
-    const argv = ['-c', script, process.execPath, join(checkout, 'bin/glyn-node.js')]
+    const argv = ['-c', script, process.execPath, executable]
     execFile('sh', argv, { cwd }, (error, _, err) => done({ code: error?.code ?? 0, err }))
   })
 

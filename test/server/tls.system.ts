@@ -10,10 +10,9 @@ import { createControlClient } from '../../src/client/control-client.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { eventually } from '../support/eventually.ts'
+import { executable } from '../support/executable.ts'
 import { startMemoryNode } from '../support/memory-node.ts'
 import { certificates, read, serve } from './tls-server.ts'
-
-const executable = join(import.meta.dirname, '../../bin/glyn-node.js')
 
 t.test(
   'a renewed certificate is in use without a restart; files that are no pair change nothing',

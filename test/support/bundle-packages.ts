@@ -1,16 +1,16 @@
 // Bundles each large dependency into one file instead of a thousand modules, which halves the start time of a test
-// process. test-process.ts redirects the imports to the bundles.
-import { rmSync } from 'node:fs'
+// process. quick-imports.ts redirects the imports to the bundles.
+import { rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 
-/**
- * The packages that are slowest to load. Only ES modules qualify, because the bundler cannot detect the named exports
- * of CommonJS.
- */
-const bundled = [
-  'tap',
+const checkout = join(import.meta.dirname, '../..')
+
+/** The dependencies that are slowest to load. */
+const commonJsPackages = ['@prometheus-io/client', 'fastify', 'undici', 'yaml']
+const modulePackages = [
   'zod',
   'libp2p',
   '@chainsafe/libp2p-gossipsub',
@@ -41,22 +41,41 @@ const leaveInPlace: Plugin = {
     })),
 }
 
+/** The bundler cannot detect the named exports of CommonJS, so each such entry point becomes a module that lists them. */
+const nameExports = (project: string): Plugin => ({
+  name: 'name-exports',
+  setup({ onResolve, onLoad }) {
+    const namespace = 'commonjs'
+    onResolve({ filter: new RegExp(`^(${commonJsPackages.join('|')})$`) }, ({ kind, path }) =>
+      kind === 'entry-point' ? { path, namespace } : undefined,
+    )
+    onLoad({ filter: /./, namespace }, ({ path }) => {
+      const names = Object.keys(createRequire(join(project, 'package.json'))(path)).filter(
+        name => name !== 'default',
+      )
+      const contents = `const all = require('${path}'); export default all; export const { ${names} } = all`
+      return { contents, resolveDir: project }
+    })
+  },
+})
+
 /**
  * Writes `@libp2p/tcp` to `<folder>/@libp2p+tcp.js`, and so on. Shared code goes to `chunks`, so that each module is
- * loaded once.
+ * loaded once. The packages come from the `node_modules` of `project`.
  */
-export async function bundlePackages(folder: string): Promise<void> {
+export async function bundlePackages(folder: string, project = checkout): Promise<void> {
+  const bundled = [...commonJsPackages, ...modulePackages, ...(project === checkout ? ['tap'] : [])]
   rmSync(folder, { recursive: true, force: true })
   await build({
     entryPoints: Object.fromEntries(bundled.map(name => [name.replaceAll('/', '+'), name])),
-    absWorkingDir: join(import.meta.dirname, '../..'),
+    absWorkingDir: project,
     outdir: folder,
     bundle: true,
     splitting: true,
     chunkNames: 'chunks/[hash]',
     alias: { 'async-hook-domain': './test/support/light-domain.ts' },
     external: ['@opentelemetry/api'],
-    plugins: [leaveInPlace],
+    plugins: [leaveInPlace, nameExports(project)],
     platform: 'node',
     format: 'esm',
     target: 'node22.18',
@@ -64,4 +83,6 @@ export async function bundlePackages(folder: string): Promise<void> {
     banner: { js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url);" },
     logLevel: 'warning',
   })
+  // Without this file, Node would first try to parse each chunk as CommonJS.
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }\n')
 }

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { sharedInstallation } from '../manual/support/installation.ts'
 import { buildQuickPackage } from './build-package.ts'
 import { bundlePackages } from './bundle-packages.ts'
+import { formatTimes } from './file-times.ts'
 import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.ts'
 import { bundles } from './test-process.ts'
 
@@ -29,6 +30,9 @@ const [installation] = await Promise.all([
   bundlePackages(fileURLToPath(bundles)),
 ])
 
+const timeRecords = join(checkout, `.tap/times-${suite}.ndjson`)
+writeFileSync(timeRecords, '')
+
 const testProcess = `--import=${new URL('./test-process.ts', import.meta.url)}`
 // Half of the quick processes often wait for disks and sockets, so more of them run at once than .taprc says.
 const jobs = suite === 'quick' ? ['--jobs=6'] : []
@@ -40,6 +44,7 @@ const tap = spawn('tap', [...jobs, ...flags, ...writeEntries(files)], {
     ...process.env,
     PACKAGE_UNDER_TEST: built,
     INSTALLATION_UNDER_TEST: installation?.folder,
+    TIME_RECORDS: timeRecords,
     NODE_COMPILE_CACHE: join(checkout, '.tap/compile-cache'),
     NODE_OPTIONS: [process.env['NODE_OPTIONS'], testProcess].filter(option => option !== undefined).join(' '),
   },
@@ -47,6 +52,7 @@ const tap = spawn('tap', [...jobs, ...flags, ...writeEntries(files)], {
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => tap.kill(signal))
 tap.on('exit', code => {
   process.exitCode = code ?? 1
+  writeFileSync(join(checkout, `.tap/times-${suite}.txt`), formatTimes(timeRecords))
 })
 
 /** Each choice is a part of the system tests, a folder or a file. No choice means the whole suite. */

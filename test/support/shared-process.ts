@@ -1,5 +1,5 @@
 // Runs several test files in one process, one after the other, each as a subtest. The source is then loaded and compiled once.
-import { registerHooks } from 'node:module'
+import { flushCompileCache, registerHooks } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
@@ -44,6 +44,8 @@ export function runInThisProcess(
       await import(url)
     })
     ended.subtest?.on('end', () => {
+      // Otherwise, other threads and processes would strip and compile the same modules until this process exits.
+      flushCompileCache()
       const after = processState()
       if (!isDeepStrictEqual(after, before))
         t.strictSame(after, before, `${file} restores the state of the process`)

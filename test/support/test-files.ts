@@ -14,14 +14,14 @@ const ownProcess = /^\/\/ Runs in its own process: /m
  * the source, so there are few. They start in this order, the slowest first, so that no core is idle at the end.
  */
 const groups: Readonly<Record<string, readonly string[]>> = {
-  cli: ['cli'],
-  interfaces: ['client', 'server'],
   backups: ['features/archive', 'features/backup', 'features/export', 'features/recovery'],
   features: ['features'],
   storage: ['aggregates', 'properties', 'raft', 'replication', 'store'],
-  others: [],
   readers: ['diagnosis', 'plugin', 'pubsub', 'readers'],
+  interfaces: ['client', 'server'],
   cluster: ['cluster', 'mesh', 'node', 'registry'],
+  cli: ['cli'],
+  others: [],
   simulator: ['sim', 'testing'],
 }
 

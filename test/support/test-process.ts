@@ -1,13 +1,20 @@
 // Imported first in every test process (see run-tests.ts). It halves the time that the process needs to start.
-import { readdirSync } from 'node:fs'
 import { registerHooks } from 'node:module'
+import { relative } from 'node:path'
+import { isMainThread } from 'node:worker_threads'
+import { recordTime } from './file-times.ts'
+import { useQuickImports } from './quick-imports.ts'
 
 /** The output of bundle-packages.ts. It is inside `@tapjs`, so that tap omits these files from stack traces. */
 export const bundles = new URL('../../.tap/node_modules/@tapjs/bundles/', import.meta.url)
 
 // The tap runner also imports this file, and passes the option on to its children.
 if (process.env['TAP_CHILD_ID'] !== undefined) {
-  loadBundles()
+  useQuickImports({ bundles, own: new URL('../../src/', import.meta.url) })
+  omitProcessInfo()
+  // tap enables source maps, but stripping types keeps all positions.
+  process.setSourceMapsEnabled(false)
+  if (isMainThread) recordTimeOnExit()
   // Processes that a test spawns must run without these hooks.
   const { NODE_OPTIONS = '' } = process.env
   const others = NODE_OPTIONS.replace(
@@ -18,19 +25,18 @@ if (process.env['TAP_CHILD_ID'] !== undefined) {
   else process.env['NODE_OPTIONS'] = others
 }
 
-function loadBundles(): void {
-  const files = readdirSync(bundles).filter(file => file.endsWith('.js'))
-  const urls = new Map(
-    files.map(file => [file.slice(0, -'.js'.length).replaceAll('+', '/'), new URL(file, bundles).href]),
-  )
+function recordTimeOnExit(): void {
+  const records = process.env['TIME_RECORDS']
+  const file = relative('.', process.argv[1] ?? '')
+  if (records !== undefined) process.once('exit', () => recordTime(records, file))
+}
+
+/** tap records which files each process loads, for coverage and for its `--changed`, which we do not use. */
+function omitProcessInfo(): void {
   registerHooks({
-    resolve(specifier, context, next) {
-      const url = urls.get(specifier)
-      if (url !== undefined) return { url, format: 'module', shortCircuit: true }
-      // tap records which files each process loads, for coverage and for its `--changed`, which we do not use.
-      if (specifier.endsWith('/@tapjs/processinfo/dist/esm/import.mjs'))
-        return { url: 'data:text/javascript,', format: 'module', shortCircuit: true }
-      return next(specifier, context)
-    },
+    resolve: (specifier, context, next) =>
+      specifier.endsWith('/@tapjs/processinfo/dist/esm/import.mjs')
+        ? { url: 'data:text/javascript,', format: 'module', shortCircuit: true }
+        : next(specifier, context),
   })
 }

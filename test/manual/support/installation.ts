@@ -22,6 +22,8 @@ export interface Installation {
   readonly tarball: string
   /** The `node_modules` that npm has filled. Tests must not change it. */
   readonly modules: string
+  /** A module for `node --import` that makes the installed executable start faster. */
+  readonly preload: string
 }
 
 /** The files that `npm pack` reads, and those that `prepack` needs for the build and the API reference. */
@@ -62,6 +64,7 @@ const installationIn = (folder: string): Installation => ({
   folder,
   tarball: join(folder, 'glyn-node.tgz'),
   modules: join(folder, 'node_modules'),
+  preload: join(folder, 'quick/preload.js'),
 })
 
 function installTemporarily(): Promise<Installation> {
@@ -76,7 +79,22 @@ async function install(folder: string): Promise<Installation> {
   await pack(join(folder, 'sources'), installation.tarball)
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ private: true, type: 'module' }))
   await npm(folder, 'install', installation.tarball, '--prefer-offline', '--no-audit', '--no-fund')
+  await writePreload(installation)
   return installation
+}
+
+/** The bundles are made of the dependencies that npm has installed, and the package's own files stay as they are. */
+async function writePreload({ folder, preload }: Installation): Promise<void> {
+  const { bundlePackages } = await import('../../support/bundle-packages.ts')
+  await bundlePackages(join(preload, '../node_modules/bundles'), folder)
+  writeFileSync(
+    preload,
+    `import { useQuickImports } from ${JSON.stringify(import.meta.resolve('../../support/quick-imports.ts'))}
+    useQuickImports({
+      bundles: new URL('./node_modules/bundles/', import.meta.url),
+      own: new URL('../node_modules/glyn-node/dist/', import.meta.url),
+    })`,
+  )
 }
 
 /** Packs a copy, because packing rewrites `dist` and `package.json`. */

@@ -1,6 +1,7 @@
 // A reader's project: a temporary folder in which the package is installed, a shell, and the nodes that run there.
 import {
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -72,7 +73,7 @@ export async function createProject(
     rmSync(machine, { recursive: true, force: true })
   })
   symlinkSync(node, join(machine, 'bin/node'))
-  if (isInstalled) env['NODE_COMPILE_CACHE'] = join(await linkInstallation(machine), 'compile-cache')
+  if (isInstalled) env['NODE_COMPILE_CACHE'] = join(await linkInstallation(machine, node), 'compile-cache')
 
   const replacements = new Map<string | RegExp, string>()
   const defaults = new Map<string | RegExp, string>([
@@ -148,15 +149,20 @@ function environmentFor(machine: string): NodeJS.ProcessEnv {
 }
 
 /** Makes the project look as after `npm install`, and returns the folder of the installation. */
-async function linkInstallation(machine: string): Promise<string> {
-  const { folder, modules } = await sharedInstallation()
+async function linkInstallation(machine: string, node: string): Promise<string> {
+  const { folder, modules, preload } = await sharedInstallation()
   const linked = join(machine, 'project/node_modules')
   mkdirSync(linked)
   for (const name of readdirSync(modules)) symlinkSync(join(modules, name), join(linked, name))
   writeFileSync(join(machine, 'project/package.json'), '{ "type": "module" }\n')
   // npm's own npx finds the same executable, but would double the CPU time of each command.
-  const npx = `#!/bin/sh\nPATH="${linked}/.bin:$PATH"\nexec "$@"\n`
-  writeFileSync(join(machine, 'bin/npx'), npx, { mode: 0o755 })
+  const npx = ['#!/bin/sh', `PATH="${linked}/.bin:$PATH"`]
+  // A test of another Node.js release must show that this release loads the dependencies as they are.
+  if (node === process.execPath && existsSync(preload))
+    npx.push(
+      `[ "$1" = glyn-node ] && shift && exec node --import="${preload}" "${linked}/.bin/glyn-node" "$@"`,
+    )
+  writeFileSync(join(machine, 'bin/npx'), [...npx, 'exec "$@"\n'].join('\n'), { mode: 0o755 })
   return folder
 }
 

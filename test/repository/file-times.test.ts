@@ -1,0 +1,33 @@
+// The table of times that the test runner writes.
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { formatTimes, recordTime } from '../support/file-times.ts'
+
+t.test('the table has the totals, and then the files with the most CPU time', async t => {
+  const records = [
+    { file: 'idle', wallSeconds: 30, ownSeconds: 1, childSeconds: 0 },
+    { file: 'busy', wallSeconds: 5, ownSeconds: 2, childSeconds: 6 },
+  ]
+  const folder = t.testdir({ records: records.map(record => `${JSON.stringify(record)}\n`).join('') })
+  t.strictSame(formatTimes(join(folder, 'records')).split('\n'), [
+    '      cpu children  waiting     wall  (seconds)',
+    '      9.0      6.0     29.0     35.0  total',
+    '      8.0      6.0      0.0      5.0  busy',
+    '      1.0      0.0     29.0     30.0  idle',
+    '',
+  ])
+})
+
+t.test('the CPU time of a child process counts', { skip: process.platform !== 'linux' }, async t => {
+  const records = join(t.testdir(), 'records')
+  recordTime(records, 'before')
+  execFileSync(process.execPath, ['--eval', 'while (process.cpuUsage().user < 100_000);'])
+  recordTime(records, 'after')
+  const [before, after] = readFileSync(records, 'utf8')
+    .trim()
+    .split('\n')
+    .map(line => JSON.parse(line))
+  t.ok(after.childSeconds - before.childSeconds >= 0.05)
+})
