@@ -96,14 +96,14 @@ npx glyn-node status                  # says what is wrong, and what to do
 
 | task | pages |
 | --- | --- |
-| learn | ${page('Tutorial', 'start/tutorial.md')}, ${page('How it works', 'start/how-it-works.md')}, ${page('Designing an application', 'start/designing-an-application.md')}, ${page('Guarantees', 'start/guarantees.md')}, ${page('Glossary', 'reference/glossary.md')} |
-| write rules | ${page('Aggregates', 'build/aggregates.md')}, ${page('Commands and retries', 'build/commands.md')}, ${page('Unique values', 'build/aggregates.md#unique-values')}, ${page('Types', 'build/types.md')} |
-| read data | ${page('Queries', 'build/queries.md')}, ${page('Global order', 'build/queries.md#global-order')}, ${page('Read models in your database', 'connect/projections.md')}, ${page('Subscriptions', 'connect/subscriptions.md')} |
+| learn | ${page('Tutorial', 'start/tutorial.md')}, ${page('A page with sign-in', 'start/tutorial-web.md')}, ${page('How it works', 'start/how-it-works.md')}, ${page('Designing an application', 'start/designing-an-application.md')}, ${page('Guarantees', 'start/guarantees.md')}, ${page('Glossary', 'reference/glossary.md')} |
+| write rules | ${page('Aggregates', 'build/aggregates.md')}, ${page('Commands and retries', 'build/commands.md')}, ${page('Unique values', 'build/unique-values.md')}, ${page('Types', 'build/types.md')} |
+| read data | ${page('Queries', 'build/queries.md')}, ${page('Global order', 'build/global-order.md')}, ${page('Read models in your database', 'connect/projections.md')}, ${page('Subscriptions', 'connect/subscriptions.md')} |
 | react to events | ${page('Event handlers', 'build/handlers.md')}, ${page('Calling outside services', 'build/activities.md')}, ${page('Process managers', 'build/process-managers.md')}, ${page('Timers', 'build/timers.md')} |
-| test | ${page('Testing', 'build/testing.md')}, ${page('Checking new code', 'operate/deploying.md#check-new-code-before-you-deploy-it')} |
-| connect an application | ${page('Library', 'connect/library.md')}, ${page('HTTP', 'connect/http.md')}, ${page('Users and tenants', 'connect/users.md')}, ${page('Browsers and React', 'connect/browsers.md')}, ${page('Next.js and NestJS', 'connect/library.md#nextjs-and-nestjs')}, ${page('Consumers', 'connect/subscriptions.md#consumers')} |
-| change a live system | ${page('Deploying', 'operate/deploying.md')}, ${page('Versioning events', 'build/changing-an-application.md')}, ${page('Renaming and backfilling', 'build/changing-an-application.md#rename-correct-and-backfill')}, ${page('Erasing personal data', 'build/erasure.md')} |
+| test | ${page('Testing', 'build/testing.md')}, ${page('Checking new code', 'operate/check.md')} |
+| connect an application | ${page('Library', 'connect/library.md')}, ${page('HTTP', 'connect/http.md')}, ${page('Users and tenants', 'connect/users.md')}, ${page('Browsers and React', 'connect/browsers.md')}, ${page('Next.js and NestJS', 'connect/frameworks.md')}, ${page('Consumers', 'connect/consumers.md')} |
+| change a live system | ${page('Deploying', 'operate/deploying.md')}, ${page('Versioning events', 'build/event-versions.md')}, ${page('Renaming and backfilling', 'build/changing-an-application.md#rename-correct-and-backfill')}, ${page('Erasing personal data', 'build/erasure.md')} |
 | fix a problem | ${page('Troubleshooting', 'runbooks/troubleshooting.md')}, ${page('Failed events', 'runbooks/failed-events.md')}, ${page('Error codes', 'reference/errors.md')} |
-| look up | ${page('Command line', 'reference/cli.md')}, ${page('Settings', 'reference/settings.md')}, ${page('Limits', 'reference/limits.md')}, [Examples](${packagePath}/examples/README.md), [all pages](${packagePath}/README.md) |
+| look up | ${page('Command line', 'reference/cli.md')}, ${page('Settings', 'reference/settings.md')}, ${page('Limits', 'reference/limits.md')}, [Examples](${packagePath}/examples/README.md), ${page('Older ways', 'reference/older-ways.md')}, ${page('all pages', 'README.md')} |
 `
 }
