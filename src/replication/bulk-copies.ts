@@ -17,7 +17,7 @@ import { writeSentEntries } from '../store/sent-entries.ts'
 import type { LocalStore } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
 import { type CopyPace, pauseMsAfter } from './copy-pace.ts'
-import { createHistoryCalls, type EntriesRequest } from './history-calls.ts'
+import { createHistoryCalls, type EntriesChunk, type EntriesRequest } from './history-calls.ts'
 import type { RaftGroup } from './raft-groups.ts'
 
 /**
@@ -25,6 +25,13 @@ import type { RaftGroup } from './raft-groups.ts'
  * usual 256 kB cost the sender about 10 ms, and the receiver's disk thread 20 ms.
  */
 const chunkBytesPerEntry = 256
+/**
+ * Between idle nodes, this many chunks are offered to the store together. With random ids, each transaction rewrites
+ * most of the partition's index of commands, so fewer transactions write much less.
+ */
+const runChunksMax = 12
+/** On a slow network, a run ends after this long, so that the other copies get their turns. */
+const runMsMax = 2000
 /** The polling interval while Raft finishes its pending writes. */
 const holdMs = 5
 const holdsMax = 400
@@ -55,6 +62,9 @@ interface Copy {
   readonly skipped: { readonly blocks: Set<string>; readonly entries: Set<string> }
   /** The last append that was dropped and is not answered yet. */
   dropped: Append | null
+  reportedAt: number
+  /** The member whose entries last continued the local log. Only that one is asked for several chunks. */
+  provenSender: string | null
   entriesLeft: number
   /** True if the last chunk did not reduce `entriesLeft`, because commands arrive faster than chunks. */
   isFallingBehind: boolean
@@ -68,7 +78,7 @@ export function createBulkCopies(init: {
   readonly rpc: Rpc
   readonly store: Pick<
     LocalStore,
-    'readBlocks' | 'takeBlocks' | 'takeEntries' | 'fetch' | 'log' | 'recover' | 'write'
+    'readBlocks' | 'takeBlocks' | 'takeEntries' | 'fetch' | 'log' | 'recover' | 'write' | 'compresses'
   >
   readonly clock: Clock
   readonly log: Log
@@ -182,23 +192,57 @@ export function createBulkCopies(init: {
     })
   }
 
-  async function copyEntries(copy: Copy, peer: string): Promise<Outcome> {
+  /** Returns consecutive chunks that follow `afterIndex`, or none if the member has none or fails. */
+  async function fetchRun(copy: Copy, peer: string, afterIndex: number): Promise<readonly EntriesChunk[]> {
+    const { partition } = copy.group
+    // A store that compresses would have to do so for the whole run at once, while commits wait.
+    const chunksMax = peer === copy.provenSender && store.compresses !== true ? runChunksMax : 1
+    const untilMs = clock.now() + runMsMax
+    const chunks: EntriesChunk[] = []
+    do {
+      const isSmall = copy.state === 'asking' || pace.pauseRatio() > 0
+      const size: EntriesRequest['size'] = copy.isFallingBehind ? 'large' : isSmall ? 'small' : undefined
+      const request = { partition, afterIndex: chunks.at(-1)?.lastIndex ?? afterIndex, size }
+      const chunk = await ask(copy, peer, calls.entries(peer, request))
+      if (chunk === undefined || chunk.lastIndex === request.afterIndex) break
+      chunks.push(chunk)
+      senderRatio = chunk.pauseRatio
+      if (chunk.entriesLeft === 0) break
+    } while (chunks.length < chunksMax && pauseRatio() === 0 && clock.now() < untilMs && isActive(copy))
+    return chunks
+  }
+
+  /** The store may take only the first few chunks, because other writes are waiting. */
+  async function takeRun(
+    copy: Copy,
+    peer: string,
+    { afterIndex, chunks }: { readonly afterIndex: number; readonly chunks: readonly EntriesChunk[] },
+  ): Promise<Outcome> {
     const { partition, raft } = copy.group
-    const afterIndex = raft.lastIndex
-    const isSmall = copy.state === 'asking' || pace.pauseRatio() > 0
-    const size: EntriesRequest['size'] = copy.isFallingBehind ? 'large' : isSmall ? 'small' : undefined
-    const answer = await ask(copy, peer, calls.entries(peer, { partition, afterIndex, size }))
-    if (answer === undefined || answer.sent.length === 0) return 'skip'
-    senderRatio = answer.pauseRatio
+    const [first, ...following] = chunks.map(({ sent }) => sent)
+    if (first === undefined) return 'more'
+    const outcome = await take(copy, peer, {
+      write: () => takeEntries(partition, first, following),
+      // An append of the leader has arrived since the request.
+      isOvertaken: () => raft.lastIndex !== afterIndex,
+    })
+    const taken = 1 + chunks.findIndex(({ lastIndex }) => lastIndex === raft.lastIndex)
+    if (outcome !== 'more' || taken === 0) return outcome
+    copy.provenSender = peer
+    reportIfDue(copy)
+    return await takeRun(copy, peer, { afterIndex: raft.lastIndex, chunks: chunks.slice(taken) })
+  }
+
+  async function copyEntries(copy: Copy, peer: string): Promise<Outcome> {
+    const afterIndex = copy.group.raft.lastIndex
+    const chunks = await fetchRun(copy, peer, afterIndex)
+    const answer = chunks.at(-1)
+    if (answer === undefined) return 'skip'
     // The leader's appends cost both nodes more, so they bring only what arrives during the last chunk.
     const isLast = answer.entriesLeft === 0 || Math.max(copy.entriesLeft, answer.entriesLeft) <= nearMax
     copy.isFallingBehind = answer.entriesLeft >= copy.entriesLeft
     copy.entriesLeft = answer.entriesLeft
-    const outcome = await take(copy, peer, {
-      write: () => takeEntries(partition, answer.sent),
-      // An append of the leader has arrived since the request.
-      isOvertaken: () => raft.lastIndex !== afterIndex,
-    })
+    const outcome = await takeRun(copy, peer, { afterIndex, chunks })
     return outcome === 'more' && isLast ? 'skip' : outcome
   }
 
@@ -251,16 +295,17 @@ export function createBulkCopies(init: {
     schedule(group)
   }
 
+  function reportIfDue(copy: Copy): void {
+    if (clock.now() - copy.reportedAt < reportMs) return
+    copy.reportedAt = clock.now()
+    report(copy)
+  }
+
   async function run(copy: Copy): Promise<void> {
     const { partition, raft } = copy.group
     const before = raft.lastIndex
-    let reportedAt = clock.now()
     // The first chunk waits for no turn, because the leader sends entries until it has arrived.
-    for (let isMore = await copyChunk(copy); isMore; isMore = await copyChunkInTurn(copy)) {
-      if (clock.now() - reportedAt < reportMs) continue
-      reportedAt = clock.now()
-      report(copy)
-    }
+    for (let isMore = await copyChunk(copy); isMore; isMore = await copyChunkInTurn(copy)) reportIfDue(copy)
     report(copy)
     if (copy.state === 'taking' && raft.lastIndex > before)
       log.info({ partition, from: before + 1, through: raft.lastIndex }, 'raft: copied history in bulk')
@@ -273,6 +318,8 @@ export function createBulkCopies(init: {
       state: 'asking',
       skipped: { blocks: new Set(), entries: new Set() },
       dropped: null,
+      reportedAt: clock.now(),
+      provenSender: null,
       entriesLeft: Number.POSITIVE_INFINITY,
       isFallingBehind: false,
     }

@@ -8,7 +8,7 @@ import type { RaftStatus } from '../raft/raft.ts'
 import { readProtobuf } from '../store/read-protobuf.ts'
 import { readWithFetch } from '../store/read-with-fetch.ts'
 import { type BlocksAnswer, decodeBlocks, encodeBlocks } from '../store/sent-blocks.ts'
-import { encodeSentEntries, readEntriesToSend } from '../store/sent-entries.ts'
+import { countSentEntries, encodeSentEntries, readEntriesToSend } from '../store/sent-entries.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { CopyPace } from './copy-pace.ts'
 
@@ -39,9 +39,14 @@ export interface EntriesAnswer {
   readonly sent: Uint8Array
 }
 
+export interface EntriesChunk extends EntriesAnswer {
+  /** The index of the last entry in `sent`. */
+  readonly lastIndex: number
+}
+
 export interface HistoryCalls {
   blocks(peerId: string, request: HistoryRequest): Promise<BlocksAnswer>
-  entries(peerId: string, request: EntriesRequest): Promise<EntriesAnswer>
+  entries(peerId: string, request: EntriesRequest): Promise<EntriesChunk>
 }
 
 const noEntries: EntriesAnswer = { entriesLeft: 0, pauseRatio: 0, sent: new Uint8Array() }
@@ -101,7 +106,8 @@ export function createHistoryCalls(init: {
       decodeBlocks(await rpc.request(peerId, blocksMethod, encodeJson(request), { timeoutMs })),
     async entries(peerId, request) {
       const answer = await rpc.request(peerId, entriesMethod, encodeJson(request), { timeoutMs })
-      return readProtobuf('an answer with entries', answer, readAnswer)
+      const chunk = readProtobuf('an answer with entries', answer, readAnswer)
+      return { ...chunk, lastIndex: request.afterIndex + countSentEntries(chunk.sent) }
     },
   }
 }

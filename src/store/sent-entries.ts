@@ -79,6 +79,17 @@ function readSentEntries(reader: PbfReader): SentEntries {
   }, found)
 }
 
+/** Counts the entries without decoding them. Throws INVALID_ARGUMENT if the bytes are malformed. */
+export function countSentEntries(bytes: Uint8Array): number {
+  let count = 0
+  readProtobuf('a message with entries', bytes, reader =>
+    reader.readFields(tag => {
+      if (tag === 3) count += 1
+    }, null),
+  )
+  return count
+}
+
 /**
  * Returns null if the entries do not continue the local log, as when that ends with entries of a deposed leader. Throws
  * STORE_CORRUPT if they are damaged or belong to another history.

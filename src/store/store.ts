@@ -181,8 +181,15 @@ export interface LocalStore {
    * be written to the partition meanwhile. Resolves with null if they do not continue the local log, and rejects with
    * STORE_CORRUPT if their hash chain is broken. Nothing is written in either case. The method is absent if `write` is
    * as fast.
+   *
+   * The `following` chunks share the transaction until one of them is unusable, or another write is waiting. The caller
+   * must offer the rest again.
    */
-  takeEntries?(partition: number, sent: Uint8Array): Promise<CommittedEnd | null>
+  takeEntries?(
+    partition: number,
+    sent: Uint8Array,
+    following?: readonly Uint8Array[],
+  ): Promise<CommittedEnd | null>
   /**
    * Atomically hides the events 1 to `throughSequence` of each aggregate from reads. The next event is the tombstone
    * `glyn.Removed`. The call is idempotent, and durable when it resolves. The disk space is reclaimed later, as old

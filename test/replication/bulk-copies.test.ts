@@ -9,6 +9,7 @@ import { createBulkCopies } from '../../src/replication/bulk-copies.ts'
 import type { RaftGroup } from '../../src/replication/raft-groups.ts'
 import { hashEntry } from '../../src/store/hash-entry.ts'
 import { createMemoryStore } from '../../src/store/memory/memory-store.ts'
+import { writeSentEntries } from '../../src/store/sent-entries.ts'
 import type { LocalStore } from '../../src/store/store.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { batchOf, createChain } from '../store/entries.ts'
@@ -330,3 +331,27 @@ t.test('a member that has not answered one copy delays no other', async t => {
   world.isDropped(201, 3)
   t.strictSame(world.asked, ['leader', 'leader'], 'later it is asked again')
 })
+
+t.test(
+  'between idle nodes, the store is offered several chunks, and the rest again if it takes one',
+  async t => {
+    async function run(pauseRatio: number, compresses: boolean) {
+      const offered: number[] = []
+      const recording = (own: LocalStore): LocalStore => ({
+        ...uncompressed(own),
+        compresses,
+        takeEntries(one, sent, following = []) {
+          offered.push(following.length)
+          return writeSentEntries(own, one, sent)
+        },
+      })
+      const world = await setting({ leader: await filled() }, recording, undefined, { methods, pauseRatio })
+      await copy(world)
+      t.equal(world.asked.filter(peer => peer === 'leader').length, offered.length, 'no chunk travels twice')
+      return offered
+    }
+    t.same((await run(0, false)).slice(-3), [2, 1, 0])
+    t.equal(Math.max(...(await run(1, false))), 0, 'the sender is busy')
+    t.equal(Math.max(...(await run(0, true))), 0, 'the store compresses')
+  },
+)

@@ -15,6 +15,14 @@ import type { Wal } from './wal.ts'
 const pagesMin = 16_000
 /** At this size (128 MB) the writer waits for the thread, so that commits slow down if the disk cannot keep up. */
 const pagesMax = 32_000
+/**
+ * A copy of history raises both limits by this much (128 MB). It changes index pages all over the file, and a checkpoint
+ * writes each of them once, however often it has changed.
+ */
+const postponedPages = 32_000
+/** A copy waits at most this long for a checkpoint, because its Raft group cannot store a vote meanwhile. */
+const finishMsMax = 1000
+const finishPollMs = 2
 /** The WAL cannot grow faster than this (4 GB per second), so its size need not be checked after every commit. */
 const pagesPerMsMax = 1000
 /**
@@ -53,6 +61,13 @@ export const walBytesKept = pagesMax * pageBytes
 export interface Checkpoints {
   /** Must be called between transactions. Throws the error of the last checkpoint, if it failed. */
   keepUp(): void
+  /** Lets the WAL grow longer until its next reset. */
+  postpone(): void
+  /**
+   * Waits a while for a running checkpoint, unless `isWaitedFor`. Call it before a large transaction, whose pages would
+   * otherwise need another pass. Throws like `keepUp`.
+   */
+  finish(isWaitedFor: () => boolean): void
   /** Call this periodically while idle, until it returns true because the WAL is short enough. */
   shrink(): boolean
   /** The WAL holds old pages with removed events. Later calls of `keepUp` and `shrink` empty the file. */
@@ -80,6 +95,8 @@ export function createCheckpoints(components: {
   /** The WAL's length when the checkpoint was requested, or 0 if the WAL was reset since. */
   let pagesAtRequest = 0
   let passes = 0
+  /** Added to `pagesMin` and `pagesMax` until the WAL is reset. */
+  let extraPages = 0
   /**
    * The number of consecutive checkpoints that a reader kept from copying all requested pages. Commits wait neither for
    * readers nor for the backlog that they leave.
@@ -163,7 +180,15 @@ export function createCheckpoints(components: {
     purgeRetryMs = isPurgeDue ? Math.min(2 * purgeRetryMs, purgeRetryMsMax) : purgeRetryMsMin
   }
 
-  return {
+  const checkpoints: Checkpoints = {
+    postpone() {
+      extraPages = postponedPages
+    },
+    finish(isWaitedFor) {
+      const untilMs = performance.now() + finishMsMax
+      while (isAwaited && !isWaitedFor() && performance.now() < untilMs)
+        if (Atomics.wait(isRunning, 0, 1, finishPollMs) !== 'timed-out') checkpoints.keepUp()
+    },
     requestPurge() {
       isPurgeDue = true
     },
@@ -171,14 +196,14 @@ export function createCheckpoints(components: {
       purge()
       if (isAwaited) {
         if (Atomics.load(isRunning, 0) === 1) {
-          if (isBlocked() || wal.state().pages < pagesMax) return
+          if (isBlocked() || wal.state().pages < pagesMax + extraPages) return
           waitForEnd()
         }
         hasEnded()
         passes += 1
         const { pages, left } = wal.state()
         reportLength(pages)
-        const isFull = pages >= pagesMax && !isBlocked()
+        const isFull = pages >= pagesMax + extraPages && !isBlocked()
         if (left > restMax && passes < passesMax && !isFull) return
         // A long reader may leave gigabytes, which the thread must copy.
         if (left <= pagesMin) wal.checkpoint()
@@ -188,8 +213,9 @@ export function createCheckpoints(components: {
       const now = performance.now()
       if (now < nextCheckAtMs) return
       const { pages } = wal.state()
-      if (pages < pagesMin) {
-        nextCheckAtMs = now + (pagesMin - pages) / pagesPerMsMax
+      if (pages < pagesAtRequest) extraPages = 0
+      if (pages < pagesMin + extraPages) {
+        nextCheckAtMs = now + (pagesMin + extraPages - pages) / pagesPerMsMax
         pagesAtRequest = 0
         blockedPasses = 0
         reportLength(pages)
@@ -221,4 +247,5 @@ export function createCheckpoints(components: {
       throwFailure()
     },
   }
+  return checkpoints
 }

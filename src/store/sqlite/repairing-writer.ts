@@ -95,7 +95,8 @@ export function createRepairingWriter(
     eraseStep: () => repairing(() => writer.eraseStep()),
     consolidateStep: aggregate => repairing(() => writer.consolidateStep(aggregate)),
     takeBlocks: (partition, blocks) => repairing(() => writer.takeBlocks(partition, blocks)),
-    takeEntries: (partition, sent) => repairing(() => writer.takeEntries(partition, sent)),
+    takeEntries: (partition, sent, following) =>
+      repairing(() => writer.takeEntries(partition, sent, following)),
     removeEvents: (partition, removals) => repairing(() => writer.removeEvents(partition, removals)),
     offloadBlocks: blocks => repairing(() => writer.offloadBlocks(blocks)),
     keepFetched: blocks => repairing(() => writer.keepFetched(blocks)),

@@ -56,7 +56,23 @@ const { path, isClosing, sent, packing, isCache } = workerData as WriterInit
 let hasFailed = false
 
 const send = (message: FromWriter): void => port.postMessage(message)
-const receive = (): ToWriter | undefined => receiveMessageOnPort(port)?.message as ToWriter | undefined
+const readPort = (): ToWriter | undefined => receiveMessageOnPort(port)?.message as ToWriter | undefined
+/** The messages that `isWaitedFor` has read ahead. It is empty whenever the event loop runs. */
+const readAhead: ToWriter[] = []
+const receive = (): ToWriter | undefined => readAhead.shift() ?? readPort()
+
+/** Whether a message is queued that a copy of history must not delay. */
+function isWaitedFor(): boolean {
+  for (let message = readPort(); message !== undefined; message = readPort()) readAhead.push(message)
+  return readAhead.some(({ type }) => type !== 'take' && type !== 'committed')
+}
+
+function* untilWaitedFor(chunks: readonly Uint8Array[]): Iterable<Uint8Array> {
+  for (const chunk of chunks) {
+    if (isWaitedFor()) return
+    yield chunk
+  }
+}
 
 function receiveWithin(waitMs: number): ToWriter | undefined {
   const seen = Atomics.load(sent, 0)
@@ -216,11 +232,13 @@ function run(): void {
     idle = setTimeout(foldWhileIdle, Math.max(1, idleMs - waitedMs))
   }
 
-  function takeHistory({ number, partition, history }: TakeMessage): void {
+  function takeHistory({ number, partition, history, following = [] }: TakeMessage): void {
+    if (following.length > 0) checkpoints.finish(isWaitedFor)
+    if (history instanceof Uint8Array) checkpoints.postpone()
     try {
       const end =
         history instanceof Uint8Array
-          ? writer.takeEntries(partition, history)
+          ? writer.takeEntries(partition, history, untilWaitedFor(following))
           : writer.takeBlocks(partition, history)
       const lost = files.check()
       if (lost !== null) throw lost

@@ -514,8 +514,8 @@ function createWriter(
       packer.truncated(partition)
       return end
     },
-    takeEntries(partition, sent) {
-      const end = takeEntries(partition, sent)
+    takeEntries(partition, sent, following = []) {
+      const end = takeEntries(partition, sent, following)
       if (end !== null) packer?.appended(end.lastIndex + 1 - end.newFrom)
       return end
     },

@@ -2,6 +2,7 @@
 // only pays off for small commits.
 import type { Database } from 'better-sqlite3'
 import { invariant } from '../../core/assert.ts'
+import { hasCode } from '../../core/errors.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
 import { type CheckedEntries, checkSentEntries, type LogEnd } from '../sent-entries.ts'
 import type { BlockReader } from './block-reader.ts'
@@ -11,12 +12,11 @@ import { rowId } from './row-id.ts'
 import { type LockWaiting, prepareTransaction } from './write-transaction.ts'
 import { newPartition, type WrittenPartition } from './written-partition.ts'
 
-export type TakeEntries = (partition: number, sent: Uint8Array) => CommittedEnd | null
-
-interface Taken extends CheckedEntries {
-  readonly partition: number
-  readonly written: WrittenPartition
-}
+export type TakeEntries = (
+  partition: number,
+  sent: Uint8Array,
+  following: Iterable<Uint8Array>,
+) => CommittedEnd | null
 
 /** Must be called in a transaction that also writes the partition's row, and only if all of its rows are folded. */
 export type AppendToLog = (
@@ -72,23 +72,40 @@ export function createTakeEntries(components: {
     return { hardState, index, term, hash: row?.hash ?? blocks.hash(partition, index) }
   }
 
-  const take = prepareTransaction(
-    database,
-    ({ partition, written, entries, records, end }: Taken) => {
-      components.appendToLog(partition, written, { entries, records })
-      written.hardState = end.hardState
-      components.writePartition(partition, written)
-    },
-    components.waiting,
-  )
+  function checkFollowing(partition: number, sent: Uint8Array, local: LogEnd): CheckedEntries | null {
+    try {
+      return checkSentEntries(partition, sent, local)
+    } catch (error) {
+      // A rollback would leave the writer's memory ahead of the file. The caller gets the error when it offers the chunk again.
+      if (hasCode(error, 'STORE_CORRUPT')) return null
+      throw error
+    }
+  }
 
-  return (partition, sent) => {
+  const inTransaction = prepareTransaction(database, (work: () => void) => work(), components.waiting)
+
+  return (partition, sent, following) => {
     const written = partitions.get(partition) ?? newPartition()
     components.foldAll(written)
-    const checked = checkSentEntries(partition, sent, endOf(partition, written))
-    if (checked === null) return null
+    const first = checkSentEntries(partition, sent, endOf(partition, written))
+    if (first === null) return null
     partitions.set(partition, written)
-    take({ ...checked, partition, written })
-    return checked.end
+    let { end } = first
+    const append = (checked: CheckedEntries): void => {
+      components.appendToLog(partition, written, checked)
+      written.hardState = checked.end.hardState
+    }
+    inTransaction(() => {
+      append(first)
+      for (const chunk of following) {
+        const next = checkFollowing(partition, chunk, endOf(partition, written))
+        if (next === null) break
+        append(next)
+        const configurations = [...end.configurations, ...next.end.configurations]
+        end = { ...next.end, newFrom: end.newFrom, configurations }
+      }
+      components.writePartition(partition, written)
+    })
+    return end
   }
 }

@@ -51,7 +51,11 @@ export interface WriterClient {
   /** See `LocalStore.takeBlocks`. */
   takeBlocks(partition: number, blocks: readonly SentBlock[]): Promise<CommittedEnd | null>
   /** See `LocalStore.takeEntries`. */
-  takeEntries(partition: number, sent: Uint8Array): Promise<CommittedEnd | null>
+  takeEntries(
+    partition: number,
+    sent: Uint8Array,
+    following?: readonly Uint8Array[],
+  ): Promise<CommittedEnd | null>
   /** See `LocalStore.removeEvents`. */
   removeEvents(partition: number, removals: readonly Removal[]): Promise<void>
   /** Offloads the `leaving` blocks and caches the `fetched` ones. */
@@ -271,7 +275,8 @@ export async function startWriterClient(options: {
         committedTimer ??= setTimeout(sendCommitted, committedMs).unref()
       },
       takeBlocks: (partition, history) => request(number => ({ type: 'take', number, partition, history })),
-      takeEntries: (partition, history) => request(number => ({ type: 'take', number, partition, history })),
+      takeEntries: (partition, history, following = []) =>
+        request(number => ({ type: 'take', number, partition, history, following })),
       async removeEvents(partition, removals) {
         for (let from = 0; from < removals.length; from += removalsAtOnce) {
           const some = removals.slice(from, from + removalsAtOnce)

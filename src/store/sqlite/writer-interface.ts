@@ -47,7 +47,7 @@ export interface SqliteWriter {
   /** See `LocalStore.takeBlocks`. The writer stays usable after STORE_CORRUPT. */
   takeBlocks(partition: number, blocks: readonly SentBlock[]): CommittedEnd | null
   /** See `LocalStore.takeEntries`. The writer stays usable after STORE_CORRUPT. */
-  takeEntries(partition: number, sent: Uint8Array): CommittedEnd | null
+  takeEntries(partition: number, sent: Uint8Array, following?: Iterable<Uint8Array>): CommittedEnd | null
   /** See `LocalStore.removeEvents`. */
   removeEvents(partition: number, removals: readonly Removal[]): void
   /** Offloads these blocks. Here and in `keepFetched`, the writer stays usable after a damaged page. */

@@ -50,6 +50,8 @@ export interface TakeMessage {
   readonly partition: number
   /** Blocks, or encoded entries. */
   readonly history: readonly SentBlock[] | Uint8Array
+  /** Further chunks of entries. */
+  readonly following?: readonly Uint8Array[]
 }
 
 /** See `LocalStore.removeEvents`. */
