@@ -28,11 +28,17 @@ export async function checkQuery(
     old === null || isKept || (before === undefined && hasUnloaded(old, 'query'))
       ? []
       : [rebuildNotice(context, query, why)]
-  if (query.definition.form === 'function')
-    return [
-      ...rebuild,
-      finding('skipped', 'query', query, 'a function query is never called, because it has side effects'),
-    ]
+  if (query.definition.form === 'function') {
+    const text = 'a function query is never called, because it has side effects'
+    const skipped = finding(
+      'skipped',
+      'query',
+      query,
+      text,
+      'With --strict, this fails unless you accept it.',
+    )
+    return [...rebuild, { ...skipped, accept: `query:${query.name}` }]
+  }
 
   const isChanged =
     before?.hash !== query.hash || hasChangedUpcasts(context, query.definition.definition?.filter)

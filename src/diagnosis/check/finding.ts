@@ -18,6 +18,8 @@ export const acceptableChecks = [
   'instances',
   'timers',
   'correlate',
+  // Only a function query that was not checked. A query that throws is never acceptable.
+  'query',
 ] as const
 
 export type AcceptableCheck = (typeof acceptableChecks)[number]
@@ -29,7 +31,6 @@ export type CheckName =
   | 'history'
   | 'replay'
   | 'init'
-  | 'query'
   | 'rebuild'
   | 'activation'
   | 'users'
@@ -63,7 +64,7 @@ export function finding(
   text: string,
   remedy: string | null = null,
 ): ReleaseFinding {
-  const isAcceptable = state === 'failed' && acceptableChecks.some(one => one === check)
+  const isAcceptable = state === 'failed' && check !== 'query' && acceptableChecks.some(one => one === check)
   const accept = isAcceptable ? `${check}:${name}` : null
   const found = { check, state, kind, name, text, remedy, accept, isRisk: false }
   return isActivity(exported) ? { ...found, isActivity: true } : found

@@ -101,6 +101,15 @@ t.test('handlers and function queries are never called', async t => {
   t.match(textsOf(report, 'warning'), [/^query audit: will be called with the whole history \(3 events\)/])
 })
 
+t.test('--accept query lets a function query pass --strict, but never a query that throws', async t => {
+  const { check, cli } = await runShop(t)
+  const audited = { ...shop, 'queries/audit.js': 'export default () => {}' }
+  t.match(await cli(audited, '--strict'), { code: 1, out: /add --accept query:audit\n/ })
+  t.equal((await check(audited, '--strict --accept query:audit')).code, 0)
+  const faulty = edited(shop, ['queries', 'db.prepare(', 'data.a.b, db.prepare('])
+  t.match(textsOf(await check(faulty, '--accept query:orders'), 'failed'), [/^query orders: throws/])
+})
+
 t.test('--sample checks a part of the aggregates, and --strict fails for the rest', async t => {
   const { check } = await runShop(t, shop, { orders: 60 })
   const [, differing = 0] =
