@@ -41,8 +41,6 @@ export interface Guarantee {
   readonly name: string
   /** The guarantee, as one sentence. */
   readonly holds: string
-  /** Where the guarantee is documented: `G1` to `G7` of docs/start/guarantees.md, or pages whose introduction states it. */
-  readonly promisedIn: readonly string[]
 }
 
 /** A guarantee that running nodes monitor. `Sources` is the data that the check reads. */

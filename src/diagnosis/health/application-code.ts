@@ -89,7 +89,6 @@ const checkConfigFiles = ({ pluginProblems }: StatusSources): Finding[] =>
 export const filtersCheck: HealthCheck<StatusSources> = {
   name: 'filters',
   holds: 'Each name in a filter is a known aggregate type or event type',
-  promisedIn: ['queries.md', 'reactions.md', 'subscriptions.md'],
   kind: 'plugin',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -99,7 +98,6 @@ export const filtersCheck: HealthCheck<StatusSources> = {
 export const aggregatesCheck: HealthCheck<StatusSources> = {
   name: 'aggregates',
   holds: 'Each aggregate can be loaded, and accepts commands',
-  promisedIn: ['G2', 'changing-an-application.md'],
   kind: 'aggregate',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -109,7 +107,6 @@ export const aggregatesCheck: HealthCheck<StatusSources> = {
 export const historyCheck: HealthCheck<StatusSources> = {
   name: 'history',
   holds: 'The aggregate code can read each stored event',
-  promisedIn: ['changing-an-application.md'],
   kind: 'history',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -119,7 +116,6 @@ export const historyCheck: HealthCheck<StatusSources> = {
 export const filesCheck: HealthCheck<StatusSources> = {
   name: 'files',
   holds: 'Each file of the config directory is loaded',
-  promisedIn: ['README.md'],
   kind: 'plugin',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

@@ -79,7 +79,6 @@ const formatNames = (names: readonly string[]): string =>
 export const sameCodeCheck: HealthCheck<StatusSources> = {
   name: 'same-code',
   holds: 'All members run the same application code, except during a rollout',
-  promisedIn: ['monitoring.md'],
   kind: 'plugin',
   severity: 'warning',
   reportedWithinMs: rolloutPauseMsMax + clusterCheckIntervalMs + healthCheckIntervalMs,

@@ -151,7 +151,6 @@ export const databaseHealth = ({ database, isServerUnconfirmed, isCurrent }: Log
 export const databaseCheck: HealthCheck<StatusSources> = {
   name: 'database',
   holds: 'The database that holds the log commits, and has lost no confirmed data',
-  promisedIn: ['G1', 'stores.md', 'postgresql.md'],
   kind: 'store',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
@@ -161,7 +160,6 @@ export const databaseCheck: HealthCheck<StatusSources> = {
 export const databaseSnapshotsCheck: HealthCheck<StatusSources> = {
   name: 'database-snapshots',
   holds: 'No session of the database that holds the log keeps a snapshot long enough to slow the nodes',
-  promisedIn: ['postgresql.md'],
   kind: 'store',
   severity: 'warning',
   reportedWithinMs: 60_000,

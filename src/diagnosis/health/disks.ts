@@ -51,7 +51,6 @@ const checkDiskSpeed = ({ self, slowDisk, store }: StatusSources): Finding[] =>
 export const ownStoreCheck: HealthCheck<StatusSources> = {
   name: 'own-store',
   holds: 'The data directory of each node is intact, and no other program locks, moves or deletes it',
-  promisedIn: ['G1', 'stores.md', 'node-and-disk-faults.md'],
   kind: 'disk',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
@@ -61,7 +60,6 @@ export const ownStoreCheck: HealthCheck<StatusSources> = {
 export const diskSpaceCheck: HealthCheck<StatusSources> = {
   name: 'disk-space',
   holds: 'Each disk has enough free space',
-  promisedIn: ['G1', 'production.md', 'node-and-disk-faults.md'],
   kind: 'disk',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -71,7 +69,6 @@ export const diskSpaceCheck: HealthCheck<StatusSources> = {
 export const diskSpeedCheck: HealthCheck<StatusSources> = {
   name: 'disk-speed',
   holds: 'Each disk syncs a commit quickly',
-  promisedIn: ['G1', 'performance.md'],
   kind: 'disk',
   severity: 'warning',
   reportedWithinMs: 30_000 + healthCheckIntervalMs,

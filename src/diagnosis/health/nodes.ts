@@ -205,7 +205,6 @@ const noteProxy = ({ self, proxyNote }: StatusSources): Finding[] =>
 export const nodeCheck: HealthCheck<StatusSources> = {
   name: 'node',
   holds: 'Each running node serves its cluster',
-  promisedIn: ['production.md', 'library.md'],
   kind: 'node',
   severity: 'critical',
   reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
@@ -215,7 +214,6 @@ export const nodeCheck: HealthCheck<StatusSources> = {
 export const membersCheck: HealthCheck<StatusSources> = {
   name: 'members',
   holds: 'Each member is reachable',
-  promisedIn: ['production.md'],
   kind: 'member',
   severity: 'warning',
   reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
@@ -229,7 +227,6 @@ export const membersCheck: HealthCheck<StatusSources> = {
 export const addressesCheck: HealthCheck<StatusSources> = {
   name: 'addresses',
   holds: 'Each member can be dialled at the addresses that it announces',
-  promisedIn: ['production.md'],
   kind: 'member',
   severity: 'warning',
   reportedWithinMs: 60_000,
@@ -239,7 +236,6 @@ export const addressesCheck: HealthCheck<StatusSources> = {
 export const answersCheck: HealthCheck<StatusSources> = {
   name: 'answers',
   holds: 'Each member reports its problems to the other members',
-  promisedIn: ['monitoring.md'],
   kind: 'member',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -250,7 +246,6 @@ export const answersCheck: HealthCheck<StatusSources> = {
 export const linksCheck: HealthCheck<StatusSources> = {
   name: 'links',
   holds: 'Each member can reach every other member',
-  promisedIn: ['production.md'],
   kind: 'member',
   severity: 'warning',
   reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
@@ -261,7 +256,6 @@ export const linksCheck: HealthCheck<StatusSources> = {
 export const clocksCheck: HealthCheck<StatusSources> = {
   name: 'clocks',
   holds: 'The clocks of the members agree to within a second, so that timestamps and timers are accurate',
-  promisedIn: ['production.md'],
   kind: 'clock',
   severity: 'warning',
   reportedWithinMs: 60_000,
@@ -271,7 +265,6 @@ export const clocksCheck: HealthCheck<StatusSources> = {
 export const certificateCheck: HealthCheck<StatusSources> = {
   name: 'certificate',
   holds: 'The TLS certificate of the HTTP API is valid for at least two more weeks',
-  promisedIn: ['http.md'],
   kind: 'node',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -281,7 +274,6 @@ export const certificateCheck: HealthCheck<StatusSources> = {
 export const releasesCheck: HealthCheck<StatusSources> = {
   name: 'releases',
   holds: 'Each member runs a release that supports the cluster level',
-  promisedIn: ['architecture.md', 'upgrading.md'],
   kind: 'upgrade',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,

@@ -119,7 +119,6 @@ function checkStalledMoves({ stalledMoves, state, contacts, only }: StatusSource
 export const commandsCheck: HealthCheck<StatusSources> = {
   name: 'commands',
   holds: 'Each partition has a quorum and a leader, and accepts commands',
-  promisedIn: ['README.md', 'cli.md', 'http.md', 'quorum-loss.md'],
   kind: 'partition',
   severity: 'critical',
   reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
@@ -130,7 +129,6 @@ export const commandsCheck: HealthCheck<StatusSources> = {
 export const copiesCheck: HealthCheck<StatusSources> = {
   name: 'copies',
   holds: 'The cluster has enough nodes for the `replicas` setting',
-  promisedIn: ['G1', 'production.md', 'node-and-disk-faults.md'],
   kind: 'replica',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -140,7 +138,6 @@ export const copiesCheck: HealthCheck<StatusSources> = {
 export const placementCheck: HealthCheck<StatusSources> = {
   name: 'placement',
   holds: 'Replicas and leaderships move to their assigned nodes',
-  promisedIn: ['production.md'],
   kind: 'replica',
   severity: 'warning',
   // A move may take hours. This limit applies to the time without progress.
@@ -155,7 +152,6 @@ export const placementCheck: HealthCheck<StatusSources> = {
 export const replicasCheck: HealthCheck<StatusSources> = {
   name: 'replicas',
   holds: 'Each replica keeps up with its leader',
-  promisedIn: ['G1', 'production.md'],
   kind: 'replica',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

@@ -69,7 +69,6 @@ function checkProcessVersions(sources: StatusSources): Finding[] {
 export const processVersionsCheck: HealthCheck<StatusSources> = {
   name: 'process-versions',
   holds: 'Each process manager runs at its active version, except briefly during a deployment',
-  promisedIn: ['deploying.md', 'process-managers.md'],
   kind: 'reaction',
   severity: 'warning',
   gracePeriodMs: restartMsMax,

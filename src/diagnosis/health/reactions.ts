@@ -168,7 +168,6 @@ const checkTimeZones = ({ reactions }: StatusSources): Finding[] =>
 export const reactionsCheck: HealthCheck<StatusSources> = {
   name: 'reactions',
   holds: 'Each handler and process manager keeps up with its events',
-  promisedIn: ['reactions.md', 'handlers.md', 'process-managers.md'],
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -178,7 +177,6 @@ export const reactionsCheck: HealthCheck<StatusSources> = {
 export const timersCheck: HealthCheck<StatusSources> = {
   name: 'timers',
   holds: 'Each timer of a process manager fires when it is due',
-  promisedIn: ['reactions.md', 'timers.md'],
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: 30_000 + healthCheckIntervalMs,
@@ -188,7 +186,6 @@ export const timersCheck: HealthCheck<StatusSources> = {
 export const definitionsCheck: HealthCheck<StatusSources> = {
   name: 'definitions',
   holds: 'Each node that can lead has all handlers and process managers',
-  promisedIn: ['reactions.md'],
   kind: 'reaction',
   severity: 'warning',
   // The controller's leader polls the other members at this interval.

@@ -6,7 +6,6 @@ import type { StatusSources } from '../status-sources.ts'
 export const schemasCheck: HealthCheck<StatusSources> = {
   name: 'schemas',
   holds: 'Each zod schema of a command, an event or a question can accept JSON',
-  promisedIn: ['types.md'],
   kind: 'plugin',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

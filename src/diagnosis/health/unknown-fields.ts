@@ -15,7 +15,6 @@ const findIgnoredFields = ({ unknownFields }: StatusSources): Finding[] =>
 export const knownFieldsCheck: HealthCheck<StatusSources> = {
   name: 'known-fields',
   holds: 'Each field of a definition, an action or an options object has an effect',
-  promisedIn: ['types.md'],
   kind: 'plugin',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

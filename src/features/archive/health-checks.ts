@@ -10,7 +10,6 @@ import { checkOffloadedEvents } from './health/offloaded-events.ts'
 export const archiveCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'archive',
   holds: 'The archive and the key copy are up to date',
-  promisedIn: ['backups.md', 'archive.md'],
   kind: 'backup',
   severity: 'warning',
   gracePeriodMs: 60_000,
@@ -22,7 +21,6 @@ export const archiveCheck: HealthCheck<ArchiveHealthSources> = {
 export const archiveConfiguredCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'archive-configured',
   holds: 'A cluster that had an archive or a key copy still writes it',
-  promisedIn: ['archive.md', 'backups.md'],
   kind: 'backup',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -32,7 +30,6 @@ export const archiveConfiguredCheck: HealthCheck<ArchiveHealthSources> = {
 export const erasuresAppliedCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'erasures-applied',
   holds: 'After a recovery, the erasures of the key copy are applied, and encrypted data is available',
-  promisedIn: ['quorum-loss.md'],
   kind: 'backup',
   severity: 'critical',
   gracePeriodMs: 10_000,
@@ -44,7 +41,6 @@ export const erasuresAppliedCheck: HealthCheck<ArchiveHealthSources> = {
 export const archiveRestorableCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'archive-restorable',
   holds: 'The archive has all its objects, and a restore can read them',
-  promisedIn: ['archive.md'],
   kind: 'backup',
   severity: 'warning',
   // The first and the newest object are read every minute, and the others are listed every hour.
@@ -55,7 +51,6 @@ export const archiveRestorableCheck: HealthCheck<ArchiveHealthSources> = {
 export const sameArchiveCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'same-archive',
   holds: 'Each member can take over writing the archive',
-  promisedIn: ['archive.md'],
   kind: 'backup',
   severity: 'warning',
   // Each member checks the archive every ten minutes.
@@ -67,7 +62,6 @@ export const sameArchiveCheck: HealthCheck<ArchiveHealthSources> = {
 export const oldEventsCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'old-events',
   holds: 'Offloaded events are intact and readable in the archive',
-  promisedIn: ['archive.md', 'tiered-storage.md'],
   kind: 'backup',
   severity: 'warning',
   reportedWithinMs: clusterCheckIntervalMs,
@@ -78,7 +72,6 @@ export const oldEventsCheck: HealthCheck<ArchiveHealthSources> = {
 export const fullCopyCheck: HealthCheck<ArchiveHealthSources> = {
   name: 'full-copy',
   holds: 'Without `--archive-alone`, a voter keeps the events that other nodes have offloaded to the archive',
-  promisedIn: ['tiered-storage.md'],
   kind: 'replica',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

@@ -70,7 +70,6 @@ function createdAt(clusterId: string): number | undefined {
 export const backupsCheck: HealthCheck<BackupHealthSources> = {
   name: 'backups',
   holds: 'The newest backup is not overdue',
-  promisedIn: ['backups.md'],
   kind: 'backup',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

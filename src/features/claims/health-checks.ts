@@ -25,7 +25,6 @@ const checkDuplicateClaims = ({ duplicateClaims }: ClaimsHealthSources): Finding
 export const claimedOnceCheck: HealthCheck<ClaimsHealthSources> = {
   name: 'claimed-once',
   holds: 'After a change of `claims`, no two aggregates hold the same unique value',
-  promisedIn: ['aggregates.md'],
   kind: 'plugin',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,

@@ -67,7 +67,6 @@ const checkConsumerHealth = ({ consumers, nowMs, running }: ConsumerHealthSource
 export const consumersCheck: HealthCheck<ConsumerHealthSources> = {
   name: 'consumers',
   holds: 'Each named consumer keeps up with its events',
-  promisedIn: ['subscriptions.md'],
   kind: 'consumer',
   severity: 'warning',
   reportedWithinMs: 300_000 + healthCheckIntervalMs,

@@ -32,7 +32,6 @@ const checkRefusedCommands = ({ reactions }: DeadLetterHealthSources): Finding[]
 export const processCommandsCheck: HealthCheck<DeadLetterHealthSources> = {
   name: 'process-commands',
   holds: 'No refused command of a process manager or an activity is waiting for an operator',
-  promisedIn: ['failed-events.md'],
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

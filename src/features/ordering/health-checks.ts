@@ -37,7 +37,6 @@ function checkCausalOrder({ self, unordered }: OrderingHealthSources): Finding[]
 export const causesCheck: HealthCheck<OrderingHealthSources> = {
   name: 'causes',
   holds: "With `order: 'cluster'`, an effect is ordered after its cause",
-  promisedIn: ['queries.md'],
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: 2000 + healthCheckIntervalMs,

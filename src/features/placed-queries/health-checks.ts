@@ -50,7 +50,6 @@ function checkCopies(
 export const queryCopiesCheck: HealthCheck<PlacedQueriesHealthSources> = {
   name: 'query-copies',
   holds: 'Each query with `copies` runs on all nodes that it is placed on',
-  promisedIn: ['queries.md'],
   kind: 'query',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

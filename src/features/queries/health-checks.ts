@@ -76,7 +76,6 @@ function findQueryProblem(query: QueryStatus): Finding | null {
 export const queriesCheck: HealthCheck<QueryHealthSources> = {
   name: 'queries',
   holds: 'Each query keeps up with its events on every node',
-  promisedIn: ['G4', 'G6', 'queries.md', 'subscriptions.md'],
   kind: 'query',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -108,7 +107,6 @@ const findFailedAnswers = ({ queries }: QueryHealthSources): Finding[] =>
 export const questionsCheck: HealthCheck<QueryHealthSources> = {
   name: 'questions',
   holds: 'Each query answers its questions without errors',
-  promisedIn: ['queries.md'],
   kind: 'query',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,

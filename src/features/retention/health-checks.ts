@@ -83,7 +83,6 @@ const checkBlockedRemovals = ({ blockedRemovals = [], nowMs }: RetentionHealthSo
 export const endsAllowedCheck: HealthCheck<RetentionHealthSources> = {
   name: 'ends-allowed',
   holds: 'No query needs the events that `ends` and `carry` remove',
-  promisedIn: ['retention.md'],
   kind: 'plugin',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -93,7 +92,6 @@ export const endsAllowedCheck: HealthCheck<RetentionHealthSources> = {
 export const endsCheck: HealthCheck<RetentionHealthSources> = {
   name: 'ends',
   holds: 'Expired events are removed',
-  promisedIn: ['retention.md'],
   kind: 'history',
   severity: 'info',
   gracePeriodMs: 600_000,

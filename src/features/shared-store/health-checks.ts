@@ -40,7 +40,6 @@ function checkSharedStoreHealth({ store, truncations, nowMs }: SharedStoreHealth
 export const sharedStoreCheck: HealthCheck<SharedStoreHealthSources> = {
   name: 'shared-store',
   holds: 'The shared store is reachable, and has lost no acknowledged events',
-  promisedIn: ['G1', 'stores.md'],
   kind: 'store',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,

@@ -64,7 +64,6 @@ function checkProvider({ self, users }: UsersHealthSources): Finding[] {
 export const userRulesCheck: HealthCheck<UsersHealthSources> = {
   name: 'user-rules',
   holds: 'With `--users`, the rules in `config/users.ts` are in force',
-  promisedIn: ['users.md'],
   kind: 'plugin',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
@@ -74,7 +73,6 @@ export const userRulesCheck: HealthCheck<UsersHealthSources> = {
 export const identityProviderCheck: HealthCheck<UsersHealthSources> = {
   name: 'identity-provider',
   holds: 'With `--users`, the keys of the identity provider can be fetched',
-  promisedIn: ['users.md'],
   kind: 'plugin',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
