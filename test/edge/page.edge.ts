@@ -113,6 +113,7 @@ async function look(
   name: string,
   last = page.locator('main > :last-child'),
 ): Promise<void> {
+  if (await page.evaluate(`typeof axe === 'undefined'`)) await page.evaluate(axe)
   for (const [device, viewport] of [
     ['desk', { width: 1280, height: 900 }],
     ['phone', { width: 390, height: 844 }],
@@ -120,8 +121,8 @@ async function look(
     await page.setViewportSize(viewport)
     for (const colorScheme of ['light', 'dark'] as const) {
       await page.emulateMedia({ colorScheme })
-      await page.evaluate(axe)
-      const found = (await page.evaluate('axe.run()')) as {
+      // Describing the elements that pass would take longer than checking them.
+      const found = (await page.evaluate(`axe.run({ resultTypes: ['violations'] })`)) as {
         readonly violations: readonly {
           readonly id: string
           readonly nodes: readonly { readonly html: string }[]
