@@ -27,6 +27,7 @@ t.test(`${killsMin} kills leave each account whole or gone (SEED=${seed})`, asyn
   const random = createRandom(seed)
   let kills = 0
   let amongRewrites = 0
+  let lifeMsMax = 150
   for (let world = 1; kills < killsMin; world += 1) {
     const path = join(t.testdir(), `${world}.db`)
     const chains = [1, 2].map(partition => createChain({ partition }))
@@ -58,8 +59,11 @@ t.test(`${killsMin} kills leave each account whole or gone (SEED=${seed})`, asyn
     for (let isDone = false; !isDone; ) {
       const child = runChild('./remove-until-killed.ts', { arguments: [path, JSON.stringify(gone)] })
       await Promise.any([child.line('removed'), child.line('done')])
-      setTimeout(() => child.process.kill('SIGKILL'), random() * 150)
+      // Each child starts from the first account, so on a busy machine, a short life would rarely reach the last one.
+      if (kills >= killsMin && amongRewrites > killsMin / 4) lifeMsMax *= 1.5
+      const timer = setTimeout(() => child.process.kill('SIGKILL'), random() * lifeMsMax)
       const end = await child.ended
+      clearTimeout(timer)
       if (end !== 'SIGKILL' && end !== 0)
         throw new Error(`the child ended by itself (${end}): ${child.errors()}`)
       isDone = child.lines.includes('done')
