@@ -4,7 +4,7 @@ import { createProgram } from '../src/cli/create-program.ts'
 import { processIo } from '../src/cli/io.ts'
 import { connectionHeading } from '../src/cli/target.ts'
 
-const helpColumns = 100
+const helpColumns = 86
 
 const introduction = `# Command reference
 
