@@ -65,6 +65,11 @@ export default defineHandler({
 
 const port = await freePort()
 const url = `http://127.0.0.1:${port}`
+writeFileSync(
+  join(config, 'handlers/refund.ts'),
+  `import { defineActivity } from 'glyn-node'
+export default defineActivity({ name: 'refund', filter: { eventTypes: ['OrderCancelled'] }, handle: () => [] })`,
+)
 const args = ['--config', config, '--partitions', '1']
 const first = await workplace.start('node-1', [...args, '--http', `127.0.0.1:${port}`])
 const join1 = ['--config', config, '--bootstrap', first.ready.addresses[0] ?? '']
@@ -200,6 +205,7 @@ t.test('from a red line to the event that causes it, put aside, and the orders b
   await look(t, page, 'failing', invoice.getByRole('link', { name: 'Story', exact: true }))
   await view(page, 'Map')
   await page.getByRole('link', { name: 'fulfilment' }).waitFor()
+  await page.getByRole('link', { name: 'refund activity' }).waitFor()
   await look(t, page, 'map')
   await page.getByText('Show as a table').click()
   await page.getByRole('row', { name: /^order handler invoice \d+$/ }).waitFor()
