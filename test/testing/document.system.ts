@@ -24,7 +24,7 @@ t.test('docs/build/testing.md: given, when, then', async t => {
       name.endsWith('.test.ts') ? join(examples, name) : [],
     ),
   )
-  t.equal(files.length, 4)
+  t.equal(files.length, 5)
 
   const hooks = join(root, 'test', 'support', 'resolve-glyn-node.ts')
   for (const file of files) {
