@@ -117,7 +117,7 @@ tests:
           - exp_labels: { severity: warning, promise: copies }
             exp_annotations:
               summary: "The health check copies fails"
-              description: "Run `glyn-node status` on any node. It shows the problem, the affected nodes and the fix. See docs/operate/monitoring.md#health-checks"
+              description: "Run `glyn-node status` on any node. It shows the problem, the affected nodes and the fix. See docs/operate/health-checks.md"
 
   - name: everything else that can go wrong
     interval: 1m
@@ -232,7 +232,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "The archive or its key copy lacks the newest data"
-              description: "`glyn-node status` shows the lag and its cause. The missing data stays on the nodes, and is copied once the cause is fixed. See docs/operate/archive.md#checks"
+              description: "`glyn-node status` shows the lag and its cause. The missing data stays on the nodes, and is copied once the cause is fixed. See docs/runbooks/archive-faults.md"
       - { eval_time: 20m, alertname: GlynPromiseLost, exp_alerts: [] }
       - { eval_time: 75m, alertname: GlynArchiveBehind, exp_alerts: [] }
 

@@ -27,7 +27,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The node {{ $labels.instance }} is running, but is not ready"
-          description: "GET /readyz on that node returns the reason, and `glyn-node status` shows the fix. See docs/operate/production.md#health-checks"
+          description: "GET /readyz on that node returns the reason, and `glyn-node status` shows the fix. See docs/operate/production.md#liveness-and-readiness"
       - alert: GlynPartitionsWithoutLeader
         expr: max(glyn_partitions_without_leader) > 0 unless on () max(glyn_database_problem) > 0
         for: 30s
@@ -85,7 +85,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the majority by {{ $value | humanizeDuration }}"
-          description: "Synchronise the clock, for example with chrony or systemd-timesyncd. Until then, events get wrong timestamps, and timers fire early or late. See docs/operate/production.md#clocks"
+          description: "Synchronise the clock, for example with chrony or systemd-timesyncd. Until then, events get wrong timestamps, and timers fire early or late. See docs/operate/routine-operations.md#clocks"
       - alert: GlynDiskFull
         expr: glyn_disk_seconds_left < 7 * 86400 or glyn_disk_free_bytes < 1e9
         for: 10m
@@ -141,35 +141,35 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} is in the state {{ $labels.state }}"
+          summary: "The reaction {{ $labels.name }} on {{ $labels.instance }} is in the state {{ $labels.state }}"
           description: "`glyn-node status` shows the last error and the fix. See docs/runbooks/troubleshooting.md#a-handler-or-process-manager-is-stalled"
       - alert: GlynHandlerPaused
         expr: max by (name) (glyn_reaction_waiting{reason="paused"}) == 1
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "The handler {{ $labels.name }} is paused"
+          summary: "The handler or activity {{ $labels.name }} is paused"
           description: "An operator, a restore or a recovery has paused it. `glyn-node status` shows which. Resume it with `glyn-node handlers resume {{ $labels.name }}`. See docs/runbooks/troubleshooting.md#a-handler-or-process-manager-is-stalled"
       - alert: GlynReactionBehind
         expr: glyn_reaction_lag_seconds > 300
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} lags by {{ $value | humanizeDuration }}"
+          summary: "The reaction {{ $labels.name }} on {{ $labels.instance }} lags by {{ $value | humanizeDuration }}"
           description: "It is too slow for the rate of events, is paused, or is stalled on a failed event. `glyn-node status` shows which. See docs/runbooks/troubleshooting.md#a-handler-or-process-manager-is-stalled"
       - alert: GlynHandlerParked
         expr: sum by (name) (glyn_handler_parked_events) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The handler {{ $labels.name }} has parked {{ $value }} failed events"
+          summary: "The handler or activity {{ $labels.name }} has parked {{ $value }} failed events"
           description: "List them with `glyn-node handlers parked {{ $labels.name }}`. Fix the cause, and then retry or drop them. See docs/runbooks/failed-events.md#handlers-and-consumers"
       - alert: GlynProcessRefused
         expr: max by (name) (glyn_process_refused_commands) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} commands or events of the process manager {{ $labels.name }} were refused"
+          summary: "The process manager {{ $labels.name }} has {{ $value }} refused commands or parked events"
           description: "List them with `glyn-node processes refused {{ $labels.name }}`. Fix the cause, and then retry or drop them. See docs/runbooks/failed-events.md#refused-commands"
       - alert: GlynConsumerBehind
         expr: max by (name) (glyn_consumer_lag_seconds) > 300
@@ -177,14 +177,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The consumer {{ $labels.name }} lags by {{ $value | humanizeDuration }}"
-          description: "`glyn-node consumers` shows the last error, and when a worker last polled. Start or add workers. See docs/connect/subscriptions.md#monitoring-and-limits"
+          description: "`glyn-node consumers` shows the last error, and when a worker last polled. Start or add workers. See docs/connect/consumers.md#monitoring-and-limits"
       - alert: GlynConsumerParked
         expr: max by (name) (glyn_consumer_parked_events) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The consumer {{ $labels.name }} has parked {{ $value }} failed events"
-          description: "List them with `glyn-node consumers parked {{ $labels.name }}`. Fix the cause, and then retry or drop them. See docs/connect/subscriptions.md#errors-and-parked-events"
+          description: "List them with `glyn-node consumers parked {{ $labels.name }}`. Fix the cause, and then retry or drop them. See docs/connect/consumers.md#errors-and-parked-events"
       - alert: GlynBackupOld
         # The `backups` health check decides when a backup is overdue, from the interval between the last two.
         expr: time() - max(glyn_last_backup_timestamp_seconds) and on () max(glyn_promise_lost{promise="backups"}) > 0
@@ -199,14 +199,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The archive or its key copy lacks the newest data"
-          description: "`glyn-node status` shows the lag and its cause. The missing data stays on the nodes, and is copied once the cause is fixed. See docs/operate/archive.md#checks"
+          description: "`glyn-node status` shows the lag and its cause. The missing data stays on the nodes, and is copied once the cause is fixed. See docs/runbooks/archive-faults.md"
       - alert: GlynAggregatesQuarantined
         expr: glyn_aggregates_quarantined > 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} aggregates on {{ $labels.instance }} are quarantined, and accept no commands"
-          description: "Their history cannot be read. `glyn-node status` names them, and shows the fix. See docs/build/changing-an-application.md#quarantine-the-history-does-not-match-the-code"
+          description: "Their history cannot be read. `glyn-node status` names them, and shows the fix. See docs/build/event-versions.md#quarantine-the-history-does-not-match-the-code"
       # Covers every health check that has no alert of its own above, including checks that later releases add. The alert takes the
       # severity of the check. `glyn-node status --json` lists the checks under `promises`.
       - alert: GlynPromiseLost
@@ -217,4 +217,4 @@ groups:
         for: 3m
         annotations:
           summary: "The health check {{ $labels.promise }} fails"
-          description: "Run `glyn-node status` on any node. It shows the problem, the affected nodes and the fix. See docs/operate/monitoring.md#health-checks"
+          description: "Run `glyn-node status` on any node. It shows the problem, the affected nodes and the fix. See docs/operate/health-checks.md"

@@ -6,7 +6,7 @@
 #   kubectl create configmap glyn-aggregates --from-file=config/aggregates
 #   kubectl create configmap glyn-queries --from-file=config/queries
 #   kubectl apply -f deploy/kubernetes.yaml
-# That token has all permissions, so give each client its own (see docs/operate/security.md#access-control). For Prometheus, create one that only reads metrics:
+# That token has all permissions, so give each client its own (see docs/operate/access-tokens.md). For Prometheus, create one that only reads metrics:
 #   kubectl rollout status statefulset/glyn
 #   kubectl exec glyn-0 -- glyn-node token create prometheus --may metrics > prometheus.token
 apiVersion: v1

@@ -1,4 +1,4 @@
-// A shared store in a SQLite file: docs/operate/stores.md#write-your-own-store explains it.
+// A shared store in a SQLite file: docs/operate/shared-stores.md#write-your-own-store explains it.
 import { DatabaseSync } from 'node:sqlite'
 import {
   type AggregateKey,

@@ -17,7 +17,7 @@ export type TokenStatus = Pick<AccessToken, 'name' | 'may' | 'created'> & {
 
 /** The permissions and expiry of a new access token. */
 export interface NewToken extends ReadOptions {
-  /** The permissions, such as `execute bank_account/* DepositMoney`, `query balance` or `metrics`. See docs/operate/security.md#access-control. */
+  /** The permissions, such as `execute bank_account/* DepositMoney`, `query balance` or `metrics`. See docs/operate/access-tokens.md. */
   readonly may: readonly string[]
   /** ISO 8601, in the future. If null or omitted, the token is valid until it is revoked. */
   readonly expires?: string | null

@@ -46,7 +46,7 @@ export function keyWarnings(report: KeyAuditReport): readonly string[] {
   if (report.encryptedEvents === 0) return []
   return [
     `No keys were restored, so encrypted events cannot be read: ${report.encryptedEvents}. Restore again into an empty directory with ` +
-      '--keys <location>, or put keys.db and keys.bin of an old node into this directory before the start. See docs/operate/backups.md#back-up-encryption-keys.',
+      '--keys <location>, or put keys.db and keys.bin of an old node into this directory before the start. See docs/operate/key-copy.md.',
   ]
 }
 

@@ -88,7 +88,7 @@ Examples:
 An instance is migrated with its next event or timer. This command migrates the
 others, so that you can delete old migrations. It sends no command and changes
 no due time. You can stop it with Ctrl-C and run it again at any time. See
-docs/build/process-managers.md#change-a-running-process-manager.
+docs/build/process-migrations.md.
 
 Exit code: 1 if an instance could not be migrated.`
 

@@ -51,7 +51,7 @@ export function recoveryWarnings({
     [
       'An event that is lost and created again gets a new idempotency key, so an outside service may act twice, such as by charging a payment again.',
       pausesActivities
-        ? 'Activities start paused. Reconcile with your providers, and then run glyn-node handlers resume <name>. Plain handlers are not paused.'
+        ? 'Activities start paused. Reconcile with your providers, and then run glyn-node handlers resume <name>. Handlers are not paused.'
         : 'To reconcile with your providers before any activity calls them, add --pause-activities.',
     ].join('\n'),
   )

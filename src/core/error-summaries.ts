@@ -96,7 +96,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     meaning: 'The caller lacks a permission, or the request comes from a page of another origin.',
     action:
       'Add the permission to the access token or to `config/users.ts`, or allow the origin with `--http-origin` or in that file.',
-    see: '[Access control](../operate/security.md#access-control)',
+    see: '[Access control](../operate/access-tokens.md)',
   },
   CLUSTER_MISMATCH: {
     meaning:
@@ -137,7 +137,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   STORE_CORRUPT: {
     meaning: 'The database is damaged.',
     action: 'Replace the node if other replicas are intact. Otherwise, restore the cluster.',
-    see: '[Data directory faults](../runbooks/node-and-disk-faults.md#data-directory-faults)',
+    see: '[Data directory faults](../runbooks/data-directory.md)',
   },
   HISTORY_TRUNCATED: {
     meaning:
@@ -149,7 +149,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   STORE_OUTDATED: {
     meaning: 'The data directory is stale: it was reset to an earlier state.',
     action: 'Do not start the node on this copy. Follow the advice in the message.',
-    see: '[A stale data directory](../runbooks/node-and-disk-faults.md#a-stale-data-directory)',
+    see: '[A stale data directory](../runbooks/data-directory.md#a-stale-data-directory)',
   },
   SEQUENCE_CONFLICT: {
     meaning:
@@ -171,7 +171,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   FILE_DAMAGED: {
     meaning: 'An export, a backup or an object in the archive is damaged or truncated.',
     action: 'Use an intact copy. For the archive of a running cluster, run `glyn-node archive repair`.',
-    see: '[Restore from a damaged archive](../runbooks/restore.md#restore-from-a-damaged-archive)',
+    see: '[Restore from a damaged archive](../runbooks/unusual-restores.md#restore-from-a-damaged-archive)',
   },
   IDENTITY_MISMATCH: {
     meaning:
@@ -202,7 +202,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     meaning:
       'The read model is still being built, or the query or the global order did not reach `after` in time.',
     action: 'Retry, on another node if possible. `glyn-node queries` shows the lag.',
-    see: '[While a read model is built](../build/queries.md#while-a-read-model-is-built)',
+    see: '[While a read model is built](../build/query-rebuilds.md#while-a-read-model-is-built)',
   },
   AGGREGATE_FAILED: {
     meaning: 'The code of the aggregate threw, or returned an invalid result.',
@@ -213,7 +213,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     meaning: 'The code of the aggregate cannot read its history, or a restore has lost some of its events.',
     action:
       'Run `glyn-node explain <type> <id>` for the reason. Deploy code that can read the event, or accept the loss.',
-    see: '[Quarantine](../build/changing-an-application.md#quarantine-the-history-does-not-match-the-code)',
+    see: '[Quarantine](../build/event-versions.md#quarantine-the-history-does-not-match-the-code)',
   },
   SUBJECT_FORGOTTEN: {
     meaning: 'The subject was forgotten, so no new data can be stored for it.',
@@ -223,7 +223,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   KEY_UNAVAILABLE: {
     meaning: 'No reachable member has the key of an encrypted event.',
     action: 'Start the members that are down, and retry.',
-    see: '[Lost keys](../build/erasure.md#lost-keys)',
+    see: '[Lost keys](../build/encryption-keys.md#lost-keys)',
   },
   EVENT_UNREADABLE: {
     meaning: 'An encrypted event cannot be decrypted, because its stored data was changed or moved.',
@@ -234,7 +234,7 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     meaning:
       'The lease has expired, or the leader has changed. Its events are redelivered, possibly to another client.',
     action: 'Pull again. For long work, call `extend` or raise `leaseMs`.',
-    see: '[Order and leases](../connect/subscriptions.md#order-and-leases)',
+    see: '[Order and leases](../connect/consumers.md#order-and-leases)',
   },
   MESSAGE_TOO_LARGE: {
     meaning: 'A command, its events, a message or a request exceeds a size limit.',

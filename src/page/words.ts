@@ -23,7 +23,7 @@ export function describeBlocked({
 /** Extracts the kind and name of the reader that a problem is about, such as `query`, `mails`. */
 export function failingIn(what: string): readonly [kind: string, name: string] | null {
   const match =
-    /^(?:(?:an?|\d+) commands? or (?:an )?events? of )?(query|handler|activity(?= \S+ has parked)|process|consumer) ([\w.-]+)/.exec(
+    /^(?:(?:an?|\d+) commands? or (?:an )?events? of )?(query|handler|activity(?= \S+ (?:has parked|is (?!paused)))|process|consumer) ([\w.-]+)/.exec(
       what,
     )
   return match === null ? null : [match[1]?.replace('activity', 'handler') ?? '', match[2] ?? '']

@@ -285,7 +285,7 @@ async function metricsOfNode(seen: {
   ]
   const busy = new Counter({
     name: 'glyn_reader_busy_seconds_total',
-    help: 'Time for which a query, handler or process manager has worked on this node. Overlapping calls count once',
+    help: 'Time for which a query or reaction has worked on this node. Overlapping calls count once',
     labelNames: ['kind', 'name'] as const,
     registers,
   })
@@ -293,7 +293,7 @@ async function metricsOfNode(seen: {
     if (busyMs !== undefined) busy.inc({ kind, name }, busyMs / 1000)
   gauge(
     'glyn_reader_events_per_second',
-    'Rate at which a query, handler or process manager has handled events on this node, in the last ten seconds',
+    'Rate at which a query or reaction has handled events on this node, in the last ten seconds',
     ['kind', 'name'],
     known => readersOf(known).map(({ kind, name, eventsPerSecond }) => [{ kind, name }, eventsPerSecond]),
   )
@@ -311,11 +311,7 @@ async function metricsOfNode(seen: {
     'Age of the oldest event that a query has not processed',
     ({ lagSeconds }) => lagSeconds,
   )
-  ofQueries(
-    'glyn_query_parked_entries',
-    'Failed entries that a query has parked (dead letters)',
-    ({ parked }) => parked,
-  )
+  ofQueries('glyn_query_parked_entries', 'Failed entries that a query has parked', ({ parked }) => parked)
   ofQueries(
     'glyn_query_held_entries',
     'Entries that wait behind a parked entry of their aggregate',
@@ -353,19 +349,19 @@ async function metricsOfNode(seen: {
   // Handlers and processes.
   gauge(
     'glyn_reaction_lag_entries',
-    'Committed entries that a handler or process manager has not processed, in the partitions that this node leads',
+    'Committed entries that a reaction has not processed, in the partitions that this node leads',
     ['kind', 'name'],
     ({ reactions }) => reactions.map(({ kind, name, lag }) => [{ kind, name }, lag]),
   )
   gauge(
     'glyn_reaction_lag_seconds',
-    'Waiting time of the oldest entry that a handler or process manager has not processed',
+    'Waiting time of the oldest entry that a reaction has not processed',
     ['kind', 'name'],
     ({ reactions }) => reactions.map(({ kind, name, lagSeconds }) => [{ kind, name }, lagSeconds]),
   )
   gauge(
     'glyn_reaction_state',
-    '1 for the current state of a handler or process manager',
+    '1 for the current state of a reaction',
     ['kind', 'name', 'state'],
     ({ reactions }) =>
       reactions.map(({ kind, name, state, pausedBy }) => [
@@ -375,7 +371,7 @@ async function metricsOfNode(seen: {
   )
   gauge(
     'glyn_reaction_waiting',
-    '1 for each reason for which a handler or process manager waits',
+    '1 for each reason for which a reaction waits',
     ['kind', 'name', 'reason'],
     ({ reactions }) =>
       reactions.flatMap(({ kind, name, waits = {} }) =>
@@ -384,7 +380,7 @@ async function metricsOfNode(seen: {
   )
   gauge(
     'glyn_handler_parked_events',
-    'Failed events that a handler has parked, in the partitions that this node leads',
+    'Failed events that a handler or activity has parked, in the partitions that this node leads',
     ['name'],
     ({ reactions }) =>
       reactions.flatMap(({ kind, name, parked = 0 }) => (kind === 'handler' ? [[{ name }, parked]] : [])),

@@ -163,7 +163,7 @@ function explain(
     const message = isThisProcess
       ? `data directory ${directory} is in use by this same process (${holder}), which has already opened it. ` +
         'Close the first node, or give each node its own dataDirectory. If a development server such as Next.js runs ' +
-        'your module again after each change, create the node once and keep it on globalThis: see docs/connect/library.md#nextjs-and-nestjs'
+        'your module again after each change, create the node once and keep it on globalThis: see docs/connect/frameworks.md#nextjs-and-nestjs'
       : `data directory ${directory} is in use by ${describeHolder(holder)}; stop it, or use another --data-dir`
     const details = { directory, pid: holder, isThisProcess }
     return new GlynError('ALREADY_RUNNING', message, { cause: error, details })

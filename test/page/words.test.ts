@@ -50,6 +50,7 @@ t.test('what waits behind a failure is told in words of the business', t => {
 
 t.test('a problem leads to whom it is about, and its advice is a sentence', t => {
   t.same(failingIn('query mails has parked 2 failed entries'), ['query', 'mails'])
+  t.same(failingIn('activity charge is failing'), ['handler', 'charge'])
   t.same(failingIn('a command or an event of process charge was refused'), ['process', 'charge'])
   t.same(failingIn('3 commands or events of process charge were refused'), ['process', 'charge'])
   t.same(failingIn('process charge has a refused command or a parked event'), ['process', 'charge'])

@@ -121,7 +121,7 @@ function createRepairCommand({ io, setExitCode }: CommandContext): Command {
     .option('--json', 'print the result as JSON')
     .addHelpText(
       'after',
-      '\nExit code: 0 if the newest restore point can be restored afterwards, and 6\notherwise. See docs/operate/archive.md#verify-and-repair-an-archive.',
+      '\nExit code: 0 if the newest restore point can be restored afterwards, and 6\notherwise. See docs/runbooks/archive-faults.md#verify-and-repair-an-archive.',
     )
   return addTargetOptions(command).action(async (flags: Flags) => {
     await withControlClient(io, flags, async client => {

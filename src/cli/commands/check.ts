@@ -40,7 +40,7 @@ Examples:
 --config names the new code. The check imports the definitions in both
 directories, but never calls a handler, an activity or a function query, and it
 does not change the history. See
-docs/operate/deploying.md#check-new-code-before-you-deploy-it.
+docs/operate/check.md.
 
 Exit code: 1 if a check fails.`
 

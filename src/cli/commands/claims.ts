@@ -22,7 +22,7 @@ Examples:
 
 Run this after an import, and after you have deployed a changed \`claims\`
 function on all nodes. It reads the history of the type, and is safe to repeat.
-See docs/build/aggregates.md#unique-values.
+See docs/build/unique-values.md.
 
 Exit code: 1 if two aggregates have the same value, or if the values of an
 aggregate cannot be determined. Fix those aggregates, and run it again.`

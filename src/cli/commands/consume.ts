@@ -32,7 +32,7 @@ as the reason.
 GLYN_IDEMPOTENCY_UUID and GLYN_IDEMPOTENCY_KEY are the same for every attempt.
 Send the UUID to other services. Many APIs forget an idempotency key after 24
 hours, so before you charge money, also check for an earlier charge. See
-docs/connect/subscriptions.md#consumers.`
+docs/connect/consumers.md.`
 
 const concurrencyMax = 1000
 /** The length of the tail of the program's stderr that is kept as the failure reason. */

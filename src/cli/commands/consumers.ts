@@ -27,7 +27,7 @@ Examples:
   $ glyn-node consumers parked invoices
   $ glyn-node consumers retry invoices acc-1
 
-See docs/connect/subscriptions.md#consumers.`
+See docs/connect/consumers.md.`
 
 const createExamples = `
 Examples:

@@ -24,7 +24,7 @@ old cluster is stopped permanently and \`glyn-node archive sync\` has succeeded 
 the new one.
 
 WARNING: The encrypted events in the archive of the old cluster can then no
-longer be restored. See docs/operate/backups.md#back-up-encryption-keys.`
+longer be restored. See docs/operate/key-copy.md.`
 
 interface Flags {
   readonly cluster: string

@@ -47,7 +47,7 @@ handlers, activities and process managers are only in a backup. See
 docs/connect/import-and-export.md.
 
 A SQLite export cannot be resumed or imported. See
-docs/connect/import-and-export.md#sql-over-the-history.`
+docs/connect/history-sql.md.`
 
 interface ExportFlags extends HistoryFlags {
   readonly format: ExportFormatName | 'sqlite'

@@ -10,7 +10,7 @@ missing member, it stops accepting commands, and \`glyn-node status\` reports wh
 
 Run this command only if you intended a separate cluster. To join the older
 cluster instead, empty the node's data directory and start it with --bootstrap.
-See docs/operate/production.md#a-second-cluster-by-mistake.`
+See docs/runbooks/node-and-disk-faults.md#a-second-cluster-by-mistake.`
 
 export function createKeepClusterCommand({ io }: CommandContext): Command {
   const command = new Command('keep-cluster')

@@ -18,7 +18,7 @@ may receive some earlier events again.
 
 WARNING: A new event can have the id, and therefore the idempotency key, of a
 lost one. An outside service that knows the key may ignore the new call. See
-docs/operate/stores.md#when-the-database-loses-events.`
+docs/operate/shared-stores.md#when-the-database-loses-events.`
 
 export function createResumeReactionsCommand({ io }: CommandContext): Command {
   const command = new Command('resume-reactions')

@@ -22,7 +22,7 @@ move while commands continue.
 
 replace-after is how long a member may be down before its replicas move to other
 nodes, if there are more nodes than replicas. 0 means never. See
-docs/operate/production.md#routine-operations.`
+docs/operate/routine-operations.md.`
 
 const change: Readonly<Record<string, (value: string) => Partial<SharedSettings>>> = {
   replicas: value => ({ replicas: parseSetting('replicas', value) }),

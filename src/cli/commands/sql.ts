@@ -34,7 +34,7 @@ beyond 2^53 as a string, and a blob as {"base64":"…"}.
 --events first copies the history into a private temporary file. Its table
 \`events\` has the columns aggregate_type, aggregate_id, sequence, event_type,
 version, time, data, metadata, command_id, log_partition and log_index. See
-docs/connect/import-and-export.md#sql-over-the-history.`
+docs/connect/history-sql.md.`
 
 interface SqlFlags extends HistoryFlags {
   readonly events?: boolean

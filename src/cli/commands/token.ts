@@ -22,7 +22,7 @@ takes effect on all members.
 
 A permission is a verb, optionally followed by what it applies to. * matches any
 characters, and an omitted part matches everything. See
-docs/operate/security.md#access-control.
+docs/operate/access-tokens.md.
 
   execute <type>/<id> <command>  send commands
   load <type>/<id>               read states

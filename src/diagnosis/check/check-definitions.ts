@@ -110,7 +110,8 @@ export async function checkRemovedReaders(context: CheckContext): Promise<readon
     const added = readers
       .filter(reader => reader.kind === kind && !existing.has(labelOf(reader)))
       .map(reader => reader.name)
-    findings.push(await describeRemoval(context, { kind, name }, added))
+    const removed = old === null ? undefined : readersOf(old).find(reader => labelOf(reader) === label)
+    findings.push(await describeRemoval(context, { ...removed, kind, name }, added))
   }
   return findings
 }

@@ -106,5 +106,5 @@ export const commandRollback = (reader: Definition<unknown>, command: string): R
     'rollback',
     reader,
     `sends the command ${command} in the old code`,
-    twoSteps('Deploy the aggregate that accepts the command.', `deploy the ${reader.kind} that sends it.`),
+    twoSteps('Deploy the aggregate that accepts the command.', `deploy ${reader.name}, which sends it.`),
   )

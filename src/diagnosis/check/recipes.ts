@@ -3,8 +3,8 @@
 export const answerRecipe = 'docs/operate/check-findings.md#call-answers-with-examples'
 export const applyRecipe = 'docs/operate/check-findings.md#states-in-between'
 export const clientRecipes = 'docs/operate/check-findings.md#keep-running-clients-working'
-const processesPage = 'docs/build/process-managers.md'
-export const versionsPage = `${processesPage}#change-a-running-process-manager`
+const processesPage = 'docs/build/process-migrations.md'
+export const versionsPage = `${processesPage}#write-a-migration`
 export const stateRecipe = `${processesPage}#add-or-rename-a-state-field`
 export const timerRecipe = `${processesPage}#rename-a-timer`
 export const correlateRecipe = `${processesPage}#replace-a-process-manager`

@@ -130,7 +130,10 @@ export async function checkConfig(
   const { handlers, processes } = reactions
   if (reactions.problems.length === 0 && handlers.length + processes.length > 0)
     checks.push(
-      ok('reactions', `${counted(handlers.length, 'handler')}, ${counted(processes.length, 'process file')}`),
+      ok(
+        'reactions',
+        `${counted(handlers.length, 'handler or activity file')}, ${counted(processes.length, 'process file')}`,
+      ),
     )
   for (const { file, what, todo } of (await findSkippedDefinitions(configDirectory)).skipped)
     checks.push(notOk('config', `${file} ${what}`, { state: 'warning', remedy: todo }))

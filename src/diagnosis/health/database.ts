@@ -106,7 +106,7 @@ function checkServerLimits(database: DatabaseHealth, { keyExposure }: StatusSour
     found.push({
       id: 'identity',
       what: `the database ${database.location} does not reveal its identity, so empty nodes would not notice a restore`,
-      todo: 'after any restore, run glyn-node store adopt before you start a node. See docs/operate/stores.md#managed-services',
+      todo: 'after any restore, run glyn-node store adopt before you start a node. See docs/operate/postgresql-connections.md#managed-services',
       tone: 'note',
     })
   if (keyExposure !== undefined) {

@@ -167,7 +167,7 @@ const checkTimeZones = ({ reactions }: StatusSources): Finding[] =>
 
 export const reactionsCheck: HealthCheck<StatusSources> = {
   name: 'reactions',
-  holds: 'Each handler and process manager keeps up with its events',
+  holds: 'Each reaction keeps up with its events',
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
@@ -185,7 +185,7 @@ export const timersCheck: HealthCheck<StatusSources> = {
 
 export const definitionsCheck: HealthCheck<StatusSources> = {
   name: 'definitions',
-  holds: 'Each node that can lead has all handlers and process managers',
+  holds: 'Each node that can lead has all reactions',
   kind: 'reaction',
   severity: 'warning',
   // The controller's leader polls the other members at this interval.

@@ -255,7 +255,7 @@ async function reloadHandlers(needs: ReloadNeeds, { changed, deleted, view }: Co
   for (const plugin of view.files) {
     if (!changed.some(file => view.sources.get(plugin.file)?.has(file))) continue
     reactions.reloadHandler(plugin)
-    log.info({}, `handler ${basename(plugin.file)}: the new code is live`)
+    log.info({}, `handlers/${basename(plugin.file)}: the new code is live`)
   }
   return []
 }

@@ -41,7 +41,7 @@ const retryDelayMs = 200
 /** A URL that merely lacks `mode=log` selects this store, and changing it later needs an export. */
 const frozenStoreWarning =
   'store: this new cluster uses the frozen shared store, which lacks erasure, unique values, groups, retention, the global order, archives and backups. ' +
-  'To get them, add mode=log to the URL (in a program, use postgresLog), and start again with an empty schema and data directory. See docs/operate/stores.md#shared-stores'
+  'To get them, add mode=log to the URL (in a program, use postgresLog), and start again with an empty schema and data directory. See docs/operate/shared-stores.md'
 
 export function startShared(init: {
   readonly shared: SharedStore | undefined

@@ -129,7 +129,7 @@ t.test('with reload, what lies in the folders is what runs', async t => {
     write('handlers/new.ts', handler('third').replace('teller', 'new'))
     write('processes/new.ts', process('third-copy').replace('copier', 'new'))
     await told('process new: the new code is live')
-    await told('handler new.ts: the new code is live')
+    await told('handlers/new.ts: the new code is live')
     await add(node, 'watched', 6)
     await told('third 6')
     await eventually(async () => (await totalOf(node, 'third-copy')) > 0, 'a new process sends')
@@ -165,7 +165,7 @@ for (const reload of [true, false])
     const texts = reload
       ? [
           'early: the new code is live',
-          'handler early.ts: the new code is live',
+          'handlers/early.ts: the new code is live',
           'process early: the new code is live',
         ]
       : ['aggregates', 'handlers', 'processes'].map(folder => `${join(folder, 'early.ts')} has changed`)
