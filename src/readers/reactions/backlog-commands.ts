@@ -8,7 +8,7 @@ import { type Urgency, UrgencyQueue } from '../../time/urgency-queue.ts'
 import { oncePerTurn } from '../../time/waiting.ts'
 
 /** The number of rows that a node performs at once, depending on whether clients are writing to the cluster. */
-const rowsMax = { besideClients: 12, alone: 256 } as const
+const rowsMax = { besideClients: 8, alone: 256 } as const
 /** A row stops counting after this time, so that one that waits for a peer or a key does not block the others. */
 const countedMsMax = 50
 /** Clients count as writing for this long after their last event, and for the short time after the watch begins. */

@@ -85,9 +85,9 @@ t.test('rows of a backlog that hang do not block the others', async t => {
   const clock = createManualClock()
   const commands = createBacklogCommands(clock, { subscribe: () => ({}) })
   let admitted = 0
-  for (let row = 0; row < 20; row += 1) void commands.admit('background').then(() => (admitted += 1))
+  for (let row = 0; row < 14; row += 1) void commands.admit('background').then(() => (admitted += 1))
   await clock.advance(10)
-  t.equal(admitted, 12)
+  t.equal(admitted, 8)
   await clock.advance(60)
-  t.equal(admitted, 20)
+  t.equal(admitted, 14)
 })
