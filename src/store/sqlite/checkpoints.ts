@@ -213,7 +213,12 @@ export function createCheckpoints(components: {
       const now = performance.now()
       if (now < nextCheckAtMs) return
       const { pages } = wal.state()
-      if (pages < pagesAtRequest) extraPages = 0
+      // The WAL has restarted. Its first transaction alone may exceed `pagesMin`.
+      if (pages < pagesAtRequest) {
+        extraPages = 0
+        pagesAtRequest = 0
+        blockedPasses = 0
+      }
       if (pages < pagesMin + extraPages) {
         nextCheckAtMs = now + (pagesMin + extraPages - pages) / pagesPerMsMax
         pagesAtRequest = 0
