@@ -93,7 +93,7 @@ spec:
             preStop: { exec: { command: [sleep, "5"] } }
           resources:
             # Each pod caches the whole history, and builds its own read models.
-            requests: { cpu: 500m, memory: 512Mi, ephemeral-storage: 5Gi }
+            requests: { cpu: 500m, memory: 1Gi, ephemeral-storage: 5Gi }
             limits: { memory: 2Gi }
           volumeMounts:
             - { name: cache, mountPath: /data }

@@ -99,7 +99,7 @@ spec:
           lifecycle:
             preStop: { exec: { command: [sleep, "5"] } }
           resources:
-            requests: { cpu: 500m, memory: 512Mi }
+            requests: { cpu: 500m, memory: 1Gi }
             limits: { memory: 2Gi }
           volumeMounts:
             - { name: data, mountPath: /data }
