@@ -17,13 +17,15 @@ export interface NodeShutdown {
   readonly signal: AbortSignal
   /** True from the end of startup until a graceful close or a removal. */
   isServing(): boolean
-  /** Registers a resource. It is closed after all resources that were registered later. */
+  /** Registers a resource. It is closed after all resources that were registered later. Then it calls `throwIfFailed`. */
   onClose(close: () => Promise<void> | void): void
+  /** A fatal error closes the node at once, even while it starts. The start therefore calls this after its waits. */
+  throwIfFailed(): void
   /** Handles a disk failure or a broken invariant: stops acknowledging, logs the cause and closes the node. */
   fail(error: Error): void
   /** Handles the node's removal from the cluster. During startup, this aborts the start. */
   removed(error: GlynError, options: { readonly hasLeft: boolean }): void
-  /** Marks startup as complete. From now on, `close` runs `finish` first. Throws if startup was aborted meanwhile. */
+  /** Marks startup as complete. From now on, `close` runs `finish` first. */
   started(finish: () => Promise<void>): void
   /** Releases all resources after a failed start. */
   abortStart(): Promise<void>
@@ -68,7 +70,11 @@ export function createNodeShutdown({
   return {
     signal: AbortSignal.any([failed.signal, ...(signal === undefined ? [] : [signal])]),
     isServing: () => finish !== undefined && !isStopping,
-    onClose: close => void closers.push(close),
+    onClose(close) {
+      closers.push(close)
+      failed.signal.throwIfAborted()
+    },
+    throwIfFailed: () => failed.signal.throwIfAborted(),
     fail(error) {
       log.error(
         { error: error.message, stack: error.stack },
@@ -92,7 +98,6 @@ export function createNodeShutdown({
       void closing.catch(logCloseError).then(() => (hasLeft ? onLeft?.() : onFatal?.(error)))
     },
     started(last) {
-      failed.signal.throwIfAborted()
       finish = last
     },
     abortStart: () => closeAll().catch(logCloseError),

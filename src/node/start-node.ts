@@ -157,6 +157,7 @@ async function attemptStart(
     return { ...withDefinitions(api), control: null, http: null }
   } catch (error) {
     await shutdown.abortStart()
+    shutdown.throwIfFailed()
     throw error
   }
 }
@@ -192,6 +193,7 @@ async function openStorage(
   if (start.renewsIdentity) await forgetRemoval(store)
   if (logChoice === undefined) refuseCache(directory, readClusterSettings(store))
   const startedLog = logChoice && (await startLog(logChoice, directory, start))
+  shutdown.throwIfFailed()
   if (startedLog !== undefined) start.isNewMember = startedLog.isNewMember
   const settings = readClusterSettings(store)
   start.settings = settings
@@ -329,6 +331,7 @@ async function startParts(
   parts.reactions.setUnloadedProcesses(code.unloadedProcesses)
   // Reactions start before this node can lead, so that a new handler begins at what was committed earlier.
   await parts.reactions.start()
+  shutdown.throwIfFailed()
   parts.start()
   return { mesh, parts, clients }
 }
@@ -354,11 +357,13 @@ async function enterCluster(
     parts.membership.greet(options.bootstrap)
   }
   const { settings } = start
+  shutdown.throwIfFailed()
   parts.startMembership()
   // A restore can require a higher level than this release otherwise needs.
   const release = start.tuning.release ?? thisRelease
   const needed = Math.max(release.needed, Number(store.settings().get(levelSetting) ?? 0))
   await awaitClusterState(parts, settings, { ...entry, release: { ...release, needed } })
+  shutdown.throwIfFailed()
   parts.reactions.activeVersionsChanged()
   const heads = parts.sharedFeed === undefined ? await learnHeads(parts, entry) : undefined
   if (heads !== undefined) shutdown.onClose(heads.stop)
@@ -382,6 +387,7 @@ async function createContext(
   { mesh, parts, settings }: Pick<BaseContext, 'mesh' | 'parts' | 'settings'>,
 ): Promise<BaseContext> {
   const { store, keys } = directory
+  shutdown.throwIfFailed()
   const history = readHistory(store, settings.clusterId)
   const queries = await startQueries({
     ...parts,

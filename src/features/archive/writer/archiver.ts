@@ -5,6 +5,7 @@
 // Whatever is wrong with the location, no queue grows, and the writer has at most one call in progress.
 import type { ArchiveState } from '../../../api/archive-status.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
+import { untilAborted } from '../../../time/interruptible.ts'
 import { createOneAtATime, sharingNext } from '../../../time/waiting.ts'
 import type { Ends, IncrementRef } from '../format/increment.ts'
 import { oneCallAtATime } from '../locations/one-call-at-a-time.ts'
@@ -178,12 +179,4 @@ export function createArchiver(init: ArchiverInit): Archiver {
     onDamage: listener => void damageListeners.push(listener),
     recheck: () => activeWriter()?.recheck(),
   }
-}
-
-function untilAborted<Result>(promise: Promise<Result>, signal: AbortSignal): Promise<Result> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason)
-    signal.addEventListener('abort', abort, { once: true })
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort))
-  })
 }

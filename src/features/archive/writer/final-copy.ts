@@ -25,7 +25,7 @@ const quorumPollIntervalMs = 100
 /** The message names this many partitions. The fields of the log line have all of them. */
 const namedPartitionsMax = 8
 
-/** Returns within `timeoutMs`, and never rejects. */
+/** Returns within `timeoutMs`, and never rejects. A fatal error may close the node and its store at any point of it. */
 export type FinalCopy = (timeoutMs: number) => Promise<void>
 
 export interface FinalCopyNeeds extends WriterCallsInit {
@@ -39,7 +39,7 @@ export function createFinalCopy(
   init: FinalCopyNeeds,
   { archiver, keyCopier }: { readonly archiver: Archiver; readonly keyCopier: KeyCopier | undefined },
 ): FinalCopy {
-  const { clock, log, feed, controller, missingOf } = init
+  const { clock, log, feed, controller, missingOf, closed } = init
   const { self } = init.members
   const requests = { pending: 0, answeredAtMs: Number.NEGATIVE_INFINITY }
 
@@ -109,7 +109,7 @@ export function createFinalCopy(
 
   /** Stopping nodes hand over their partitions, and each new leader appends an empty entry. A restore does not need those. */
   function lastEntryWithContent(partition: number, head: number, archivedIndex: number): number {
-    if (head > feed.readableThrough(partition)) return head
+    if (closed.aborted || head > feed.readableThrough(partition)) return head
     const entries = init.store.log(partition)
     let index = head
     while (index > archivedIndex && entries.entries(index, index, 1)[0]?.kind === 'noop') index -= 1
