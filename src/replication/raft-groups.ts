@@ -53,13 +53,17 @@ export interface RaftGroups {
  */
 function fetchingLog(store: Pick<LocalStore, 'log' | 'fetch'>, partition: number): LogReader {
   const log = store.log(partition)
+  /** The first indexes of the reads that wait for a fetch. A busy leader repeats such a read in every turn. */
+  const fetching = new Set<number>()
   return {
     ...log,
     entries(from, to, bytesMax) {
       try {
         return log.entries(from, to, bytesMax)
       } catch (error) {
-        if (error instanceof HistoryOffloaded) store.fetch?.(error.blocks).catch(() => {})
+        if (!(error instanceof HistoryOffloaded) || fetching.has(from)) throw error
+        fetching.add(from)
+        void Promise.allSettled([store.fetch?.(error.blocks)]).then(() => fetching.delete(from))
         throw error
       }
     },

@@ -131,6 +131,8 @@ t.test('a damaged object is read less and less often, however many want it', asy
       ...systemClock,
       now: () => nowMs,
       after(ms, action) {
+        // This is the pause before a fetch that is likely to fail.
+        if (ms === 50) return systemClock.soon(action)
         timers.set(action, ms)
         return () => void timers.delete(action)
       },

@@ -4,7 +4,7 @@ import { GlynError, messageOf } from '../../../core/errors.ts'
 import { formatDuration } from '../../../core/format.ts'
 import type { OffloadedBlock } from '../../../core/history-offloaded.ts'
 import type { Log } from '../../../core/log.ts'
-import { createOneAtATime, withHardDeadline } from '../../../time/waiting.ts'
+import { createOneAtATime, pause, withHardDeadline } from '../../../time/waiting.ts'
 import { type DownloadContext, downloadBlocks } from './block-download.ts'
 import { createCachedListing } from './cached-listing.ts'
 import { createDamagedBlocks } from './damaged-blocks.ts'
@@ -13,6 +13,8 @@ import { createDamagedBlocks } from './damaged-blocks.ts'
 const waitMsMax = 10_000
 /** A failed fetch is retried even if no caller is waiting. Otherwise `status` would keep reporting a problem that is gone. */
 const retryMsDefault = 10_000
+/** A fetch that is likely to fail waits this long first, which paces readers that retry or move on to the next lost block. */
+const failingPauseMs = 50
 /** The maximum number of running and queued fetches. */
 const fetchesMax = 100
 
@@ -115,11 +117,13 @@ export function createBlockFetch(init: BlockFetchInit): BlockFetch {
     problem,
     async fetch(blocks) {
       // Only the first block is needed now. The others are read-ahead.
-      const damage = damaged.among(blocks.slice(0, 1))
+      const needed = blocks.slice(0, 1)
+      if (state.type !== 'healthy' || damaged.among(needed)) await pause(clock, failingPauseMs, closed)
+      closed.throwIfAborted()
+      const damage = damaged.among(needed)
       if (damage !== undefined) {
-        const pause = formatDuration(Math.max(1000, damage.untilMs - clock.now()))
-        const why = `${damage.why}; retrying in ${pause}`
-        throw archiveFailure(why, undefined, { isLost: damage.isLost })
+        const left = formatDuration(Math.max(1000, damage.untilMs - clock.now()))
+        throw archiveFailure(`${damage.why}; retrying in ${left}`, undefined, { isLost: damage.isLost })
       }
       begin(blocks)
       const all = Promise.all(new Set(blocks.flatMap(({ number }) => inFlight.get(number) ?? [])))
