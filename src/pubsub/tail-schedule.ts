@@ -4,10 +4,10 @@ import type { Cancel, Clock } from '../core/clock.ts'
 type State =
   | { readonly type: 'idle' }
   | { readonly type: 'scheduled'; readonly cancel: Cancel }
-  | { readonly type: 'reading' }
+  | { readonly type: 'reading'; nextWaitMs: number | null }
 
 export interface TailSchedule {
-  /** Schedules a read in at least `waitMs`. Does nothing if a read is already scheduled or running. */
+  /** Schedules a read in at least `waitMs`. A running read may miss the new commits, so another one follows it. */
   request(waitMs: number): void
   /** Cancels a scheduled read. A running read continues. */
   cancel(): void
@@ -25,14 +25,16 @@ export function createTailSchedule(init: {
   let lastReadAt = Number.NEGATIVE_INFINITY
 
   function request(waitMs: number): void {
+    if (state.type === 'reading') state.nextWaitMs = waitMs
     if (state.type !== 'idle') return
     const delayMs = Math.max(waitMs, lastReadAt + init.gapMs() - clock.now())
     state = { type: 'scheduled', cancel: delayMs > 0 ? clock.after(delayMs, read) : clock.soon(read) }
   }
 
   function read(): void {
-    state = { type: 'reading' }
-    init.read(waitMs => {
+    state = { type: 'reading', nextWaitMs: null }
+    init.read(ownWaitMs => {
+      const waitMs = ownWaitMs ?? (state.type === 'reading' ? state.nextWaitMs : null)
       state = { type: 'idle' }
       lastReadAt = clock.now()
       if (waitMs !== null) request(waitMs)
@@ -42,6 +44,7 @@ export function createTailSchedule(init: {
   return {
     request,
     cancel() {
+      if (state.type === 'reading') state.nextWaitMs = null
       if (state.type !== 'scheduled') return
       state.cancel()
       state = { type: 'idle' }
