@@ -87,16 +87,14 @@ async function plantAndSearch(bug: PlantedBug): Promise<Result> {
 
 function searchIn(folder: string, bug: PlantedBug): Promise<Search> {
   const { seedsMax, world = {}, inGroups = false, inWorld = 'any' } = bug
+  // Every other bug must be found by its own invariant.
+  const usesPortRules = plantedPortBugs.includes(bug)
   return new Promise((resolve, reject) => {
     const program = join(folder, 'test', 'sim', 'seeds-until-found.ts')
     const child = spawn(
       process.execPath,
-      [program, String(seedsMax), JSON.stringify(world), String(inGroups), inWorld],
-      {
-        stdio: ['ignore', 'pipe', 'pipe'],
-        // Every other bug must be found by its own invariant.
-        env: { ...process.env, PORT_RULES: plantedPortBugs.includes(bug) ? 'fail' : 'warn' },
-      },
+      [program, String(seedsMax), JSON.stringify(world), String(inGroups), inWorld, String(usesPortRules)],
+      { stdio: ['ignore', 'pipe', 'pipe'] },
     )
     let output = ''
     let stderr = ''

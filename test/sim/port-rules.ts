@@ -12,12 +12,9 @@ const failuresPerSecondMax = 100
 /** The other methods of the mesh use only its memory. */
 const networkCalls = new Set(['connect', 'resolve', 'send', 'publish', 'putRecord', 'getRecord'])
 
-const isSystemTest =
-  process.env['npm_lifecycle_event'] === 'test:system' || /\.(system|long|edge)\.ts$/.test(process.argv[1])
-/** `warn` prints violations instead of failing. `thorough` is slow, and records where each timer was set. */
-const mode = process.env['PORT_RULES'] ?? (isSystemTest ? 'warn' : 'fail')
-if (!['fail', 'warn', 'thorough'].includes(mode))
-  throw new Error(`PORT_RULES is ${mode}; allowed: fail, warn, thorough`)
+/** `thorough` is slow, and records where each timer was set. */
+const mode = process.env['PORT_RULES']
+if (mode && mode !== 'thorough') throw new Error(`PORT_RULES is ${mode}; omit it, or set it to thorough`)
 export const isThorough = mode === 'thorough'
 
 function callers(): string {
@@ -118,10 +115,9 @@ export function createRules(time: VirtualTime, clock: Clock, violated: (text: st
 }
 
 virtualNodes.start = (world, options, tuning, ports) => {
-  const { clock, watch, stopped } = createRules(world.time, ports.clock, text => {
-    if (mode === 'warn') process.stderr.write(`port rules: ${process.argv[1]}: ${options.name} ${text}\n`)
-    else world.violated(`${options.name} ${text}`)
-  })
+  const { clock, watch, stopped } = createRules(world.time, ports.clock, text =>
+    world.violated(`${options.name} ${text}`),
+  )
   const { store } = options
   const { openKeyDatabase } = ports
   // The timers of a simulated connection are not the node's.

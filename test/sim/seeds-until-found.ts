@@ -1,6 +1,8 @@
 // Runs seeds from 1 until one fails. It runs in its own process, because the source next to it may have a planted bug.
-// `node seeds-until-found.ts <seeds> [<options of the simulation, as JSON> [true: purses [<world>]]]` prints one line of JSON.
+// `node seeds-until-found.ts <seeds> [<options of the simulation, as JSON> [true: purses [<world> [false: no port rules]]]]` prints one line of JSON.
+import { startNode } from '../../src/node/start-node.ts'
 import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
+import { virtualNodes } from '../../src/testing/simulator/virtual-start.ts'
 import { purses } from './purses.ts'
 import { optionsOf, type WorldName } from './worlds.ts'
 
@@ -18,6 +20,7 @@ const world = {
   ...(JSON.parse(process.argv[3] ?? '{}') as Omit<SimulateOptions, 'seed'>),
   ...(process.argv[4] === 'true' ? purses : {}),
 }
+if (process.argv[6] === 'false') virtualNodes.start = (_world, ...args) => startNode(...args)
 
 let search: Search = { foundBy: null, violation: null }
 for (let seed = 1; seed <= seeds && search.foundBy === null; seed += 1) {
