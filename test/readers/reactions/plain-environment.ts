@@ -1,0 +1,9 @@
+// The services of a single up-to-date node without personal data, tracing or a global order, for tests that stub the rest.
+export const plainEnvironment = {
+  level: () => Number.POSITIVE_INFINITY,
+  leadingNodes: () => 1,
+  whyUnread: () => undefined,
+  whenReached: () => undefined,
+  traceHandler: (_name, _event, call) => call(undefined),
+  reasons: { isPersonal: () => false, keep: message => ({ message }), read: ({ message }) => message },
+}
