@@ -225,7 +225,7 @@ class ConcurrentCursor implements Cursor {
     const isUnstored = (lane: AggregateLane): boolean => lane.entry === undefined && isDropped(lane)
     const untilMs = this.#clock.now() + unstoredDropMs
     while (lanes.some(isUnstored) && !this.#isOver && this.#clock.now() < untilMs)
-      await pause(this.#clock, checkMs)
+      await pause(this.#clock, checkMs, signal)
     // With this code, the caller repeats the request on the next leader.
     if (signal.aborted || (this.#isDraining && lanes.some(isUnstored)))
       throw new GlynError('NOT_LEADER', `this node no longer leads partition ${partition}`)

@@ -4,6 +4,7 @@
 
 import type { StoredEvent } from '../../core/record.ts'
 import type { LastError } from '../../plugin/error-text.ts'
+import { Alarm } from '../../time/alarm.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
 import {
   isSameAggregateKey,
@@ -94,6 +95,7 @@ export function createCursor(init: CursorInit): Cursor {
     policy,
     halt: () => halt.signal,
   })
+  const retry = new Alarm(clock, advance)
   /** Aborted while no call may start. A resume replaces it. */
   let halt = new AbortController()
   let isPumping = false
@@ -118,12 +120,13 @@ export function createCursor(init: CursorInit): Cursor {
       () => {
         isPumping = false
         // Entries may have been committed or finished while the last page ended.
-        if (canRead() || canRelease()) clock.soon(advance)
+        if (!isOver() && (canRead() || canRelease())) clock.soon(advance)
       },
       (error: unknown) => {
         isPumping = false
+        if (isOver()) return
         policy.reportError(error)
-        clock.after(readRetryMs, advance)
+        retry.within(readRetryMs)
       },
     )
   }
@@ -230,6 +233,7 @@ export function createCursor(init: CursorInit): Cursor {
 
   function endWaits(): void {
     halt.abort()
+    retry.cancel()
     for (const lane of lanes.all) lane.cancelTimer()
   }
 

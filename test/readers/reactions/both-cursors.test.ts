@@ -86,7 +86,29 @@ test('a backlog that is awaited goes before other readers', async (t, setUp) => 
   t.same([...urgencies], ['awaited'])
 })
 
+test('commits during an outage do not multiply the retries of a read', async (t, setUp) => {
+  const world = setUp()
+  world.fail('read')
+  for (const events of ['a', 'b', 'c']) {
+    await world.commit(events)
+    await world.after(100)
+  }
+  await world.after(5000)
+  t.equal(world.count('read'), 3 + 5)
+})
+
 for (const end of ['abort', 'drain']) {
+  for (const when of ['before', 'after'])
+    test(`a read that fails ${when} the ${end} leaves no timer`, async (t, setUp) => {
+      const world = setUp({ history: 'a' })
+      world.fail('read')
+      if (when === 'after') world.hold('read')
+      await world.start()
+      void world[end]()
+      await world.release('read')
+      t.same([world.timers.size, world.logged.length], [0, when === 'after' ? 0 : 1])
+    })
+
   test(`after ${end}, no timer is left and nothing is read or called`, async (t, setUp) => {
     const world = await setUp().start()
     world.fail('a1')

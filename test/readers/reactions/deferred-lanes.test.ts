@@ -484,7 +484,7 @@ for (const [what, happen, result] of [
     await world.after()
     t.equal(answer.result, 'pending')
     await happen(world)
-    await world.after(250)
+    await world.after(world.contexts.a1.signal.aborted ? 0 : 250)
     t.equal(answer.result, result)
   })
 
