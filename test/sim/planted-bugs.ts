@@ -354,7 +354,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/readers/reactions/cursor.ts',
-        find: 'environment.whenReached?.(row, signal) : undefined',
+        find: 'environment.whenReached(row, signal) : undefined',
         replace: 'undefined : undefined',
       },
     ],
@@ -367,7 +367,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     changes: [
       {
         file: 'src/readers/process/process-sends.ts',
-        find: 'if (position !== undefined) await environment.whenReached?.(position, signal)',
+        find: 'if (position !== undefined) await environment.whenReached(position, signal)',
         replace: 'if (position === undefined) signal.throwIfAborted()',
       },
     ],

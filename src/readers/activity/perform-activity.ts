@@ -203,7 +203,7 @@ class ActivityRun {
           readmit(gate, this.#context.halt, this.#turn, this.#deadlineMs),
         )
       }
-      result = await (traceHandler?.(this.#settings.name, event, calling) ?? calling(undefined))
+      result = await traceHandler(this.#settings.name, event, calling)
     } catch (error) {
       if (adviceOf(error)?.never !== 'permanent' || this.#settings.activity?.hasOnGiveUp !== true) throw error
       return this.#giveUp('permanent', fullMessage(error))

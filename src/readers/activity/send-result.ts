@@ -132,7 +132,7 @@ async function deliverRejection(
   if (rejected === undefined || code === answeredBeforeRestore || step.input.type === 'rejection')
     return false
   // In the global order, the reaction to a rejection must follow the events that caused it.
-  if (position !== undefined) await environment.whenReached?.(position, signal)
+  if (position !== undefined) await environment.whenReached(position, signal)
   const id = rejectionId(process, steps.instance.id, { sequence: step.sequence, ordinal })
   const base: ActivityStep = {
     input: { type: 'rejection', commandId, code },
@@ -169,7 +169,7 @@ async function list(
   const { clock, log, reasons } = environment
   const instance = steps.instance.id
   const entry = outputEntry(instance, { sequence: step.sequence, ordinal })
-  const isSecret = step.isLate !== true && (isPersonal || reasons?.isPersonal(aggregate.type) === true)
+  const isSecret = step.isLate !== true && (isPersonal || reasons.isPersonal(aggregate.type))
   const data: RefusedCommand = {
     entry,
     instance,

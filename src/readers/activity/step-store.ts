@@ -8,7 +8,7 @@ import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { forgottenEventType } from '../../core/system-types.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { pause } from '../../time/waiting.ts'
-import { plainReasons, type Reasons } from '../dead-letters/reasons.ts'
+import type { Reasons } from '../dead-letters/reasons.ts'
 import { reactedType } from '../process/process-aggregate.ts'
 import { sendTimeoutMs } from '../process/process-sends.ts'
 import { type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
@@ -39,13 +39,12 @@ export function createStepStore(init: {
   readonly closed: AbortSignal
 }): StepStore {
   const { environment, instance, row, closed } = init
-  const { clock, log, reasons = plainReasons } = environment
+  const { clock, log, reasons } = environment
   const options = { timeoutMs: sendTimeoutMs, signal: undefined }
 
   return {
     instance,
     async find(commandId) {
-      invariant(environment.readCommand !== undefined, 'a node with activities can read commands')
       const [found] = await environment.readCommand({ aggregate: instance, commandId }, options)
       if (found === undefined) return undefined
       if (found.type !== reactedType) return removed

@@ -16,7 +16,7 @@ import {
 import { ownIdPrefix, systemPrefix } from '../../core/system-types.ts'
 import { formatCheckpointKey, parseCheckpointKey } from '../reactions/checkpoint-keys.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
-import { type KeptReason, plainReasons } from './reasons.ts'
+import type { KeptReason } from './reasons.ts'
 
 /**
  * A parked event (dead letter), which failed too often. Later events of its aggregate are held back to preserve their
@@ -223,7 +223,7 @@ export function createParkedEvents(init: {
 }): ParkedEvents {
   const { environment, listId, term } = init
   const { partition } = listId
-  const { clock, store, reasons = plainReasons } = environment
+  const { clock, store, reasons } = environment
   const key = parkedKey(listId)
   let parked: readonly StoredParkedEvent[] = []
   let isOpen = false

@@ -57,12 +57,3 @@ export function createReasons(
     open: (sealed, event) => cipher.openState(sealed, resultOf(event))?.state,
   }
 }
-
-/** Stores reasons as plain text where no data is personal, as on a shared store. */
-export const plainReasons: Reasons = {
-  isPersonal: () => false,
-  keep: message => ({ message }),
-  read: ({ message }) => message,
-  seal: text => text,
-  open: sealed => sealed,
-}

@@ -44,8 +44,7 @@ export function handlerReaction(
     const admitAgain = (): Promise<void> => readmit(gate, halt, turn)
     runtime.handlerCalls.running += 1
     try {
-      if (trace === undefined) await call(handling, signal, admitAgain)
-      else await trace(name, event, traceparent => call({ ...handling, traceparent }, signal, admitAgain))
+      await trace(name, event, traceparent => call({ ...handling, traceparent }, signal, admitAgain))
     } finally {
       runtime.handlerCalls.running -= 1
     }

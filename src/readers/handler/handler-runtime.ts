@@ -41,7 +41,7 @@ export function createHandlerRuntime(
       perSecond() {
         const { rateLimit } = settings()
         if (rateLimit === undefined) return Number.POSITIVE_INFINITY
-        return callsPerSecond(rateLimit) / (environment.leadingNodes?.() ?? 1)
+        return callsPerSecond(rateLimit) / environment.leadingNodes()
       },
     })
   }

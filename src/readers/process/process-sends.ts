@@ -8,7 +8,6 @@ import type { EventEnvelope } from '../../core/event.ts'
 import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/outcome.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { answeredBeforeRestore } from '../../core/system-types.ts'
-import { plainReasons } from '../dead-letters/reasons.ts'
 import { type RefusedCommand, refusedKey, refusedMax } from '../dead-letters/refused-commands.ts'
 import { canPark, type PerformContext, type ReactionEnvironment } from '../reactions/reaction.ts'
 import { withRestore } from '../reactions/restores.ts'
@@ -120,7 +119,7 @@ export async function sendOne(
   if (outcome.type === 'accepted') return
   const { code, message, details, position } = outcome as Rejected & Partial<RejectedAt>
   // In the global order, the reaction to a rejection must follow the events that caused it.
-  if (position !== undefined) await environment.whenReached?.(position, signal)
+  if (position !== undefined) await environment.whenReached(position, signal)
   signal.throwIfAborted()
   if (code === answeredBeforeRestore) {
     // The real outcome is unknown, so the instance is not notified.
@@ -241,7 +240,7 @@ export async function list(
   { code, message, attempt }: Pick<RefusedCommand, 'code' | 'message' | 'attempt'>,
   { signal, restore }: Pick<PerformContext, 'signal' | 'restore'>,
 ): Promise<boolean> {
-  const { clock, log, reasons = plainReasons } = environment
+  const { clock, log, reasons } = environment
   const { name } = process
   const { instance, entry, aggregate } = listed
   const refused: RefusedCommand = {

@@ -9,7 +9,6 @@ import { reasonNotKept } from '../../core/outcome.ts'
 import { eventIdOf, partIn, type StoredEvent } from '../../core/record.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { keyOf } from '../dead-letters/parked-events.ts'
-import { plainReasons } from '../dead-letters/reasons.ts'
 import { refusedKey } from '../dead-letters/refused-commands.ts'
 import { causedBy } from '../reactions/cause.ts'
 import type { PerformContext } from '../reactions/reaction.ts'
@@ -81,7 +80,7 @@ export const metadataOf = (event: EventEnvelope) => ({
 
 /** Returns why an instance failed at this event, in a form that is safe to store. */
 export function parkReasonOf(
-  { environment: { reasons = plainReasons } }: Pick<ProcessContext, 'environment'>,
+  { environment: { reasons } }: Pick<ProcessContext, 'environment'>,
   { code, message }: ParkReason,
   row: StoredEvent,
 ): ParkReason {

@@ -44,7 +44,7 @@ import { createReactions, type Reactions } from './reactions.ts'
 /** The part of the global order that reactions and ordered consumers use. */
 interface GlobalOrder
   extends Pick<AllEvents, 'readCuts' | 'findPassed'>,
-    Required<Pick<ReactionEnvironment, 'whenReached'>> {}
+    Pick<ReactionEnvironment, 'whenReached'> {}
 
 export function assembleReactions(init: {
   readonly store: LocalStore

@@ -11,7 +11,6 @@ import type { StoredConsumer } from '../consumer/consumer.ts'
 import { type ConsumerHost, createConsumerHost } from '../consumer/consumer-host.ts'
 import type { ConsumerPartition } from '../consumer/consumer-partition.ts'
 import { allOf, type ParkedOwner } from '../dead-letters/parked-events.ts'
-import { plainReasons } from '../dead-letters/reasons.ts'
 import { handlerKey } from '../handler/handler-reaction.ts'
 import type { Read } from '../handler/read-context.ts'
 import { processOf } from '../process/process-aggregate.ts'
@@ -287,7 +286,7 @@ export function createReactions(init: ReactionsInit): Reactions {
       for (const partition of led.values()) partition.reviewPauses()
     },
     serveReads: hosted.runtime.serveReads,
-    openStep: step => openStep(environment.reasons ?? plainReasons, step),
+    openStep: step => openStep(environment.reasons, step),
     originalName: (kind, name) => hosted.find(kind, name).formerly,
     async setPaused(partition, name, isPaused) {
       if (!isPaused && init.environment.isServerUnconfirmed?.() === true)

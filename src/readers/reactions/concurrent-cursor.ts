@@ -22,7 +22,7 @@ import {
   type ParkedListId,
   parkedMax,
 } from '../dead-letters/parked-events.ts'
-import { plainReasons, type Reasons } from '../dead-letters/reasons.ts'
+import type { Reasons } from '../dead-letters/reasons.ts'
 import { AggregateLane } from './aggregate-lane.ts'
 import { readerOfKey } from './checkpoint-keys.ts'
 import type { Cursor, CursorInit, CursorStatus } from './cursor.ts'
@@ -87,7 +87,7 @@ class ConcurrentCursor implements Cursor {
     const { clock } = environment
     this.#init = init
     this.#clock = clock
-    this.#reasons = environment.reasons ?? plainReasons
+    this.#reasons = environment.reasons
     this.#window = new ReadWindow(init.position, init.reaction)
     this.#reader = new CursorReader(init, {
       window: this.#window,
@@ -276,7 +276,7 @@ class ConcurrentCursor implements Cursor {
 
   get #isReady(): boolean {
     const { environment, reaction } = this.#init
-    return (environment.level?.() ?? Number.POSITIVE_INFINITY) >= (reaction.level ?? 0)
+    return environment.level() >= (reaction.level ?? 0)
   }
 
   get #isBehind(): boolean {
@@ -455,7 +455,7 @@ class ConcurrentCursor implements Cursor {
       },
     })
     try {
-      const reached = environment.whenReached?.(row, signal)
+      const reached = environment.whenReached(row, signal)
       if (reached !== undefined) await lane.waitFor('global-order', reached)
       const restore = restores.before(row.index)
       const attempt = turn.attempt()

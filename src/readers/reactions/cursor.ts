@@ -191,7 +191,7 @@ export function createCursor(init: CursorInit): Cursor {
   async function run(lane: OrderedLane): Promise<void> {
     for (let row = lane.rows[0]; row !== undefined && mayPerform(); row = lane.rows[0]) {
       lane.begin(row)
-      const reached = mayReactTo(row) ? environment.whenReached?.(row, signal) : undefined
+      const reached = mayReactTo(row) ? environment.whenReached(row, signal) : undefined
       if (reached !== undefined) await lane.waitFor('global-order', reached)
       const allowed = mayPerform() ? reaction.whenAllowed?.(halt.signal, lane.attempts.count > 0) : undefined
       if (allowed !== undefined) await lane.waitFor('limit', allowed)

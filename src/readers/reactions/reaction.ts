@@ -167,10 +167,10 @@ export interface ReactionEnvironment {
   readonly all?: AllEvents
   /** The event types that were renamed. */
   readonly renamed: RenamedTypes
-  /** True while the log's database may have been restored. It pauses all handlers and activities. */
+  /** Set if the log is in a database. While that may have been restored, all handlers and activities are paused. */
   readonly isServerUnconfirmed?: () => boolean
   /** Returns why the current names of this aggregate type's events are unknown. Without a type, it asks about any. */
-  readonly whyUnread?: (aggregateType?: string) => string | undefined
+  readonly whyUnread: (aggregateType?: string) => string | undefined
   readonly clock: Clock
   readonly log: Log
   /** Throws NOT_LEADER unless this node leads the partition. */
@@ -179,34 +179,33 @@ export interface ReactionEnvironment {
     partition: number,
     aggregate: AggregateKey,
   ): Promise<{ readonly state: unknown; readonly sequence: number }>
-  /** Omitted if no data is personal. */
-  readonly reasons?: Reasons
-  /** Returns the cluster's feature level. If omitted, all members run this release. */
-  readonly level?: () => number
-  /** Returns a part of checkpoint ids, for when successive clusters use one history. */
+  readonly reasons: Reasons
+  /** Returns the cluster's feature level. */
+  readonly level: () => number
+  /** Set on a shared store, whose history successive clusters may use. Returns a part of checkpoint ids. */
   readonly checkpointScope?: () => string
   /** Omitted on a shared store, where all positions go into the log. */
   readonly places?: PositionStore
   /** A simulation sets this low, so that new parts begin often. */
   readonly checkpointsPerPartMax?: number
   /** Calls a handler with the `traceparent` of a new span, if tracing is on. */
-  readonly traceHandler?: <Result>(
+  readonly traceHandler: <Result>(
     name: string,
     event: EventEnvelope,
     call: (traceparent: string | undefined) => Promise<Result>,
   ) => Promise<Result>
-  /** Returns the number of nodes that share a rate limit. If omitted, this node has all of it. */
-  readonly leadingNodes?: () => number
-  /** Reads the events of a command from the leader of its aggregate. Only activities need it. */
-  readCommand?(
+  /** Returns the number of nodes that share a rate limit. */
+  readonly leadingNodes: () => number
+  /** Reads the events of a command from the leader of its aggregate. */
+  readCommand(
     command: Pick<CommandEnvelope, 'aggregate' | 'commandId'>,
     options: { readonly timeoutMs: number },
   ): Promise<readonly StoredEvent[]>
   /**
    * Resolves once new events follow this position in the global order, or soon after the signal aborts. Returns
-   * undefined if they already do. If omitted, there is no global order.
+   * undefined if they already do, or if there is no global order.
    */
-  whenReached?(position: Position, signal: AbortSignal): Promise<void> | undefined
+  whenReached(position: Position, signal: AbortSignal): Promise<void> | undefined
   /** Reads the upcast event from its partition's leader. The result is empty if there is no such event. */
   readEvent(
     position: EventLocator,
@@ -233,8 +232,7 @@ export const mayWantKind = (filter: EventFilter, kind: EventKind, renamed: Renam
 /** Release 0.3.0 would skip the events that handlers and process managers have parked. */
 const levelForParking = 4
 
-export const canPark = ({ level }: Pick<ReactionEnvironment, 'level'>): boolean =>
-  (level?.() ?? levelForParking) >= levelForParking
+export const canPark = ({ level }: Pick<ReactionEnvironment, 'level'>): boolean => level() >= levelForParking
 
 /** Returns the backoff after the given failed attempt, counted from 1. */
 export const retryDelayMs = (attempt: number): number =>
@@ -251,7 +249,7 @@ export function whyUnclear(
 ): string | undefined {
   if (!mayBeUnclear(filter, row, environment) || !mayReactTo(row)) return undefined
   const { aggregateType, type } = row
-  return `the current name of ${type} of ${aggregateType} cannot be determined: ${environment.whyUnread?.(aggregateType)}`
+  return `the current name of ${type} of ${aggregateType} cannot be determined: ${environment.whyUnread(aggregateType)}`
 }
 
 /** Whether {@link whyUnclear} can apply to events of this kind. */
@@ -262,7 +260,7 @@ export const mayBeUnclear = (
 ): boolean =>
   eventTypes?.includes(type) === false &&
   (aggregateTypes?.includes(aggregateType) ?? !isSystemType(aggregateType)) &&
-  whyUnread?.(aggregateType) !== undefined
+  whyUnread(aggregateType) !== undefined
 
 /** Wraps a reaction so that such events wait until the aggregate's file has loaded. */
 export function waitingForFiles(
@@ -270,7 +268,7 @@ export function waitingForFiles(
   environment: Pick<ReactionEnvironment, 'whyUnread'>,
 ): Reaction {
   const { filter } = reaction.reads ?? {}
-  if (environment.whyUnread === undefined || filter === undefined) return reaction
+  if (filter === undefined) return reaction
   const why = (row: StoredEvent): string | undefined => whyUnclear(filter, row, environment)
   /** Once the file has loaded, these rows may turn out to be unwanted. */
   const unclearRows = new WeakSet<StoredEvent>()

@@ -8,6 +8,6 @@ export function readFilter(
   { whyUnread }: Pick<ReactionEnvironment, 'whyUnread'>,
 ): EventFilter {
   const { aggregateTypes } = filter
-  if (aggregateTypes === undefined) return whyUnread?.() === undefined ? filter : {}
-  return aggregateTypes.some(type => whyUnread?.(type) !== undefined) ? { aggregateTypes } : filter
+  if (aggregateTypes === undefined) return whyUnread() === undefined ? filter : {}
+  return aggregateTypes.some(type => whyUnread(type) !== undefined) ? { aggregateTypes } : filter
 }

@@ -24,6 +24,7 @@ import type { Reaction, ReactionEnvironment } from '../../../src/readers/reactio
 import { restoresIn } from '../../../src/readers/reactions/restores.ts'
 import { WorkMeter } from '../../../src/time/work-meter.ts'
 import { createPartition, createPromptClock } from '../../readers/reactions/one-partition.ts'
+import { plainEnvironment } from '../../readers/reactions/plain-environment.ts'
 
 /** `a1 b1 a2`: events of the aggregates a and b, an entry each. */
 const historyOf = (text: string): StoredEvent[] =>
@@ -55,6 +56,7 @@ function lead(facts: Facts, position = 0, more: Partial<Reaction> = {}) {
   const clock = createPromptClock()
   const over = new AbortController()
   const environment = {
+    ...plainEnvironment,
     clock,
     budget: { async nextPage() {} },
     log: silentLog,
@@ -91,7 +93,7 @@ function lead(facts: Facts, position = 0, more: Partial<Reaction> = {}) {
       handlerReaction(
         () => handler,
         async ({ event }) => void (await handler.handle(event, {} as never)),
-        { renamed: new Map() },
+        { ...plainEnvironment, renamed: new Map() },
         { gateOf: () => ({}), handlerCalls: { running: 0 } },
       ),
       more,
@@ -256,6 +258,7 @@ t.test('an instance is put aside when all members know of it, and not before', a
   const sent: string[] = []
   let level = 3
   const environment = {
+    ...plainEnvironment,
     level: () => level,
     async send({ command: { type } }: CommandEnvelope) {
       sent.push(type)

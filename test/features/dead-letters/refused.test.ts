@@ -16,6 +16,7 @@ import { createControlServer } from '../../../src/server/control-server.ts'
 import { WorkMeter } from '../../../src/time/work-meter.ts'
 import { deploy } from '../../readers/reactions/counter-node.ts'
 import { createPlace, reactionOf } from '../../readers/reactions/on-a-node.ts'
+import { plainEnvironment } from '../../readers/reactions/plain-environment.ts'
 import { eventually } from '../../support/eventually.ts'
 import { runCli } from '../../support/memory-io.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
@@ -118,6 +119,7 @@ t.test(
     let nowMs = 0
     let level = 3
     const environment = {
+      ...plainEnvironment,
       level: () => level,
       clock: { wallTime: () => 0, now: () => nowMs },
       log: silentLog,

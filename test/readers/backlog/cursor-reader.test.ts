@@ -5,12 +5,14 @@ import { CursorReader } from '../../../src/readers/reactions/cursor-reader.ts'
 import { ReadWindow } from '../../../src/readers/reactions/read-window.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 import { createPromptClock } from '../reactions/one-partition.ts'
+import { plainEnvironment } from '../reactions/plain-environment.ts'
 
 function setUp(head: number, kind: object = { sendsCommands: true }) {
   const log = { head }
   const waits: string[] = []
   const window = new ReadWindow(0, {})
   const environment = {
+    ...plainEnvironment,
     clock: createPromptClock(),
     renamed: new Map(),
     budget: { nextPage: async urgency => void waits.push(urgency) },

@@ -20,6 +20,7 @@ import { createCheckpointer } from '../../../src/readers/reactions/checkpointer.
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { restoresIn } from '../../../src/readers/reactions/restores.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
+import { plainEnvironment } from '../reactions/plain-environment.ts'
 
 const leaseMs = 1000
 
@@ -63,6 +64,7 @@ function lead(
   const kept: number[] = []
   const facts = { rows, parked: before, canKeep: true, isReadable: true }
   const environment = {
+    ...plainEnvironment,
     clock,
     budget: { async nextPage() {} },
     log: silentLog,
@@ -305,6 +307,7 @@ t.test('a filter holds when event types are renamed', async t => {
 t.test('places of consumers that were removed or reset are not kept', async t => {
   const kept: string[][] = []
   const environment = {
+    ...plainEnvironment,
     clock: createManualClock(),
     log: silentLog,
     places: { keep: async (_, positions) => kept.push(Object.keys(positions)) > 0, kept: async () => ({}) },

@@ -10,6 +10,7 @@ import type { ReactionEnvironment } from '../../../src/readers/reactions/reactio
 import { restoresIn } from '../../../src/readers/reactions/restores.ts'
 import { createReadBudget } from '../../../src/time/read-budget.ts'
 import { eventually } from '../../support/eventually.ts'
+import { plainEnvironment } from './plain-environment.ts'
 
 /** Of one event and of two, in turn: entry 1 has one. */
 function eventsOf(entries: number, charactersOf: (index: number) => number): readonly StoredEvent[] {
@@ -44,6 +45,7 @@ function follow(rows: readonly StoredEvent[], before?: (row: StoredEvent) => Pro
     partition: 1,
     restores: restoresIn([]),
     environment: {
+      ...plainEnvironment,
       clock: systemClock,
       budget: createReadBudget(systemClock, () => false),
       log: silentLog,

@@ -6,6 +6,7 @@ import { createCursor } from '../../../src/readers/reactions/cursor.ts'
 import { restoresIn } from '../../../src/readers/reactions/restores.ts'
 import { createReadBudget } from '../../../src/time/read-budget.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
+import { plainEnvironment } from './plain-environment.ts'
 
 const common = { partition: 1, offset: 0, aggregateType: 'order', aggregateId: 'o-1', type: 'Placed' }
 const rows = [1, 2].map(index => ({
@@ -33,6 +34,7 @@ for (const create of [createCursor, createConcurrentCursor])
           },
         },
         environment: {
+          ...plainEnvironment,
           clock,
           log: silentLog,
           budget: createReadBudget(clock, () => false),

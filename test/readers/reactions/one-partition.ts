@@ -15,6 +15,7 @@ import {
 import type { ReactionEnvironment } from '../../../src/readers/reactions/reaction.ts'
 import { oncePerTurn } from '../../../src/time/waiting.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
+import { plainEnvironment } from './plain-environment.ts'
 
 const partition = 1
 
@@ -134,6 +135,7 @@ export function createPartition() {
         log: silentLog,
       })
       const environment = {
+        ...plainEnvironment,
         budget: { async nextPage() {} },
         backlogCommands: { admit: async () => () => {} },
         router,
