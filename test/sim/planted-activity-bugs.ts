@@ -14,6 +14,7 @@ const changeIn =
   (find: string, replace: string): Change => ({ file: `src/readers/${file}`, find, replace })
 const inPerform = changeIn('activity/perform-activity.ts')
 const inCursor = changeIn('reactions/concurrent-cursor.ts')
+const inTable = changeIn('reactions/lane-table.ts')
 
 export const activityBugs: readonly PlantedBug[] = [
   bug(
@@ -72,7 +73,7 @@ export const activityBugs: readonly PlantedBug[] = [
     'checkpoint-passes-call',
     'the checkpoint passes an event whose call is still running',
     20,
-    inCursor('    this.#window.open(row)\n', '    this.#window.open(row)\n    this.#window.close(row)\n'),
+    inTable('window.open(row)\n', 'window.open(row)\n    this.#parts.window.close(row)\n'),
   ),
   bug(
     'checkpoint-passes-commands',

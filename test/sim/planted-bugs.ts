@@ -991,7 +991,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       {
         file: 'src/readers/reactions/cursor.ts',
         find: 'const result = await performer.perform(lane, row)',
-        replace: 'close(row)\n      settle()\n      const result = await performer.perform(lane, row)',
+        replace:
+          'close(row)\n      reportProgress(init, window)\n      const result = await performer.perform(lane, row)',
       },
     ],
   },

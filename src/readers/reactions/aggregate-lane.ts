@@ -1,43 +1,57 @@
 // The lane of one aggregate in the concurrent cursor, and its entry on the list of parked events.
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { invariant } from '../../core/assert.ts'
-import { type Clock, runningTime } from '../../core/clock.ts'
+import { runningTime } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import { eventIdOf, type PartPosition, partIn, type StoredEvent } from '../../core/record.ts'
-import { movedTo, nextOf } from '../dead-letters/parked-events.ts'
-import type { Reasons } from '../dead-letters/reasons.ts'
+import { eventIdOf, nextPartPosition, partIn, type StoredEvent } from '../../core/record.ts'
+import { movedTo } from '../dead-letters/parked-events.ts'
 import type { DeferredEvent } from './deferred-list.ts'
 import { Lane } from './lane.ts'
-import { type LaneState, resumedLane } from './lane-state.ts'
+import type { LaneState } from './lane-state.ts'
+import type { ReactionEnvironment } from './reaction.ts'
 
 const messageCharactersMax = 500
 
-/** A deferred lane has no rows in the read window, and holds only the few that it has read again. */
+/** Where the lane's events are kept. It is separate from the phase, because a deferred lane continues to run and back off. */
+type LaneStorage =
+  /** They are in the read window, so they block the checkpoint. */
+  | { readonly type: 'window' }
+  /** They are still there, while the entry is written. If the leadership ends first, the lane stays in this state. */
+  | { readonly type: 'deferring'; readonly written: Promise<void> }
+  /** The checkpoint passes them. The entry describes the first one, and `rows` holds the few that were read again. */
+  | { readonly type: 'deferred'; readonly entry: DeferredEvent }
+
+const nextStorage = { window: 'deferring', deferring: 'deferred', deferred: undefined } as const
+
 export class AggregateLane extends Lane {
   readonly aggregate: AggregateKey
-  /** True if the lane was loaded from the list, so the checkpoint may have passed any of its events. */
-  readonly isResumed: boolean
-  /** The event that the entry named when it was loaded. */
+  /** The event of the entry from which the lane was loaded, if any. The checkpoint may have passed any later one too. */
   readonly resumedEvent: string | undefined
-  /** Set once the lane is deferred. It describes the first unfinished event. */
-  entry: DeferredEvent | undefined
-  /** Set while the lane is `deferring`, and resolves when that has ended. */
-  whenDeferred: Promise<void> | undefined
   /** The number of rows that the reader has left to this deferred lane. */
   heldBack = 0
+  readonly #environment: ReactionEnvironment
+  #storage: LaneStorage
 
   /** With `entry`, it resumes a lane that an earlier leader deferred. */
-  constructor(aggregate: AggregateKey, entry?: DeferredEvent) {
+  constructor(environment: ReactionEnvironment, aggregate: AggregateKey, entry?: DeferredEvent) {
     super(aggregateName(aggregate), entry && stateOf(entry))
     this.aggregate = aggregate
-    this.entry = entry
-    this.isResumed = entry !== undefined
     this.resumedEvent = entry?.event
+    this.#environment = environment
+    this.#storage = entry === undefined ? { type: 'window' } : { type: 'deferred', entry }
   }
 
-  /** The first unfinished event of a deferred lane. */
-  get next(): PartPosition | undefined {
-    return this.entry && nextOf(this.entry)
+  get storage(): LaneStorage {
+    return this.#storage
+  }
+
+  /** Undefined unless the lane is deferred. */
+  get entry(): DeferredEvent | undefined {
+    return this.#storage.type === 'deferred' ? this.#storage.entry : undefined
+  }
+
+  get isAtLimit(): boolean {
+    return this.state.phase.type === 'running' && this.state.phase.step === 'limit'
   }
 
   /** The id of the first unfinished event, or undefined while the lane is looking for it. */
@@ -46,8 +60,36 @@ export class AggregateLane extends Lane {
     return row === undefined ? this.attempts.event : eventIdOf(row)
   }
 
+  moveTo(next: LaneStorage): void {
+    invariant(next.type === nextStorage[this.#storage.type], 'a lane is deferred once, and in two steps')
+    this.#storage = next
+  }
+
+  setEntry(entry: DeferredEvent): void {
+    invariant(this.#storage.type === 'deferred', 'only a deferred lane has an entry')
+    this.#storage = { type: 'deferred', entry }
+  }
+
+  /** Asks the reaction to give up the first event. */
+  drop(): void {
+    if (this.firstEvent !== undefined) this.send({ type: 'select', event: this.firstEvent })
+    this.send({ type: 'request', action: 'drop' })
+  }
+
+  /** Removes this row, which is the first, and moves the entry past it. */
+  finish(row: StoredEvent): void {
+    invariant(this.#storage.type !== 'deferring', 'an event does not finish while its entry is being written')
+    this.rows.shift()
+    this.send({ type: 'finish' })
+    if (this.entry === undefined) return
+    const [next] = this.rows
+    if (next !== undefined) this.begin(next)
+    this.setEntry(next === undefined ? movedTo(this.entry, nextPartPosition(row)) : this.entryAt(next))
+  }
+
   /** Returns the entry for this row as the first unfinished one. */
-  entryAt(row: StoredEvent, reasons: Reasons, wallTimeMs: number): DeferredEvent {
+  entryAt(row: StoredEvent): DeferredEvent {
+    const { clock, reasons } = this.#environment
     const { event, count, failure, progress } = this.attempts
     invariant(event === eventIdOf(row), 'an entry describes the attempts at its own event')
     const why =
@@ -63,26 +105,29 @@ export class AggregateLane extends Lane {
       index: row.index,
       attempts: count,
       ...reasons.keep(message.slice(0, messageCharactersMax), row),
-      time: failure?.time ?? new Date(wallTimeMs).toISOString(),
+      time: failure?.time ?? new Date(clock.wallTime()).toISOString(),
       state: 'retrying',
     }
     return movedTo(entry, { sequence: row.sequence, ...partIn(row) })
   }
 
   /** Returns the entry with the lane's current state. */
-  stored(entry: DeferredEvent, clock: Clock): DeferredEvent {
-    const { dueMs: _, isDropped: __, ...rest } = entry
-    const { phase, attempts } = this.state
+  stored({ dueMs: _, isDropped: __, ...rest }: DeferredEvent): DeferredEvent {
+    const { clock } = this.#environment
+    const { phase } = this.state
     return {
       ...rest,
       state: phase.type === 'parked' ? 'parked' : 'retrying',
       ...(phase.type === 'backing-off'
         ? { dueMs: Math.round(clock.wallTime() + phase.untilMs - runningTime(clock)) }
         : {}),
-      ...(attempts.request === 'drop' ? { isDropped: true } : {}),
+      ...(this.isDropped ? { isDropped: true } : {}),
     }
   }
 }
 
-const stateOf = ({ event, attempts, state, isDropped }: DeferredEvent): LaneState =>
-  resumedLane({ event, count: attempts, isParked: state === 'parked', isDropped: isDropped === true })
+const stateOf = ({ event, attempts, state, isDropped }: DeferredEvent): LaneState => ({
+  phase: { type: state === 'parked' ? 'parked' : 'ready' },
+  attempts: { event, count: attempts, postponed: 0, request: isDropped === true ? 'drop' : undefined },
+  index: 0,
+})

@@ -79,18 +79,29 @@ export interface Cursor extends ParkedOwner {
   drain(): Promise<void>
 }
 
+export const isLate = ({ fill }: CursorInit, { index }: StoredEvent): boolean =>
+  fill !== undefined && index <= fill.through
+
+/** Like the reaction's `laneOf`, but within a backfill only the missed events are wanted. */
+export const laneOf = (init: CursorInit, row: StoredEvent): string | null | undefined =>
+  isLate(init, row) && init.fill?.isMissed(row) === false ? null : init.reaction.laneOf(row)
+
+export function reportProgress({ signal, onProgress }: CursorInit, window: ReadWindow, force = false): void {
+  const counts = signal.aborted ? undefined : window.advance(force)
+  if (counts !== undefined) onProgress(window.position, counts)
+}
+
 export function createCursor(init: CursorInit): Cursor {
   const { reaction, environment, signal, parked } = init
   const { clock } = environment
   const window = new ReadWindow(init.position, reaction)
   const backoffClock = clock.skips?.hasExactRetries === true ? skippingClock(clock) : clock
   const lanes = new Lanes(reaction.lanesMax)
-  const isLate = ({ index }: StoredEvent): boolean => init.fill !== undefined && index <= init.fill.through
   const close = (row: StoredEvent): void => window.close(row)
   const policy = createFailurePolicy(init)
   const performer = createRowPerformer({
     ...init,
-    isLate,
+    isLate: row => isLate(init, row),
     onHeldBack: close,
     policy,
     halt: () => halt.signal,
@@ -156,12 +167,12 @@ export function createCursor(init: CursorInit): Cursor {
 
   function takeAll(rows: readonly StoredEvent[]): void {
     for (const row of rows) take(row)
-    settle()
+    reportProgress(init, window)
     startLanes()
   }
 
   function take(row: StoredEvent): void {
-    const name = isLate(row) && init.fill?.isMissed(row) === false ? null : reaction.laneOf(row)
+    const name = laneOf(init, row)
     if (name === null || parked?.holds(row) === true) window.countPassed()
     else {
       window.open(row)
@@ -212,7 +223,7 @@ export function createCursor(init: CursorInit): Cursor {
       window.countPerformed()
       close(row)
       // Held-back events lie before the position, and are redelivered unless the position is stored.
-      settle(lane.released !== undefined)
+      reportProgress(init, window, lane.released !== undefined)
       const backpressure = init.whenRoom?.()
       if (backpressure !== undefined) await lane.waitFor('checkpoint', backpressure)
       if (lanes.mustYield) break
@@ -235,11 +246,6 @@ export function createCursor(init: CursorInit): Cursor {
     halt.abort()
     retry.cancel()
     for (const lane of lanes.all) lane.cancelTimer()
-  }
-
-  function settle(forceReport = false): void {
-    const counts = signal.aborted ? undefined : window.advance(forceReport)
-    if (counts !== undefined) init.onProgress(window.position, counts)
   }
 
   return {

@@ -74,13 +74,16 @@ export interface Judgement extends Decision {
   report(action: Decision['action']): void
 }
 
+export interface FailedAttempt {
+  readonly error: unknown
+  readonly isReleased?: boolean
+  /** A wall-clock time that ends any backoff. */
+  readonly retryByMs?: number
+}
+
 export interface FailurePolicy {
-  /** Records the failure in the running lane, and decides what follows. `retryByMs` is a wall-clock time that ends any backoff. */
-  judge(
-    lane: Lane,
-    row: StoredEvent,
-    failed: { readonly error: unknown; readonly isReleased?: boolean; readonly retryByMs?: number },
-  ): Judgement
+  /** Records the failure in the running lane, and decides what follows. */
+  judge(lane: Lane, row: StoredEvent, failed: FailedAttempt): Judgement
   lastError(): LastError | null
   /** Records and logs a failure that is not the reaction's own, such as a failed read. */
   reportError(error: unknown): void

@@ -16,14 +16,6 @@ export type LanePhase =
   /** Only an operator can continue it. */
   | { readonly type: 'parked' }
 
-/**
- * Where the lane's events are kept. It is separate from the phase, because a deferred lane continues to run and back off.
- * - `window`: in the read window, so they block the checkpoint.
- * - `deferring`: still there, while the lane's entry is written to the list of parked events.
- * - `deferred`: behind that entry, so the checkpoint passes them.
- */
-export type LaneStorage = 'window' | 'deferring' | 'deferred'
-
 /** The pages of a fan-out whose commands all have outcomes. */
 export interface PageProgress {
   readonly pages: number
@@ -58,7 +50,6 @@ export interface Attempts {
 
 export interface LaneState {
   readonly phase: LanePhase
-  readonly storage: LaneStorage
   readonly attempts: Attempts
   /** The log index of the last event that the lane has begun. */
   readonly index: number
@@ -77,6 +68,8 @@ export type LaneInput =
   | { readonly type: 'start' }
   /** The lane turns to this event. The attempts are kept if they are at the same event. */
   | { readonly type: 'begin'; readonly event: string; readonly index: number }
+  /** Like `begin`, but in any phase. An entry or a request may name an event that the lane has not begun. */
+  | { readonly type: 'select'; readonly event: string }
   | { readonly type: 'wait'; readonly step: RunStep }
   /** The limits have admitted a call. */
   | { readonly type: 'admitted'; readonly nowMs: number }
@@ -90,38 +83,14 @@ export type LaneInput =
   | { readonly type: 'park' }
   /** The backoff is over, or an operator ends it or releases the parked lane. */
   | { readonly type: 'wake' }
-  /** `retry` withdraws a request to park. `event` is needed if the lane may not have begun its first event. */
-  | {
-      readonly type: 'request'
-      readonly action: 'park' | 'drop' | 'retry'
-      readonly event?: string | undefined
-    }
-  | { readonly type: 'defer'; readonly event: string }
-  | { readonly type: 'deferred' }
+  /** `retry` withdraws a request to park. */
+  | { readonly type: 'request'; readonly action: 'park' | 'drop' | 'retry' }
 
 const ready: LanePhase = { type: 'ready' }
 const calling: LanePhase = { type: 'running', step: 'call' }
 const noAttempts: Attempts = { count: 0, postponed: 0 }
 
-export const newLane: LaneState = { phase: ready, storage: 'window', attempts: noAttempts, index: 0 }
-
-/** The state of a lane that an earlier leader has deferred. */
-export const resumedLane = (stored: {
-  readonly event: string
-  readonly count: number
-  readonly isParked: boolean
-  readonly isDropped: boolean
-}): LaneState => ({
-  phase: stored.isParked ? { type: 'parked' } : ready,
-  storage: 'deferred',
-  attempts: {
-    ...noAttempts,
-    event: stored.event,
-    count: stored.count,
-    request: stored.isDropped ? 'drop' : undefined,
-  },
-  index: 0,
-})
+export const newLane: LaneState = { phase: ready, attempts: noAttempts, index: 0 }
 
 /** The phases in which each input may arrive. An input that is not listed may arrive in any phase. */
 const allowedPhases: Readonly<Partial<Record<LaneInput['type'], readonly LanePhase['type'][]>>> = {
@@ -139,7 +108,7 @@ const allowedPhases: Readonly<Partial<Record<LaneInput['type'], readonly LanePha
 
 /** Throws an InvariantError for an input that the state does not allow. */
 export function nextLaneState(state: LaneState, input: LaneInput): LaneState {
-  const { phase, storage, attempts } = state
+  const { phase, attempts } = state
   invariant(
     allowedPhases[input.type]?.includes(phase.type) !== false,
     () => `a lane that is ${phase.type} got the input ${input.type}`,
@@ -150,6 +119,8 @@ export function nextLaneState(state: LaneState, input: LaneInput): LaneState {
     case 'begin':
       invariant(input.index >= state.index, 'a lane performs its events in log order')
       return { ...state, index: input.index, attempts: attemptsAt(state, input.event) }
+    case 'select':
+      return { ...state, attempts: attemptsAt(state, input.event) }
     case 'wait':
       return { ...state, phase: { type: 'running', step: input.step } }
     case 'admitted':
@@ -161,10 +132,6 @@ export function nextLaneState(state: LaneState, input: LaneInput): LaneState {
       return { ...state, attempts: withFailure(started(attempts, input.nowMs), input.failure) }
     case 'finish':
       invariant(attempts.event !== undefined, 'only an event that the lane has begun can finish')
-      invariant(
-        storage !== 'deferring',
-        'an event does not finish while an entry that names it is being written',
-      )
       return { ...state, attempts: noAttempts }
     case 'yield':
     case 'wake':
@@ -173,16 +140,8 @@ export function nextLaneState(state: LaneState, input: LaneInput): LaneState {
       return { ...state, phase: { type: 'backing-off', untilMs: input.untilMs } }
     case 'park':
       return { ...state, phase: { type: 'parked' }, attempts: { ...attempts, request: undefined } }
-    case 'request': {
-      const own = input.event === undefined ? attempts : attemptsAt(state, input.event)
-      return { ...state, attempts: { ...own, request: requestAfter(own.request, input.action) } }
-    }
-    case 'defer':
-      invariant(storage === 'window', 'a lane is deferred once')
-      return { ...state, storage: 'deferring', attempts: attemptsAt(state, input.event) }
-    case 'deferred':
-      invariant(storage === 'deferring', 'the checkpoint passes a lane only after its entry was written')
-      return { ...state, storage: 'deferred' }
+    case 'request':
+      return { ...state, attempts: { ...attempts, request: requestAfter(attempts.request, input.action) } }
   }
 }
 

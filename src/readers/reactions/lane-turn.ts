@@ -36,7 +36,7 @@ export function createLaneTurn(
   const throwIfHalted = (): void => {
     if (halt.aborted) throw new Halted()
   }
-  const isDropped = (): boolean => lane.attempts.request === 'drop'
+  const isDropped = (): boolean => lane.isDropped
   return {
     progress: lane.attempts.progress,
     lastMessage: lane.attempts.callMessage,

@@ -30,6 +30,10 @@ export class Lane {
     return this.#state.attempts
   }
 
+  get isDropped(): boolean {
+    return this.attempts.request === 'drop'
+  }
+
   send(input: LaneInput): void {
     this.#state = nextLaneState(this.#state, input)
     if (this.phase !== 'backing-off') this.cancelTimer()

@@ -103,8 +103,8 @@ export class ReadWindow {
     if (this.#open.delete(row)) this.#openCharacters -= charactersOf(row)
   }
 
-  countPassed(): void {
-    this.#counts.passed += 1
+  countPassed(rows = 1): void {
+    this.#counts.passed += rows
   }
 
   countPerformed(): void {

@@ -3,6 +3,7 @@ import * as fc from 'fast-check'
 import t, { type Test } from 'tap'
 import { InvariantError } from '../../../src/core/assert.ts'
 import { blame } from '../../../src/core/blame.ts'
+import { AggregateLane } from '../../../src/readers/reactions/aggregate-lane.ts'
 import { decideAfterFailure } from '../../../src/readers/reactions/failure-policy.ts'
 import { newLane, nextLaneState, waitOf } from '../../../src/readers/reactions/lane-state.ts'
 import { seed } from '../../support/seed.ts'
@@ -12,9 +13,7 @@ const check = (t: Test, property): void =>
 
 const error = { message: 'down', stack: null, time: '2026-01-01T00:00:00.000Z' }
 const indexes = fc.integer({ min: 1, max: 4 })
-const plain = ['start', 'start', 'finish', 'yield', 'park', 'wake', 'wake', 'deferred'].map(type => ({
-  type,
-}))
+const plain = ['start', 'start', 'finish', 'yield', 'park', 'wake', 'wake'].map(type => ({ type }))
 const inputs = fc.oneof(
   { weight: 8, arbitrary: fc.constantFrom(...plain) },
   { weight: 3, arbitrary: indexes.map(index => ({ type: 'begin', event: `e${index}`, index })) },
@@ -29,7 +28,7 @@ const inputs = fc.oneof(
   fc.constantFrom('park', 'drop', 'retry').map(action => ({ type: 'request', action })),
   fc.constant({ type: 'back-off', untilMs: 5 }),
   fc.constant({ type: 'admitted', nowMs: 3 }),
-  indexes.map(index => ({ type: 'defer', event: `e${index}` })),
+  indexes.map(index => ({ type: 'select', event: `e${index}` })),
 )
 
 /** Applies the inputs, and returns the transitions that the machine has accepted. */
@@ -99,13 +98,15 @@ t.test('a drop lasts until its event is finished or parked', async t =>
   }),
 )
 
-t.test('a lane is deferred in two steps, and finishes nothing in between', async t =>
-  holds(t, ({ before, input, after }) => {
-    const order = ['window', 'deferring', 'deferred']
-    const steps = order.indexOf(after.storage) - order.indexOf(before.storage)
-    return (steps === 0 || steps === 1) && !(before.storage === 'deferring' && input.type === 'finish')
-  }),
-)
+t.test('a lane is deferred in two steps, and finishes nothing in between', async t => {
+  const lane = new AggregateLane({}, { type: 'order', id: 'o-1' })
+  t.throws(() => lane.moveTo({ type: 'deferred' }), /in two steps/)
+  lane.moveTo({ type: 'deferring' })
+  t.throws(() => lane.finish({}), /while its entry is being written/)
+  t.throws(() => lane.setEntry({}), /only a deferred lane/)
+  lane.moveTo({ type: 'deferred' })
+  t.throws(() => lane.moveTo({ type: 'deferring' }), /deferred once/)
+})
 
 t.test('a lane that runs or backs off always has a reason to wait', async t =>
   holds(
