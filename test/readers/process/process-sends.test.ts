@@ -1,0 +1,99 @@
+// What follows when a process manager's command fails or is rejected. Each step is named after the command that it sends.
+import t from 'tap'
+import { GlynError } from '../../../src/core/errors.ts'
+import { answeredBeforeRestore } from '../../../src/core/system-types.ts'
+import { sendOne } from '../../../src/readers/process/process-sends.ts'
+import { plainEnvironment } from '../reactions/plain-environment.ts'
+import { scriptedSteps } from '../reactions/scripted-steps.ts'
+
+const broken = new GlynError('AGGREGATE_FAILED', 'it threw')
+const unavailable = new GlynError('UNAVAILABLE', 'no leader')
+const rejected = (code, more) => ({ type: 'rejected', code, message: 'no', ...more })
+const stepWith = data => ({ type: 'accepted', events: [{ data: { input: { type: 'rejection' }, ...data } }] })
+
+function setUp(outcomes = {}, { level = 7, ...more } = {}) {
+  const script = scriptedSteps()
+  const leadership = new AbortController()
+  const environment = {
+    ...plainEnvironment,
+    clock: script.clock,
+    log: script.log,
+    level: () => level,
+    whenReached: () => script.step('order'),
+    send: ({ command: { type } }) => script.step(type).then(() => outcomes[type] ?? stepWith()),
+  }
+  const process = { name: 'p', rejected() {} }
+  const context = { process, environment, failures: new Map(), brokenSince: new Map(), ...more }
+  const row = { aggregateId: 'i', sequence: 1, metadata: '{}', data: '{}' }
+  const one = { aggregate: { type: 'parcel', id: 'x' }, command: { type: 'Ship' } }
+  /** Returns the steps of this attempt, followed by `throws` if it must be retried. */
+  async function send(attempt = 1) {
+    const sending = sendOne(context, { row, ordinal: 0, one }, { signal: leadership.signal, attempt })
+    await sending.catch(() => script.steps.push('throws'))
+    return script.steps.splice(0).join(' ')
+  }
+  return { ...script, leadership, send }
+}
+
+t.test('a command is listed after ten faults of its target in a row, and never for an outage', async t => {
+  const { send, fail, repair, after } = setUp()
+  async function nineFailures(error) {
+    fail('Ship', error)
+    const results = new Set()
+    for (let attempt = 1; attempt < 10; attempt += 1) results.add(await send())
+    t.same([...results], ['Ship throws'])
+  }
+  await nineFailures(unavailable)
+  await nineFailures(broken)
+  repair('Ship')
+  t.equal(await send(), 'Ship')
+  await after(50_000)
+  await nineFailures(broken)
+  t.same([await send(), await send()], ['Ship Refuse', 'Ship throws'])
+})
+
+for (const [what, options, expected] of [
+  ['is recorded in its instance', {}, 'Ship Refuse Unlisted'],
+  ['is retried while an older member runs', { level: 3 }, 'Ship Refuse throws'],
+  ['is not recorded twice', { isLast: true, brokenSince: new Map() }, 'Ship Refuse throws'],
+])
+  t.test(`a command that does not fit on the list ${what}`, async t => {
+    const brokenSince = new Map([['parcel', -50_000]])
+    const { send, fail } = setUp({ Refuse: rejected('FULL') }, { brokenSince, ...options })
+    fail('Ship', broken)
+    t.equal(await send(), expected)
+  })
+
+for (const [what, code, step, expected] of [
+  ['of the domain is only delivered', 'SOLD_OUT', {}, 'Ship Rejected'],
+  ['that shows a bug is also listed', 'UNKNOWN_COMMAND', {}, 'Ship Rejected Refuse'],
+  ['that the instance acts on is not listed', 'UNKNOWN_COMMAND', { ended: true }, 'Ship Rejected'],
+  ['that the instance queues is not listed yet', 'UNKNOWN_COMMAND', { waits: {} }, 'Ship Rejected'],
+  ['from before a restore is only listed', answeredBeforeRestore, {}, 'Ship Refuse'],
+])
+  t.test(`a rejection ${what}`, async t => {
+    t.equal(await setUp({ Ship: rejected(code), Rejected: stepWith(step) }).send(), expected)
+  })
+
+t.test('a rejection is listed once its instance has used up its attempts', async t => {
+  const { send, fail } = setUp({ Ship: rejected('SOLD_OUT') })
+  fail('Rejected', unavailable)
+  t.equal(await send(5), 'Ship Rejected throws')
+  fail('Rejected', broken)
+  t.same([await send(4), await send(5)], ['Ship Rejected throws', 'Ship Rejected Refuse'])
+  fail('Refuse', unavailable)
+  t.equal(await send(5), 'Ship Rejected Refuse throws')
+  fail('Refuse', new GlynError('UNKNOWN_AGGREGATE_TYPE', 'an earlier release'))
+  t.equal(await send(5), 'Ship Rejected Refuse')
+})
+
+t.test('a rejection is not delivered if the leadership ends while it waits for the global order', async t => {
+  const position = { partition: 1, index: 1 }
+  const { send, hold, release, after, leadership } = setUp({ Ship: rejected('SOLD_OUT', { position }) })
+  hold('order')
+  const sending = send()
+  await after()
+  leadership.abort()
+  await release('order')
+  t.equal(await sending, 'Ship order throws')
+})

@@ -1,0 +1,62 @@
+// What a new leader concludes from the checkpoints that earlier leaders have left.
+import t from 'tap'
+import { firstPosition } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
+import { loadCheckpoint } from '../../../src/readers/reactions/load-checkpoint.ts'
+import { createPromptClock } from './one-partition.ts'
+
+/** Takes the data of each aggregate's events by its id. `reactions` has one event for each resume. */
+const storeOf = aggregates => ({
+  readAggregate: ({ id }, { fromSequence, limit }) =>
+    (aggregates[id] ?? [])
+      .map((data, at) => ({ sequence: at + 1, timeMs: 50, data: JSON.stringify(data) }))
+      .slice(fromSequence - 1, fromSequence - 1 + limit),
+})
+
+async function load(aggregates, { truncation, ...services } = {}) {
+  const written = []
+  const environment = {
+    clock: createPromptClock(),
+    store: storeOf(aggregates),
+    async load() {},
+    execute: async (_partition, { command }) => written.push(command.data.positions),
+    ...services,
+  }
+  const init = { environment, partition: 1, firstIndex: 99, commitIndex: () => 99, truncation }
+  return { ...(await loadCheckpoint(init)), written }
+}
+
+t.test('the last complete part counts, with the kept positions that are ahead of it', async t => {
+  const parts = { '1.1': [{}], '1.2': [{ positions: { a: 5, b: 5 }, whole: true }], '1.3': [{ set: [] }] }
+  const { known, unlogged } = await load(parts, { places: { kept: async () => ({ a: 4, b: 6 }) } })
+  t.same([known.part, known.lastPart, known.state.positions, unlogged], [2, 3, { a: 5, b: 6 }, { b: 6 }])
+})
+
+t.test('nothing is concluded until the entries of earlier leaders are readable', t =>
+  t.rejects(load({}, { load: () => Promise.reject(new Error('not yet')) }), /not yet/),
+)
+
+for (const [what, resumes, knownMs, keptIndex, written] of [
+  ['stays open until a resume', [], undefined, 7, []],
+  ['is resolved by a resume', [{}], undefined, undefined, []],
+  ['is not reopened by a node that noticed it too', [{}], 50, undefined, []],
+  ['is followed by a later one, which moves the positions back', [{}], 51, 3, [{ a: 2, b: 3 }]],
+])
+  t.test(`a loss of events ${what}`, async t => {
+    const change = { positions: { a: 2, b: 9 }, lost: { keptIndex: 7, timeMs: 10, resumed: 0 } }
+    const truncation = knownMs && { knownMs, keptIndex: 3, lostIndex: 9, timeMs: 60 }
+    const found = await load({ '1.1': [change, {}], reactions: resumes }, { truncation })
+    t.same([found.loss?.keptIndex, found.written], [keptIndex, written])
+  })
+
+t.test("a reaction's first position is found in any part, with pauses between pages", async t => {
+  const timers = Array.from({ length: 25 }, () => ({ set: [] }))
+  const store = storeOf({
+    '1.1': [...timers, { positions: { a: 1 } }],
+    '1.2': [...timers, { positions: { a: 2 }, whole: true }, { positions: { b: 3 } }],
+    '1.3': [{ positions: { a: 4, b: 4 }, whole: true }, { positions: { c: 5 } }],
+  })
+  let pauses = 0
+  const find = key => firstPosition(store, key, { partition: 1, throughIndex: 99 }, async () => pauses++)
+  t.same([await find('a'), pauses], [1, 2])
+  t.same([await find('b'), await find('c'), await find('d')], [3, 5, 0])
+})
