@@ -22,19 +22,14 @@ import {
 } from './define-query.ts'
 import type { AskOptions } from './host/ask-queue.ts'
 import { haveCommonName, NameClaims } from './host/name-claims.ts'
-import {
-  type ClaimedPaths,
-  createQueryLifecycle,
-  type FailingPartition,
-  type QueryLifecycle,
-} from './host/query-lifecycle.ts'
+import { type FailingPartition, QueryLifecycle } from './host/query-lifecycle.ts'
 import { openQueryNotes } from './host/query-notes.ts'
 import { createQuerySupervisor } from './host/query-supervisor.ts'
 import type { Disk } from './host/query-version.ts'
 import { createReadModelSweeper } from './host/read-model-sweeper.ts'
 import { type SpawnRunner, spawnInline, spawnInThread } from './host/spawn-runner.ts'
 import { openCodeStore } from './host/stored-code.ts'
-import type { BatchTracing } from './host/supervisor-types.ts'
+import type { BatchTracing, ClaimedPaths } from './host/supervisor-types.ts'
 import type { QueryPlugin } from './load-queries.ts'
 import type { EventSource, QueryStatus } from './query.ts'
 import { createQueryCopies, type QueryCopies } from './query-copies.ts'
@@ -239,9 +234,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
   const begin = (hosted: HostedQuery, knownName?: string): QueryLifecycle => {
     const plugin = typeof hosted === 'object' && 'file' in hosted ? hosted : null
     const inline = plugin === null ? inlinePlan(hosted as AnyQuery | AnyQueryFunction) : null
-    const name = knownName ?? inline?.name ?? plugin?.name ?? ''
-    const lifecycle: QueryLifecycle = createQueryLifecycle({
-      name,
+    const lifecycle: QueryLifecycle = new QueryLifecycle({
       file: plugin?.file ?? null,
       plugin,
       codeStore,

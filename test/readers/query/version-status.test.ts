@@ -84,7 +84,7 @@ t.test('a version that is built beside it is told of when it fails', async t => 
 t.test('README.md has these states, in this order', async t => {
   const page = readFileSync(new URL('../../../src/readers/query/README.md', import.meta.url), 'utf8')
   t.same(
-    [...page.matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, state]) => state),
+    [...page.split('## Versions')[0].matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, state]) => state),
     states,
   )
 })

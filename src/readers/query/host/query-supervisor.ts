@@ -5,7 +5,6 @@ import type { QueryMessage } from '../../../core/query-message.ts'
 import { createErrorMemory, type ErrorMemory } from '../../../plugin/error-text.ts'
 import { createPluginThread, type PluginThread } from '../../../plugin/plugin-thread.ts'
 import { within } from '../../../time/waiting.ts'
-import type { QueryReads } from '../define-query.ts'
 import type { AskKind, FromRunner, ToRunner } from '../runner-messages.ts'
 import { type AskOptions, type AskQueue, createAskQueue } from './ask-queue.ts'
 import { createMessageQueue, type MessageQueue } from './message-queue.ts'
@@ -13,7 +12,7 @@ import { QueryCompletion } from './query-completion.ts'
 import { createQueryFailures, type QueryFailures } from './query-failures.ts'
 import { QueryFeed } from './query-feed.ts'
 import { createQueryHolds, type HoldReason, type QueryHolds } from './query-holds.ts'
-import { type CodeParts, createQueryIdentity, type QueryIdentity } from './query-identity.ts'
+import { createQueryIdentity, type QueryIdentity } from './query-identity.ts'
 import { createQueryProgress, type QueryProgress } from './query-progress.ts'
 import { RunnerReports } from './runner-reports.ts'
 import type { QuerySupervisor, SupervisorInit } from './supervisor-types.ts'
@@ -171,22 +170,6 @@ class Supervisor implements QuerySupervisor {
     return this.identity.formerly
   }
 
-  get version(): number {
-    return this.identity.version
-  }
-
-  get contentHash(): string {
-    return this.identity.contentHash
-  }
-
-  get linkedHash(): string {
-    return this.identity.linkedHash
-  }
-
-  get reads(): QueryReads | null {
-    return this.identity.reads
-  }
-
   get revision(): symbol {
     return this.#reports.revision
   }
@@ -197,14 +180,6 @@ class Supervisor implements QuerySupervisor {
 
   get isTruncated(): boolean {
     return this.#reports.isTruncated
-  }
-
-  parts(): CodeParts {
-    return this.identity.parts
-  }
-
-  follow(other: QuerySupervisor): void {
-    this.identity.follow(other.identity)
   }
 
   positions(): ReadonlyMap<number, number> {
@@ -257,10 +232,6 @@ class Supervisor implements QuerySupervisor {
     if (!this.#holds.release(why)) return
     this.#failures.watch()
     this.#asks.maybeSend()
-  }
-
-  serve(): void {
-    this.identity.serve()
   }
 
   async takeOver(): Promise<void> {

@@ -1,9 +1,26 @@
 // One query version and the plugin that it came from, with comparisons against the files on disk and other versions.
 
+import type { QueryNames } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
 import type { QueryBuild } from '../query.ts'
 import { whyRebuilt } from '../rebuild-rule.ts'
-import type { QuerySupervisor } from './supervisor-types.ts'
+import type { CodeStore } from './stored-code.ts'
+import type { QuerySupervisor, SupervisorInit } from './supervisor-types.ts'
+
+type VersionOption = 'isServing' | 'meter' | 'claim' | 'parkedAlongside' | 'onChange' | 'onAnswer'
+
+/** What the versions of one query need from the query host. */
+export interface VersionHost extends Pick<SupervisorInit, 'file' | 'claim' | 'clock' | 'log' | 'limits'> {
+  readonly plugin: QueryPlugin | null
+  /** Null if the read models have no files. */
+  readonly codeStore: CodeStore | null
+  createVersion(plugin: QueryPlugin | null, options: Pick<SupervisorInit, VersionOption>): QuerySupervisor
+  /** Releases names that the query no longer has. */
+  retire(names: QueryNames): void
+  isPaused(names: QueryNames): boolean
+  /** Deletes the read model that was being built for these names. */
+  removeNext(names: QueryNames): void
+}
 
 export interface QueryVersion {
   readonly supervisor: QuerySupervisor
@@ -42,7 +59,7 @@ export function isOnDisk(
   { plugin, disk }: { readonly plugin: QueryPlugin; readonly disk: Disk },
 ): boolean {
   const { supervisor } = version
-  const [own, ...others] = supervisor.parts()
+  const [own, ...others] = supervisor.identity.parts
   const isUnchanged =
     plugin.contentHash === (own?.hash ?? version.plugin?.contentHash) &&
     // A file without a known hash counts as unchanged. The next scan covers it.
@@ -55,24 +72,21 @@ export function isOnDisk(
 /** Whether `other` is loaded and has the same code. */
 export const isSame = (one: QuerySupervisor, other: QuerySupervisor): boolean =>
   other.isLoaded() &&
-  one.formerly === other.formerly &&
-  one.version === other.version &&
-  one.contentHash === other.contentHash &&
-  one.linkedHash === other.linkedHash &&
-  canContinue(one, other)
+  one.identity.contentHash === other.identity.contentHash &&
+  one.identity.linkedHash === other.identity.linkedHash
 
 /** Whether the code of `next` can continue with the read model of `old`. */
 export const canContinue = (next: QuerySupervisor, old: QuerySupervisor): boolean =>
-  old.reads !== null &&
+  old.identity.reads !== null &&
   next.formerly === old.formerly &&
   whyRebuilt(old.identity.fingerprint(), next.identity.fingerprint()) === null
 
-/** Returns the status of a version that is being built. `file` is null for a definition passed in code. */
-export function buildStatus({ supervisor }: QueryVersion, file: string | null): QueryBuild {
+/** Returns the status of a version that is being built. */
+export function buildStatus(supervisor: QuerySupervisor): QueryBuild {
   const { version, state, reason, lag, ratePerSecond, lastError, positions } = supervisor.status()
-  const contentHash = supervisor.parts().length === 0 && file !== null ? null : supervisor.contentHash
+  const { identity, completion } = supervisor
+  const contentHash = identity.parts.length === 0 && identity.file !== null ? null : identity.contentHash
   const done = Object.values(positions).reduce((sum, index) => sum + index, 0)
-  const { completion } = supervisor
   const standing = completion.hasTooManyParked()
     ? { state, reason: reason ?? completion.describeParked(), hasTooManyParked: true as const }
     : { state, ...(reason === undefined ? {} : { reason }) }

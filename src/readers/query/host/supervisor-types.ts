@@ -6,16 +6,15 @@ import type { ErrorText } from '../../../plugin/error-text.ts'
 import type { PluginThreadInit } from '../../../plugin/plugin-thread.ts'
 import type { HeadHistory } from '../../../time/head-history.ts'
 import type { WorkMeter } from '../../../time/work-meter.ts'
-import type { QueryNames, QueryReads } from '../define-query.ts'
+import type { QueryNames } from '../define-query.ts'
 import type { EventSource } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { BatchTraces, FromRunner, ToRunner } from '../runner-messages.ts'
-import type { ReadModelPaths } from '../thread/read-model-files.ts'
 import type { AskOptions, AskQueue } from './ask-queue.ts'
 import type { QueryCompletion } from './query-completion.ts'
 import type { QueryFailures } from './query-failures.ts'
 import type { HoldReason } from './query-holds.ts'
-import type { CodeParts, QueryIdentity } from './query-identity.ts'
+import type { QueryIdentity } from './query-identity.ts'
 import type { SpawnRunner } from './spawn-runner.ts'
 import type { VersionStatus } from './version-status.ts'
 
@@ -25,6 +24,11 @@ export interface BatchTracing {
   batch(
     batch: BatchTraces & { readonly query: string; readonly partition: number; readonly events: number },
   ): void
+}
+
+export interface ClaimedPaths {
+  readonly path: string
+  readonly nextPath: string | null
 }
 
 export interface SupervisorInit {
@@ -44,7 +48,7 @@ export interface SupervisorInit {
   /** The number of queries on this node. */
   count(): number
   /** Returns the paths of the read model for these names. Throws if another query has one of them. */
-  claim(names: QueryNames): Pick<ReadModelPaths, 'path'> & { readonly nextPath: string | null }
+  claim(names: QueryNames): ClaimedPaths
   /** False while this version is being built alongside the serving one. It accepts no questions then. */
   readonly isServing: boolean
   /** The number of parked entries in the read model that this one is built alongside, or null if there is none. */
@@ -77,15 +81,6 @@ export interface QuerySupervisor extends QueryNames {
   status(): VersionStatus
   /** Changes whenever the read model may have changed, and when the runner exits. No two versions share a revision. */
   readonly revision: symbol
-  readonly version: number
-  /** Null until the query is loaded. */
-  readonly reads: QueryReads | null
-  /** The hex SHA-256 hash of the code that was loaded last. */
-  readonly contentHash: string
-  /** The hash of the linked parts of the code. */
-  readonly linkedHash: string
-  /** The files that were loaded, up to the failure if loading failed. Empty if unknown. */
-  parts(): CodeParts
   /** Whether a thread has loaded the code, or can be restarted with the kept copy. */
   isLoaded(): boolean
   /** Whether the read model is open. */
@@ -109,14 +104,10 @@ export interface QuerySupervisor extends QueryNames {
   /** Stops starting batches for this reason, but keeps answering. Resolves when no batch is in progress. */
   hold(why: HoldReason): Promise<void>
   release(why: HoldReason): void
-  /** Accepts questions from now on. They wait until the read model is open. */
-  serve(): void
   readonly identity: QueryIdentity
-  /** Adopts the names and files of another version that has the same code. */
-  follow(other: QuerySupervisor): void
   /**
-   * Moves the read model to the path that `claim` now returns, and starts answering. Call it after `serve`. Resolves
-   * when the move has succeeded or failed.
+   * Moves the read model to the path that `claim` now returns, and starts answering. Call it after `identity.serve`.
+   * Resolves when the move has succeeded or failed.
    */
   takeOver(): Promise<void>
   /** Transfers the waiting requests to the other version. */

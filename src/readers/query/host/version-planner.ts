@@ -1,0 +1,232 @@
+// Decides which versions of one query run. The next version is built alongside the serving one, and replaces it after
+// catching up. A failure of the next version never affects the serving one.
+import { basename } from 'node:path'
+import { within } from '../../../time/waiting.ts'
+import type { QueryNames } from '../define-query.ts'
+import type { QueryPlugin } from '../load-queries.ts'
+import { whyRebuilt } from '../rebuild-rule.ts'
+import type { FailedAnswers } from './failed-answers.ts'
+import {
+  canContinue,
+  type Disk,
+  isOnDisk,
+  isSame,
+  type QueryVersion,
+  type VersionHost,
+} from './query-version.ts'
+import type { ClaimedPaths, SupervisorInit } from './supervisor-types.ts'
+import { VersionChanges } from './version-changes.ts'
+
+const fileChanged = 'its file has changed; retry the call'
+
+/** The measurements that all versions of the query share. */
+type Meters = Pick<SupervisorInit, 'meter'> & { readonly failedAnswers: FailedAnswers }
+
+export class VersionPlanner {
+  readonly changes: VersionChanges
+  readonly #host: VersionHost
+  readonly #meters: Meters
+  #latest: { readonly plugin: QueryPlugin; readonly disk: Disk } | undefined
+  /** The code that was stored last. */
+  #savedCode: object | null = null
+  /** What a restart may require. Each is done at most once. */
+  readonly #afterRestart = new Set(['resume-rebuild', 'explain-build'] as const)
+  readonly #buildEnded = Promise.withResolvers<void>()
+
+  constructor(host: VersionHost, meters: Meters) {
+    this.#host = host
+    this.#meters = meters
+    const stored = host.plugin === null ? null : (host.codeStore?.findOutdated(host.plugin) ?? null)
+    const serving = this.#create(stored?.plugin ?? host.plugin, 'serve')
+    if (stored !== null) {
+      const { name, formerly, code } = stored
+      serving.isStored = true
+      serving.supervisor.identity.follow({ name, formerly, kept: code, parts: code.parts })
+    }
+    this.changes = new VersionChanges(host, serving, () => {
+      this.#reconcile()
+      this.#maybeReplaceTruncated(this.changes.state.serving)
+    })
+  }
+
+  async start(): Promise<void> {
+    const { serving } = this.changes.state
+    if (!serving.isStored) return await serving.supervisor.start()
+    const { plugin, clock, limits } = this.#host
+    this.#logChanged('the version from before the restart answers until the new one is built')
+    this.changes.enqueue(() => this.changes.start(serving))
+    const next = this.#create(plugin, 'build')
+    this.changes.build(next)
+    await this.changes.whenDone()
+    await next.loaded
+    // With a short history, the first question should already reach the new version.
+    if (next.supervisor.isLoaded()) await within(clock, limits.firstLookMs, this.#buildEnded.promise)
+    await this.changes.whenDone()
+  }
+
+  update(plugin: QueryPlugin, disk: Disk): void {
+    this.#latest = { plugin, disk }
+    this.#reconcile()
+  }
+
+  rebuild({ plugin }: QueryVersion): void {
+    this.changes.build(this.#create(plugin, 'rebuild'))
+  }
+
+  /** Ensures that the code on disk is either running or being built. */
+  #reconcile(): void {
+    const latest = this.#latest
+    const { type, serving, next } = this.changes.state
+    if (latest === undefined || (type !== 'single' && type !== 'building')) return
+    if (isOnDisk(next ?? serving, latest)) return
+    if (type === 'building' && isOnDisk(serving, latest)) {
+      this.changes.log('info', 'its code matches the running version again')
+      this.changes.cancelBuild()
+    } else if (type === 'building') {
+      this.#logChanged('the build of the new version starts over')
+      this.changes.cancelBuild()
+      this.changes.build(this.#create(latest.plugin, 'build'))
+    } else if (serving.supervisor.isLoaded()) {
+      this.#logChanged('the new version is built beside the old one, which answers until then')
+      this.changes.build(this.#create(latest.plugin, 'build'))
+    } else {
+      this.#logChanged('it is reloaded')
+      const version = this.#create(latest.plugin, 'serve')
+      // The queue does not wait for the load, because a file that hangs would delay its own correction.
+      this.changes.replace(version, fileChanged, () => void this.changes.start(version))
+    }
+  }
+
+  #logChanged(what: string): void {
+    const { file } = this.#host
+    this.changes.log('info', `${file === null ? 'its code' : basename(file)} has changed: ${what}`)
+  }
+
+  #create(plugin: QueryPlugin | null, purpose: 'serve' | 'build' | 'rebuild'): QueryVersion {
+    const { meter, failedAnswers } = this.#meters
+    const version: QueryVersion = {
+      supervisor: this.#host.createVersion(plugin, {
+        isServing: purpose === 'serve',
+        meter,
+        claim: names => this.#claim(version, names),
+        parkedAlongside: () => {
+          const { serving, next } = this.changes.state
+          return version === next ? serving.supervisor.completion.parkedAllowed() : null
+        },
+        onChange: () => this.#onChange(version),
+        onAnswer: (question, error) => failedAnswers.record(version.supervisor.identity, question, error),
+      }),
+      plugin,
+      helpersHash: undefined,
+      hasNextPath: false,
+      isRebuild: purpose === 'rebuild',
+      startedAtMs: this.#host.clock.now(),
+      isStored: false,
+    }
+    return version
+  }
+
+  /** Claims the names that a version reported after loading, and returns the paths of its read model. */
+  #claim(version: QueryVersion, names: QueryNames): ClaimedPaths {
+    const paths = this.#host.claim(names)
+    if (this.#host.isPaused(names)) void version.supervisor.hold('pause')
+    const { serving, next } = this.changes.state
+    if (version !== next) {
+      // The file at `nextPath` is either left over from an earlier process, or in use by another version.
+      const isAlone = version === serving && !version.isStored && next?.hasNextPath !== true
+      return isAlone ? paths : { ...paths, nextPath: null }
+    }
+    const { name, formerly } = serving.supervisor
+    if (names.formerly === formerly) {
+      version.hasNextPath = true
+      return { path: paths.nextPath ?? paths.path, nextPath: null }
+    }
+    const retire = (): void => this.#host.retire({ name, formerly })
+    this.changes.replace(version, 'its file defines another query now', retire)
+    version.supervisor.identity.serve()
+    this.changes.log('info', `its file defines ${names.name} now`, name)
+    return paths
+  }
+
+  #onChange(version: QueryVersion): void {
+    const { type, serving, next } = this.changes.state
+    if (type === 'closed') return
+    if (next === null) this.#buildEnded.resolve()
+    if (version === serving && version.isStored && version.supervisor.identity.kept === null) {
+      this.#abandonStored()
+      return
+    }
+    this.#maybeSaveCode()
+    this.changes.recheckSwap()
+    this.#maybeReplaceTruncated(version)
+    this.#maybeResumeRebuild(version)
+    // A change of the serving version matters too: it may have parked the entry that blocked the new one.
+    this.#maybeFinishBuild()
+  }
+
+  /** Runs the files on disk instead of stored code that does not load, for example because a package has changed. */
+  #abandonStored(): void {
+    const text = 'the version from before the restart does not load, so the new one starts without it'
+    this.changes.log('warn', text)
+    const version = this.#create(this.changes.state.next?.plugin ?? this.#host.plugin, 'serve')
+    this.changes.replace(version, fileChanged, () => this.changes.start(version))
+  }
+
+  #maybeSaveCode(): void {
+    const { supervisor } = this.changes.state.serving
+    const { file, codeStore } = this.#host
+    const { name, formerly, kept: code, reads } = supervisor.identity
+    if (file === null || code === null || code === this.#savedCode || !supervisor.isOpen()) return
+    this.#savedCode = code
+    const fingerprint = supervisor.identity.fingerprint()
+    codeStore?.save(file, { name, formerly, canAnswer: reads?.form === 'definition', fingerprint, code })
+  }
+
+  /** Rebuilds a version that has processed events which the store lost. The serving version keeps answering meanwhile. */
+  #maybeReplaceTruncated(version: QueryVersion): void {
+    const { type, serving, next } = this.changes.state
+    if (!version.supervisor.isTruncated || this.#host.isPaused(serving.supervisor)) return
+    if (type === 'building' && version === next) this.changes.cancelBuild()
+    else if (type !== 'single' || version !== serving) return
+    this.rebuild(version)
+  }
+
+  #maybeResumeRebuild(version: QueryVersion): void {
+    const { serving, next } = this.changes.state
+    if (version !== serving || !version.supervisor.hasNext || next !== null) return
+    if (!this.#afterRestart.delete('resume-rebuild')) return
+    this.changes.log('info', 'resuming the interrupted rebuild')
+    this.rebuild(version)
+  }
+
+  #maybeFinishBuild(): void {
+    const { type, serving, next } = this.changes.state
+    if (type !== 'building' || !next.supervisor.isOpen()) return
+    if (next.isRebuild || !canContinue(next.supervisor, serving.supervisor)) {
+      this.#explainBuild(serving, next)
+      if (next.supervisor.isCaughtUp()) this.changes.swap(next)
+      return
+    }
+    this.changes.cancelBuild()
+    if (isSame(next.supervisor, serving.supervisor)) {
+      // Its files moved, it was renamed, or an irrelevant file changed.
+      serving.plugin = next.plugin
+      serving.isStored = false
+      serving.supervisor.identity.follow(next.supervisor.identity)
+      this.#maybeSaveCode()
+      return
+    }
+    this.changes.changeCode(() => {
+      const version = this.#create(next.plugin, 'serve')
+      version.supervisor.identity.follow(next.supervisor.identity)
+      return version
+    })
+  }
+
+  /** Logs why a restart rebuilds the read model, because that delays the deployment. */
+  #explainBuild({ supervisor, isStored }: QueryVersion, next: QueryVersion): void {
+    if (!isStored || !this.#afterRestart.delete('explain-build')) return
+    const why = whyRebuilt(supervisor.identity.fingerprint(), next.supervisor.identity.fingerprint())
+    if (why !== null) this.changes.log('warn', `${why}; the read model is rebuilt from the first event`)
+  }
+}
