@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import { decodeJson } from '../../../src/core/json.ts'
 import { normalizeQuery } from '../../../src/readers/query/define-query.ts'
 import { queryLimits } from '../../../src/readers/query/query-limits.ts'
-import { startQueryRunner } from '../../../src/readers/query/thread/query-runner.ts'
+import { startQueryRunner } from '../../../src/readers/query/thread/start-query-runner.ts'
 import { createManualClock } from '../../mesh/manual-clock.ts'
 import { createMemorySource } from './memory-source.ts'
 

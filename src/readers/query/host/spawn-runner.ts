@@ -8,8 +8,8 @@ import type { StartThread, ThreadEvents, ThreadHandle } from '../../../plugin/st
 import { nativeImmediate, nativeMicrotask } from '../../../time/native-timers.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
-import { startQueryRunner } from '../thread/query-runner.ts'
 import type { ConnectReadModel } from '../thread/read-model.ts'
+import { startQueryRunner } from '../thread/start-query-runner.ts'
 import { groupAsks } from './group-asks.ts'
 
 /** Starts a runner that immediately loads its query: from `kept`, or from disk if that is null. */

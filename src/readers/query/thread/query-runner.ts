@@ -1,32 +1,25 @@
-// Runs one query: pulls batches, applies them, and answers questions. The same code runs in a worker thread and on the
-// main thread.
+// Schedules the work of one query: the messages of its host, and one batch at a time between them. The same code runs in
+// a worker thread and on the main thread.
 
 import type { Cancel } from '../../../core/clock.ts'
-import { counted } from '../../../core/counted.ts'
 import { messageOf } from '../../../core/errors.ts'
 import { cutsPartition, type Reach } from '../../../core/event-order.ts'
-import { nonJsonSchemasOfQuery } from '../../../core/non-json-schemas.ts'
-import type { QueryMessage } from '../../../core/query-message.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
-import { findDefinitionFields } from '../../definition-fields.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
-import type { BatchInProgress, FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
-import { describeQuestions } from './answer-question.ts'
-import { applyBatch, applyInTurn, type FullRun, parkBatch } from './apply-batch.ts'
-import { applyMessage } from './apply-message.ts'
-import { type Batch, type BatchFailure, handledOf, traceparentsOf } from './batch.ts'
+import type { FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
+import type { FullRun } from './apply-batch.ts'
+import type { Batch } from './batch.ts'
 import { type BuildLimits, BuildTransaction } from './build-transaction.ts'
 import { type ClusterOrder, createClusterOrder, turnsMax } from './cluster-order.ts'
-import type { ParkedFailure } from './parked-entries.ts'
-import { nameOf } from './parked-operations.ts'
 import type { ConnectReadModel, ReadModel } from './read-model.ts'
 import { RoutedPages } from './routed-pages.ts'
 import { type AskMessage, createRunnerAsks, type RunnerAsks } from './runner-asks.ts'
 import { createRunnerModel, type RunnerModel } from './runner-model.ts'
 import { createRunnerPartitions, type RunnerPartitions } from './runner-partitions.ts'
 import { createRunnerReads, type RunnerReads } from './runner-reads.ts'
+import { RunnerWrites, type Work } from './runner-writes.ts'
 import { ScrubSchedule } from './scrub/scrub-schedule.ts'
 
 export interface RunnerInit {
@@ -52,72 +45,7 @@ const turnMs = 1
 
 type Open = Extract<ToRunner, { type: 'open' }>
 
-/**
- * The purpose of a call into the plugin: a batch, a request or a message. None is set when released dead letters are
- * handled automatically.
- */
-interface Work {
-  readonly batch: BatchInProgress | null
-  readonly ask: number | null
-  readonly question?: string | undefined
-  readonly isMessage?: boolean
-}
-
-/** Loads the query and sends `loaded` or `load-failed`. It then waits for `open`, and runs until `close`. */
-export function startQueryRunner(init: RunnerInit): void {
-  const { port } = init
-  let runner: Runner | undefined
-  let query: NormalQuery | undefined
-  port.onMessage(message => {
-    if (runner !== undefined) runner.receive(message)
-    else if (message.type === 'close') port.close()
-    else if (message.type === 'open' && query !== undefined) {
-      const opening = new Runner(init, query, message)
-      runner = opening
-      void opening.open()
-    }
-  })
-  init.load().then(
-    loaded => {
-      query = loaded
-      const { name, formerly, version, questions, onError, attempts } = loaded
-      const takesMessages = loaded.definition?.onMessage !== undefined
-      const { filter = {}, order, needsEnded } = loaded.definition ?? {}
-      const unknownFields = findDefinitionFields('query', loaded.definition)
-      const reads = {
-        form: loaded.form,
-        filter,
-        order,
-        needsEnded,
-        copies: loaded.definition?.copies,
-        handlesRemoved: loaded.definition?.handlesRemoved === true,
-        nonJsonSchemas: nonJsonSchemasOfQuery(loaded.definition),
-        questions: describeQuestions(loaded),
-        unknownFields,
-      }
-      const code = init.code?.() ?? null
-      const names = { name, formerly }
-      port.post({
-        type: 'loaded',
-        ...names,
-        version,
-        rebuildOn: loaded.rebuildOn,
-        questions,
-        onError,
-        attempts,
-        takesMessages,
-        reads,
-        code,
-      })
-    },
-    error => {
-      const code = init.code?.()
-      port.post({ type: 'load-failed', error: toErrorText(error), ...(code === undefined ? {} : { code }) })
-    },
-  )
-}
-
-class Runner {
+export class QueryRunner {
   readonly #init: RunnerInit
   readonly #query: NormalQuery
   readonly #settings: Open
@@ -125,6 +53,7 @@ class Runner {
   readonly #partitions: RunnerPartitions
   readonly #routed = new RoutedPages()
   readonly #reads: RunnerReads
+  readonly #writes: RunnerWrites
   readonly #asks: RunnerAsks
   readonly #build: BuildTransaction
   readonly #scrubs: ScrubSchedule
@@ -138,7 +67,6 @@ class Runner {
   #lastId = 0
   #isPumping = false
   #isClosed = false
-  #isApplying = false
   /** The number of batches that must still get a transaction each. */
   #steps: number
   /** While true, no new batch starts. */
@@ -158,7 +86,7 @@ class Runner {
       cacheBytes: settings.cacheBytes,
       afterEvents: staysShort ? Number.POSITIVE_INFINITY : settings.batchEventsMax,
       post,
-      onLost: (partition, error) => this.#failAt(partition, { by: 'read-model', error }),
+      onLost: (partition, error) => this.#writes.failAt(partition, { by: 'read-model', error }),
     })
     this.#scrubs = new ScrubSchedule({
       now: init.now,
@@ -196,6 +124,19 @@ class Runner {
         read: (reach, limit) => this.#read(reach, limit),
         eventsMax: this.#reads.eventsMax,
       })
+    const time = (): string => new Date(init.wallTime()).toISOString()
+    this.#writes = new RunnerWrites({
+      query,
+      budget: { now: init.now, batchMs: settings.batchMs },
+      parkedMax: settings.parkedMax,
+      time,
+      isTracing: settings.isTracing,
+      model: this.#model,
+      partitions: this.#partitions,
+      build: this.#build,
+      post,
+      begin: what => this.#begin(what),
+    })
     this.#asks = createRunnerAsks({
       query,
       answerBytesMax: settings.answerBytesMax,
@@ -207,8 +148,8 @@ class Runner {
       begin: (ask, question) => this.#begin({ batch: null, ask, question }),
       soon: init.soon,
       now: init.now,
-      time: () => this.#time(),
-      changed: () => this.#reportParked(),
+      time,
+      changed: () => this.#writes.reportParked(),
       repair: error => this.#build.commit() && this.#model.repair(error),
     })
   }
@@ -282,7 +223,7 @@ class Runner {
         this.#model.complete(message.positions)
         break
       case 'message':
-        this.#handleMessage(message)
+        this.#writes.handleMessage(message)
         break
       case 'close':
         this.#close(message.isUrgent)
@@ -347,7 +288,7 @@ class Runner {
     try {
       return await order.next()
     } catch (error) {
-      this.#fail(cutsPartition, { by: 'source', error })
+      this.#writes.fail(cutsPartition, { by: 'source', error })
       return undefined
     }
   }
@@ -360,8 +301,9 @@ class Runner {
     let batch: Batch
     try {
       batch = await this.#read([partition, throughIndex], limit)
-    } catch (error) {
-      this.#fail(partition, { by: 'source', error: this.#explainRead(partition, error) })
+    } catch (cause) {
+      const error = new Error(`cannot read partition ${partition}: ${messageOf(cause)}`, { cause })
+      this.#writes.fail(partition, { by: 'source', error })
       return
     }
     while (this.#slices.size > 0) await Promise.all(this.#slices)
@@ -369,14 +311,15 @@ class Runner {
     const leavesOpen = limit > 1 && this.#build.isWanted(model)
     if (!leavesOpen) this.#build.commit()
     if (!this.#isCurrent(model)) return
-    if (parking !== undefined) this.#park(model, batch, parking)
-    else if (definition === null || limit === 1 || this.#isTakingSteps()) await this.#apply(model, batch)
+    if (parking !== undefined) this.#writes.park(model, batch, parking)
+    else if (definition === null || limit === 1 || this.#isTakingSteps())
+      await this.#writes.apply(model, batch)
     else if (this.#order !== undefined)
-      await this.#applyInOrder({ ...this.#run(model), definition, leavesOpen }, batch, this.#order)
+      await this.#applyInOrder({ ...this.#writes.runOn(model), definition, leavesOpen }, batch, this.#order)
     else {
       const others = this.#takeRouted(batch)
-      if (others.length === 0 && !leavesOpen) await this.#apply(model, batch)
-      else this.#applyTogether({ ...this.#run(model), definition, leavesOpen }, batch, others)
+      if (others.length === 0 && !leavesOpen) await this.#writes.apply(model, batch)
+      else this.#writes.applyTogether({ ...this.#writes.runOn(model), definition, leavesOpen }, batch, others)
     }
   }
 
@@ -422,99 +365,8 @@ class Runner {
     const batches = await order.gather(first)
     while (this.#slices.size > 0) await Promise.all(this.#slices)
     const [head = first, ...others] = batches
-    if (this.#isCurrent(run.model)) this.#applyTogether(run, head, others)
+    if (this.#isCurrent(run.model)) this.#writes.applyTogether(run, head, others)
     order.settle(batches)
-  }
-
-  /**
-   * Applies the batches in one transaction. If the thread crashes, the host suspects the first of them. The next runner
-   * then takes steps, which finds the entry that is really to blame.
-   */
-  #applyTogether(run: FullRun, first: Batch, others: readonly Batch[]): void {
-    const batches = [first, ...others]
-    const { partition, throughIndex } = first
-    if (run.leavesOpen === true && !this.#build.begin(run.model, partition)) return
-    const end = this.#begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
-    const { parked, db } = run.model
-    const { held } = parked.counts()
-    const { reached, failure, lastPartition } = applyInTurn(run, batches)
-    end()
-    for (const [id, index] of reached) {
-      const own = batches.filter(batch => batch.partition === id)
-      this.#build.report({ type: 'progress', partition: id, index, ...this.#handledOf(own, index) })
-    }
-    // The host blames the entry after the checkpoint that it knows.
-    if (failure !== null && !this.#build.commit(failure.error)) return
-    if (db.open && parked.counts().held !== held) this.#reportParked()
-    if (failure === null) for (const id of reached.keys()) this.#partitions.grow(id)
-    else this.#failAt(lastPartition, failure)
-  }
-
-  async #apply(model: ReadModel, batch: Batch): Promise<void> {
-    const { partition, afterIndex, throughIndex, events } = batch
-    const isAlone = events.every(({ position }) => position.index === events[0]?.position.index)
-    const held = model.parked.counts().held
-    const end = this.#begin({ batch: { partition, throughIndex, isAlone }, ask: null })
-    this.#isApplying = true
-    const begunAt = this.#init.now()
-    const { index, failure } = await applyBatch(this.#run(model), batch)
-    this.#isApplying = false
-    if (this.#isClosed) {
-      this.#release()
-      return
-    }
-    end()
-    if (index > afterIndex && this.#isCurrent(model)) {
-      const traceparents = this.#settings.isTracing ? traceparentsOf(batch, index) : []
-      const traces =
-        traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: this.#init.now() - begunAt } }
-      this.#build.report({
-        type: 'progress',
-        partition,
-        index,
-        ...this.#handledOf([batch], index),
-        ...traces,
-      })
-    }
-    if (model.db.open && model.parked.counts().held !== held) this.#reportParked()
-    if (failure === null) {
-      this.#partitions.grow(partition)
-    } else {
-      this.#failAt(partition, failure)
-    }
-  }
-
-  /** Parks the next entry, on which the handler keeps failing, as a dead letter. */
-  #park(model: ReadModel, batch: Batch, why: ParkedFailure): void {
-    const { partition, throughIndex, events } = batch
-    this.#partitions.forgetToPark(partition)
-    const failure = parkBatch(this.#run(model), batch, why)
-    if (failure !== null) {
-      this.#failAt(partition, failure)
-      return
-    }
-    const parked = model.parked.counts()
-    this.#post({
-      type: 'progress',
-      partition,
-      index: throughIndex,
-      ...this.#handledOf([batch], throughIndex),
-      parked,
-    })
-    const first = events[0]
-    const name = nameOf({ partition, index: throughIndex })
-    const of = first === undefined ? '' : ` of ${first.aggregate.type} ${first.aggregate.id}`
-    this.#reportParked(`${name}${of} is parked after ${counted(why.attempts, 'attempt')}: ${why.message}`)
-  }
-
-  #handledOf(batches: readonly Batch[], index: number): ReturnType<typeof handledOf> {
-    return handledOf(batches, index, this.#query.definition?.filter)
-  }
-
-  #run(model: ReadModel) {
-    const { batchMs, parkedMax } = this.#settings
-    const budget = { now: this.#init.now, batchMs }
-    return { query: this.#query, model, budget, parkedMax, time: () => this.#time() }
   }
 
   async #reply(message: AskMessage): Promise<void> {
@@ -528,41 +380,6 @@ class Runner {
     const reply = await replying
     this.#slices.delete(replying)
     this.#post(reply)
-  }
-
-  /** Always runs between batches, because a batch of the full form is synchronous. */
-  #handleMessage({ id, message }: Extract<ToRunner, { type: 'message' }>): void {
-    const { definition } = this.#query
-    const model = this.#model.current
-    if (definition === null || model === undefined) {
-      const error = toErrorText(new Error('its read model is not open'))
-      this.#post({ type: 'message-done', id, isRepeated: false, error })
-      return
-    }
-    const end = this.#begin({ batch: null, ask: null, isMessage: true })
-    const applied = applyMessage({ definition, model }, JSON.parse(message) as QueryMessage)
-    end()
-    if (typeof applied === 'string') {
-      this.#post({ type: 'message-done', id, isRepeated: applied === 'repeated', error: null })
-      return
-    }
-    this.#post({ type: 'message-done', id, isRepeated: false, error: toErrorText(applied.error) })
-    this.#model.repair(applied.error)
-  }
-
-  #failAt(partition: number, failure: BatchFailure): void {
-    this.#fail(partition, failure)
-    this.#model.repair(failure.error)
-  }
-
-  #fail(partition: number, { by, error }: { by: 'handler' | 'source' | 'read-model'; error: unknown }): void {
-    this.#partitions.backOff(partition)
-    this.#post({ type: 'failed', partition, by, error: toErrorText(error) })
-  }
-
-  #explainRead(partition: number, error: unknown): Error {
-    const why = messageOf(error)
-    return new Error(`cannot read partition ${partition}: ${why}`, { cause: error })
   }
 
   /** Reports the start of a call into the plugin, and returns a function that reports its end. */
@@ -579,20 +396,11 @@ class Runner {
     }
   }
 
-  #reportParked(note: string | null = null): void {
-    const model = this.#model.current
-    if (model?.db.open === true) this.#post({ type: 'parked', counts: model.parked.counts(), note })
-  }
-
-  #time(): string {
-    return new Date(this.#init.wallTime()).toISOString()
-  }
-
   #close(isUrgent: boolean): void {
     this.#isClosed = true
     this.#scrubs.stop()
     this.#reads.cancel()
-    if (isUrgent || !this.#isApplying) this.#release()
+    this.#writes.close(() => this.#release(), isUrgent)
   }
 
   #release(): void {

@@ -5,8 +5,8 @@ import { normalizeQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { deliverGroup } from './deliver-group.ts'
-import { startQueryRunner } from './query-runner.ts'
 import { createReportBuffer } from './report-buffer.ts'
+import { startQueryRunner } from './start-query-runner.ts'
 
 /** A catch-up of at least this many events is followed by a release of memory. */
 const longCatchUpEvents = 10_000

@@ -1,0 +1,152 @@
+// Applies batches and messages to the read model of a runner, and reports the progress or the failure to the host.
+import { counted } from '../../../core/counted.ts'
+import type { QueryMessage } from '../../../core/query-message.ts'
+import { toErrorText } from '../../../plugin/error-text.ts'
+import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import { applyBatch, applyInTurn, type FullRun, parkBatch, type Run } from './apply-batch.ts'
+import { applyMessage } from './apply-message.ts'
+import { type Batch, type BatchFailure, handledOf, traceparentsOf } from './batch.ts'
+import type { BuildTransaction } from './build-transaction.ts'
+import type { ParkedFailure } from './parked-entries.ts'
+import { nameOf } from './parked-operations.ts'
+import type { ReadModel } from './read-model.ts'
+import type { RunnerModel } from './runner-model.ts'
+import type { RunnerPartitions } from './runner-partitions.ts'
+
+/** The purpose of a call into the plugin. None is set when released dead letters are handled automatically. */
+export type Work = Omit<Extract<FromRunner, { type: 'begin' }>, 'type' | 'work'>
+
+export interface RunnerWritesInit extends Omit<Run, 'model'> {
+  readonly isTracing: boolean
+  readonly model: RunnerModel
+  readonly partitions: RunnerPartitions
+  readonly build: BuildTransaction
+  post(message: FromRunner): void
+  begin(what: Work): () => void
+}
+
+export class RunnerWrites {
+  readonly #init: RunnerWritesInit
+  #isApplying = false
+  /** Defined once the runner has closed. */
+  #release: (() => void) | undefined
+
+  constructor(init: RunnerWritesInit) {
+    this.#init = init
+  }
+
+  /** Calls `release` after the batch in progress, whose outcome is not reported. With `isUrgent`, it does not wait. */
+  close(release: () => void, isUrgent: boolean): void {
+    this.#release = release
+    if (isUrgent || !this.#isApplying) release()
+  }
+
+  /**
+   * Applies the batches in one transaction. If the thread crashes, the host suspects the first of them. The next runner
+   * then takes steps, which finds the entry that is really to blame.
+   */
+  applyTogether(run: FullRun, first: Batch, others: readonly Batch[]): void {
+    const batches = [first, ...others]
+    const { partition, throughIndex } = first
+    if (run.leavesOpen === true && !this.#init.build.begin(run.model, partition)) return
+    const end = this.#init.begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
+    const { parked, db } = run.model
+    const { held } = parked.counts()
+    const { reached, failure, lastPartition } = applyInTurn(run, batches)
+    end()
+    for (const [id, index] of reached) {
+      const own = batches.filter(batch => batch.partition === id)
+      this.#init.build.report({ type: 'progress', partition: id, index, ...this.#handledOf(own, index) })
+    }
+    // The host blames the entry after the checkpoint that it knows.
+    if (failure !== null && !this.#init.build.commit(failure.error)) return
+    if (db.open && parked.counts().held !== held) this.reportParked()
+    if (failure === null) for (const id of reached.keys()) this.#init.partitions.grow(id)
+    else this.failAt(lastPartition, failure)
+  }
+
+  async apply(model: ReadModel, batch: Batch): Promise<void> {
+    const { budget, isTracing, build } = this.#init
+    const { partition, afterIndex, throughIndex, events } = batch
+    const isAlone = events.every(({ position }) => position.index === events[0]?.position.index)
+    const held = model.parked.counts().held
+    const end = this.#init.begin({ batch: { partition, throughIndex, isAlone }, ask: null })
+    this.#isApplying = true
+    const begunAt = budget.now()
+    const { index, failure } = await applyBatch(this.runOn(model), batch)
+    this.#isApplying = false
+    if (this.#release !== undefined) return this.#release()
+    end()
+    if (index > afterIndex && this.#init.model.current === model) {
+      const traceparents = isTracing ? traceparentsOf(batch, index) : []
+      const traces =
+        traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: budget.now() - begunAt } }
+      build.report({ type: 'progress', partition, index, ...this.#handledOf([batch], index), ...traces })
+    }
+    if (model.db.open && model.parked.counts().held !== held) this.reportParked()
+    if (failure === null) this.#init.partitions.grow(partition)
+    else this.failAt(partition, failure)
+  }
+
+  /** Parks the next entry, on which the handler keeps failing, as a dead letter. */
+  park(model: ReadModel, batch: Batch, why: ParkedFailure): void {
+    const { partition, throughIndex, events } = batch
+    this.#init.partitions.forgetToPark(partition)
+    const failure = parkBatch(this.runOn(model), batch, why)
+    if (failure !== null) {
+      this.failAt(partition, failure)
+      return
+    }
+    const parked = model.parked.counts()
+    const handled = this.#handledOf([batch], throughIndex)
+    this.#init.post({ type: 'progress', partition, index: throughIndex, ...handled, parked })
+    const first = events[0]
+    const name = nameOf({ partition, index: throughIndex })
+    const of = first === undefined ? '' : ` of ${first.aggregate.type} ${first.aggregate.id}`
+    this.reportParked(`${name}${of} is parked after ${counted(why.attempts, 'attempt')}: ${why.message}`)
+  }
+
+  #handledOf(batches: readonly Batch[], index: number): ReturnType<typeof handledOf> {
+    return handledOf(batches, index, this.#init.query.definition?.filter)
+  }
+
+  runOn(model: ReadModel): Run {
+    const { query, budget, parkedMax, time } = this.#init
+    return { query, model, budget, parkedMax, time }
+  }
+
+  /** Always runs between batches, because a batch of the full form is synchronous. */
+  handleMessage({ id, message }: Extract<ToRunner, { type: 'message' }>): void {
+    const { definition } = this.#init.query
+    const model = this.#init.model.current
+    if (definition === null || model === undefined) {
+      const error = toErrorText(new Error('its read model is not open'))
+      this.#init.post({ type: 'message-done', id, isRepeated: false, error })
+      return
+    }
+    const end = this.#init.begin({ batch: null, ask: null, isMessage: true })
+    const applied = applyMessage({ definition, model }, JSON.parse(message) as QueryMessage)
+    end()
+    if (typeof applied === 'string') {
+      this.#init.post({ type: 'message-done', id, isRepeated: applied === 'repeated', error: null })
+      return
+    }
+    this.#init.post({ type: 'message-done', id, isRepeated: false, error: toErrorText(applied.error) })
+    this.#init.model.repair(applied.error)
+  }
+
+  failAt(partition: number, failure: BatchFailure): void {
+    this.fail(partition, failure)
+    this.#init.model.repair(failure.error)
+  }
+
+  fail(partition: number, { by, error }: { by: 'handler' | 'source' | 'read-model'; error: unknown }): void {
+    this.#init.partitions.backOff(partition)
+    this.#init.post({ type: 'failed', partition, by, error: toErrorText(error) })
+  }
+
+  reportParked(note: string | null = null): void {
+    const model = this.#init.model.current
+    if (model?.db.open === true) this.#init.post({ type: 'parked', counts: model.parked.counts(), note })
+  }
+}

@@ -1,0 +1,47 @@
+// Loads a query, describes it to the host, and starts its runner once the host has named the read model.
+import { nonJsonSchemasOfQuery } from '../../../core/non-json-schemas.ts'
+import { toErrorText } from '../../../plugin/error-text.ts'
+import { findDefinitionFields } from '../../definition-fields.ts'
+import type { NormalQuery } from '../define-query.ts'
+import { describeQuestions } from './answer-question.ts'
+import { QueryRunner, type RunnerInit } from './query-runner.ts'
+
+/** Loads the query and sends `loaded` or `load-failed`. It then waits for `open`, and runs until `close`. */
+export function startQueryRunner(init: RunnerInit): void {
+  const { port } = init
+  let runner: QueryRunner | undefined
+  let query: NormalQuery | undefined
+  port.onMessage(message => {
+    if (runner !== undefined) runner.receive(message)
+    else if (message.type === 'close') port.close()
+    else if (message.type === 'open' && query !== undefined) {
+      runner = new QueryRunner(init, query, message)
+      void runner.open()
+    }
+  })
+  init.load().then(
+    loaded => {
+      query = loaded
+      const { name, formerly, version, rebuildOn, questions, onError, attempts, definition } = loaded
+      const { filter = {}, order, needsEnded, copies, handlesRemoved, onMessage } = definition ?? {}
+      const reads = {
+        form: loaded.form,
+        filter,
+        order,
+        needsEnded,
+        copies,
+        handlesRemoved: handlesRemoved === true,
+        nonJsonSchemas: nonJsonSchemasOfQuery(definition),
+        questions: describeQuestions(loaded),
+        unknownFields: findDefinitionFields('query', definition),
+      }
+      const declared = { name, formerly, version, rebuildOn, questions, onError, attempts }
+      const code = init.code?.() ?? null
+      port.post({ type: 'loaded', ...declared, takesMessages: onMessage !== undefined, reads, code })
+    },
+    error => {
+      const code = init.code?.()
+      port.post({ type: 'load-failed', error: toErrorText(error), ...(code === undefined ? {} : { code }) })
+    },
+  )
+}
