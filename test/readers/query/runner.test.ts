@@ -421,3 +421,12 @@ t.test('a held runner collects routed events up to a limit, and reads the log be
     t.same(await send({ type: 'release' }), expected)
   }
 })
+
+t.test('an answer that fails after closing does not reopen the read model', async t => {
+  const answer = Promise.withResolvers()
+  const { send, seen } = await openRunner(t, { query: { answer: { slow: () => answer.promise } } })
+  await send(ask('slow'), close)
+  answer.reject(new Error('too late'))
+  await send()
+  t.equal(seen.databases.length, 1)
+})

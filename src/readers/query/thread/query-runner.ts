@@ -150,7 +150,8 @@ export class QueryRunner {
       now: init.now,
       time,
       changed: () => this.#writes.reportParked(),
-      repair: error => this.#build.commit() && this.#model.repair(error),
+      // Closing makes the requests in progress fail, which must not reopen the read model.
+      repair: error => !this.#isClosed && this.#build.commit() && this.#model.repair(error),
     })
   }
 
