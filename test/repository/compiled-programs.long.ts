@@ -1,13 +1,18 @@
-// The programs of the documents compile, nearly as strictly as our own source, `glyn-node` being this checkout: all of them in one run
+// The programs of the documents compile, nearly as strictly as our own source, `glyn-node` being the published types: all of them in one run
 // of the compiler, which has most of its work with what they import.
 import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
+import { sharedInstallation } from '../manual/support/installation.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { copyPublishedTypes } from '../support/published-types.ts'
 import { root, snippetsOf } from '../support/snippets.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
+
+t.setTimeout(600_000)
+const installation = await sharedInstallation()
 
 /** The documents whose programs are files, each with its name. */
 const documents = [
@@ -48,17 +53,13 @@ function foldersOf(document: string): readonly ReadonlyMap<string, string>[] {
 
 async function compile(folder: string): Promise<string> {
   const up = relative(folder, root)
-  const paths = {
-    'glyn-node': [`${up}/src/index.ts`],
-    'glyn-node/testing': [`${up}/src/testing/index.ts`],
-    'glyn-node/zod': [`${up}/src/zod.ts`],
-  }
+  const paths = copyPublishedTypes(installation, join(folder, 'published'))
   const configuration = {
     extends: `${up}/tsconfig.json`,
     // `process.env.DATABASE_URL`, as users write it.
     compilerOptions: { rootDir: up, paths, noPropertyAccessFromIndexSignature: false },
     include: ['./**/*.ts'],
-    exclude: [],
+    exclude: ['published'],
   }
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(configuration))
   const tsc = join(root, 'node_modules', '.bin', 'tsc')

@@ -1,14 +1,22 @@
 // The public types accept correct programs and refuse wrong ones. The other files in this folder are those programs.
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import t from 'tap'
+import { sharedInstallation } from '../manual/support/installation.ts'
 import { directoryOf } from '../support/directory-of.ts'
+import { copyPublishedTypes } from '../support/published-types.ts'
 import { checkout } from '../support/test-files.ts'
 
 t.setTimeout(360_000)
 
-function compile(project: string) {
+const folder = directoryOf(t)
+const paths = copyPublishedTypes(await sharedInstallation(), join(folder, 'published'))
+
+function compile(directory: string) {
+  const project = join(folder, 'tsconfig.json')
+  const compilerOptions = { paths, rootDir: checkout }
+  writeFileSync(project, JSON.stringify({ extends: join(directory, 'tsconfig.json'), compilerOptions }))
   const compiler = join(checkout, 'node_modules/typescript/bin/tsc')
   const { status, stdout, stderr } = spawnSync(process.execPath, [compiler, '-p', project], {
     encoding: 'utf8',
@@ -45,7 +53,7 @@ t.test('the error for a function above `handle` says what to move', { timeout: 1
     writeFileSync(
       join(directory, file),
       `import { z } from 'zod'
-      import { defineAggregate } from ${JSON.stringify(relative(directory, join(checkout, 'src/core/aggregate.ts')))}
+      import { defineAggregate } from 'glyn-node'
       const commands = { Register: z.object({ name: z.string() }) }
       defineAggregate({ type: 'customer', emptyState: '', commands, ${order.join(', ')} })`,
     )
