@@ -7,8 +7,8 @@ import { sharedInstallation } from '../manual/support/installation.ts'
 import { buildQuickPackage } from './build-package.ts'
 import { bundlePackages } from './bundle-packages.ts'
 import { formatTimes } from './file-times.ts'
+import { bundles } from './quick-source.ts'
 import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.ts'
-import { bundles } from './test-process.ts'
 
 const shell = process.platform === 'win32'
 const [suite, ...args] = process.argv.slice(2)
@@ -42,6 +42,7 @@ const tap = spawn('tap', [...jobs, ...flags, ...writeEntries(files)], {
   shell,
   env: {
     ...process.env,
+    SUITE_UNDER_TEST: suite,
     PACKAGE_UNDER_TEST: built,
     INSTALLATION_UNDER_TEST: installation?.folder,
     TIME_RECORDS: timeRecords,

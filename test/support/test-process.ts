@@ -3,14 +3,12 @@ import { registerHooks } from 'node:module'
 import { relative } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 import { recordTime } from './file-times.ts'
-import { useQuickImports } from './quick-imports.ts'
-
-/** The output of bundle-packages.ts. It is inside `@tapjs`, so that tap omits these files from stack traces. */
-export const bundles = new URL('../../.tap/node_modules/@tapjs/bundles/', import.meta.url)
+import { useQuickSource } from './quick-source.ts'
 
 // The tap runner also imports this file, and passes the option on to its children.
 if (process.env['TAP_CHILD_ID'] !== undefined) {
-  useQuickImports({ bundles, own: new URL('../../src/', import.meta.url) })
+  // `npm test` shows that threads also start from `src`, as they do in a checkout.
+  useQuickSource({ hasBuiltThreads: process.env['SUITE_UNDER_TEST'] === 'system' })
   omitProcessInfo()
   // tap enables source maps, but stripping types keeps all positions.
   process.setSourceMapsEnabled(false)
