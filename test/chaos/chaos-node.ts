@@ -13,6 +13,7 @@ import { refusal, shell } from './shell.ts'
 
 export const meshPort = 4001
 const pacedNode = join(import.meta.dirname, 'paced-node.ts')
+const preload = `--import=${import.meta.resolve('../support/quick-child.ts')}`
 
 export type NodeState = 'up' | 'paused' | 'down' | 'removed'
 
@@ -124,7 +125,7 @@ export async function createChaosNode(init: ChaosNodeInit): Promise<ChaosNode> {
       archive === null
         ? [executable, 'start']
         : [
-            ...[pacedNode, archive.path, archive.delayFile],
+            ...[preload, pacedNode, archive.path, archive.delayFile],
             ...['--archive', archive.store.location, '--compress-after', '0'],
             ...(keepsAll ? [] : ['--keep-local', '2s']),
           ]
