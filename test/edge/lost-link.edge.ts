@@ -57,7 +57,7 @@ t.test('one direction between two of three nodes is blocked', async t => {
         () => times.push(performance.now() - beganMs),
         (error: unknown) => failures.push(`${hosts[number]}: ${String(error)}`),
       )
-      await new Promise(resolve => setTimeout(resolve, 20))
+      await new Promise(resolve => setTimeout(resolve, 100))
     }
   })
   await network.cut([{ from: 'n1', to: 'n2' }])
