@@ -139,3 +139,13 @@ t.test('a copy is ready once it has caught up, unless it is paused or failing', 
   for (let count = 0; count < 2000; count += 1) world.source.appendNoop(1)
   t.same(state(), ['ready'], 'a burst does not take it out of service')
 })
+
+t.test('stored code that fails just before the host closes is not replaced', async t => {
+  const world = await steeredHost(t)
+  await world.stop()
+  world.unloadable.add(1)
+  const load = world.block(0, 'load')
+  await world.start({ factor: 10 })
+  await Promise.all([load(), world.host.close()])
+  t.same([world.started(), world.running(), world.logged(/starts without it/)], [[1], [], 0])
+})
