@@ -448,6 +448,7 @@ t.test('during a pause, a dropped event is given up, and the entry moves to the 
   await world.cursor.handleParked('drop', all, 'order/a/2')
   await world.after()
   t.same([world.calls(), world.list], ['drop a1 drop a2', []])
+  t.ok(world.contexts.a1.halt.aborted, 'calls stay halted')
 })
 
 t.test('a call that fails after a drop is given up at once, but a failure to give up backs off', async t => {
