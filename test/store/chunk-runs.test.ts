@@ -1,7 +1,9 @@
 // Chunks of a copy share a transaction and a checkpoint, unless another write is waiting.
+import { spawnSync } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
+import { serialize } from 'node:v8'
 import Database from 'better-sqlite3'
 import t from 'tap'
 import { encodeSentEntries } from '../../src/store/sent-entries.ts'
@@ -62,7 +64,23 @@ t.test('a waiting write ends every run that is ahead of it after one chunk', asy
   t.match((await Promise.all(ends)).slice(0, 2), [{ lastIndex: 100 }, { lastIndex: 200 }])
 })
 
-t.test('a copy postpones one checkpoint', async t => {
+t.test('a kill during a run loses only that run, and the copy resumes', async t => {
+  const path = join(t.testdir(), 'glyn.db')
+  const program = join(import.meta.dirname, 'take-and-die.ts')
+  const { signal } = spawnSync(process.execPath, [program, path], {
+    input: serialize(chunks),
+    timeout: 60_000,
+  })
+  t.equal(signal, 'SIGKILL')
+  const { store, take } = await open(t, path)
+  t.match(store.recover(), [{ lastIndex: 300, hardState: { commit: 300 } }])
+  t.match(await take(chunks.slice(3)), { newFrom: 301, lastIndex: 1200 })
+  const hashesOf = entries => entries.map(entry => Buffer.from(entry.hash).toString('hex'))
+  t.same(hashesOf(store.log(1).entries(1, 1200, 1e9)), hashesOf(chain.entries))
+})
+
+/** Returns the length of the WAL at each checkpoint, in pages, after a copy has postponed the first one. */
+async function checkpointsAfterCopy(t, { commits, pagesPerCommit }) {
   const { path } = await open(t)
   let nowMs = 0
   t.capture(performance, 'now', () => nowMs)
@@ -77,11 +95,19 @@ t.test('a copy postpones one checkpoint', async t => {
   }
   const checkpoints = createCheckpoints({ path, wal, onCrash: t.error, onLong: t.fail })
   checkpoints.postpone()
-  for (; nowMs < 8000; nowMs += 100) {
-    pages += 1000
+  for (; nowMs < commits * 1000; nowMs += 1000) {
+    pages += pagesPerCommit
     checkpoints.keepUp()
     checkpoints.finish(() => false)
   }
   await checkpoints.close()
-  t.same(checkpointedAt, [48_000, 16_000, 16_000])
+  return checkpointedAt
+}
+
+t.test('a copy postpones one checkpoint', async t => {
+  t.same(await checkpointsAfterCopy(t, { commits: 80, pagesPerCommit: 1000 }), [48_000, 16_000, 16_000])
+})
+
+t.test('the threshold returns to normal even if the next transaction alone exceeds it', async t => {
+  t.same(await checkpointsAfterCopy(t, { commits: 4, pagesPerCommit: 20_000 }), [60_000, 20_000])
 })
