@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { connect } from '../src/client/connect.ts'
 import { executable } from '../test/support/executable.ts'
-import { createDriver } from './load/driver.ts'
+import { createDriver, warmUpTogether } from './load/driver.ts'
 import { startHttpCluster } from './load/glyn-bank.ts'
 import { usageOf } from './nodes.ts'
 import { inMicros, inMs, median, plain, type Row, row } from './report/figures.ts'
@@ -31,7 +31,6 @@ async function startSide(built: string, folder: string, settings: BenchSettings,
   const library: { connect: typeof connect } = await import(pathToFileURL(join(built, 'dist/index.js')).href)
   await cluster.useClient(library.connect)
   const driver = createDriver(cluster.bank, { ...settings, inFlight: [inFlight] })
-  await driver.warmUp(2 * settings.compileMs)
   const ids = await driver.openAccounts()
   const turns: Turn[] = []
   async function takeTurn(): Promise<void> {
@@ -47,7 +46,7 @@ async function startSide(built: string, folder: string, settings: BenchSettings,
       loneMs: lone.p50Ms,
     })
   }
-  return { turns, takeTurn, verify: driver.verify }
+  return { turns, takeTurn, driver }
 }
 
 function rowOf(label: string, turns: readonly Turn[]): Row {
@@ -65,9 +64,10 @@ await runPart(async (settings, cleanUp) => {
   if (settings.otherPackage === null) throw new Error('this part needs --against <another checkout>')
   const other = await startSide(settings.otherPackage, join(settings.folder, 'other'), settings, cleanUp)
   const own = await startSide(dirname(dirname(executable)), join(settings.folder, 'own'), settings, cleanUp)
+  await warmUpTogether([other.driver, own.driver], 2 * settings.compileMs)
   for (let turn = 0; turn < 2 * settings.samples - 1; turn += 1)
     for (const side of turn % 2 === 0 ? [other, own] : [own, other]) await side.takeTurn()
-  for (const side of [other, own]) await side.verify()
+  for (const side of [other, own]) await side.driver.verify()
   const ratioOf = (name: keyof Turn) =>
     plain(
       median(

@@ -124,6 +124,14 @@ export function createDriver(bank: Bank, workload: Workload): Driver {
   }
 }
 
+/**
+ * Warms up systems that will take turns. If they warm up one after the other, the first measures up to a quarter slower
+ * than the last, even when both run the same code.
+ */
+export async function warmUpTogether(drivers: readonly Driver[], msEach: number): Promise<void> {
+  await Promise.all(drivers.map(driver => driver.warmUp(msEach * drivers.length)))
+}
+
 /** Warms the system up, measures it at every load, and verifies what it has stored. */
 export async function measureBank(bank: Bank, workload: Workload): Promise<Sample[]> {
   const driver = createDriver(bank, workload)

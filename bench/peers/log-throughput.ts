@@ -2,7 +2,7 @@
 // their commands over HTTP, and use the same server. They take turns, so that a change in the machine's speed affects all.
 import { join } from 'node:path'
 import { executable } from '../../test/support/executable.ts'
-import { type Bank, createDriver } from '../load/driver.ts'
+import { type Bank, createDriver, warmUpTogether } from '../load/driver.ts'
 import { startHttpCluster } from '../load/glyn-bank.ts'
 import { createDatabase, startPostgres } from '../postgres.ts'
 import { atLeast, inFlightColumn, plain, type Row, row } from '../report/figures.ts'
@@ -37,7 +37,7 @@ await runPart(async (settings, cleanUp) => {
     const program = join(settings.otherPackage, 'bin/glyn-node.js')
     drivers.set(other, createDriver(await startGlyn('other', '?mode=log', program), settings))
   }
-  for (const driver of drivers.values()) await driver.warmUp()
+  await warmUpTogether([...drivers.values()], settings.compileMs)
 
   // The report takes the median of the rows that the turns repeat.
   const rows: Row[] = []
