@@ -156,9 +156,13 @@ async function attemptStart(
     for (const { name } of parts.reactions.processNames()) retryProcess(name)
     return { ...withDefinitions(api), control: null, http: null }
   } catch (error) {
-    await shutdown.abortStart()
-    shutdown.throwIfFailed()
-    throw error
+    // A fatal error explains the failure only if it came before the clean-up.
+    try {
+      shutdown.throwIfFailed()
+      throw error
+    } finally {
+      await shutdown.abortStart()
+    }
   }
 }
 
