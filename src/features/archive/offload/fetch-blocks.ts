@@ -118,7 +118,10 @@ export function createBlockFetch(init: BlockFetchInit): BlockFetch {
     async fetch(blocks) {
       // Only the first block is needed now. The others are read-ahead.
       const needed = blocks.slice(0, 1)
-      if (state.type !== 'healthy' || damaged.among(needed)) await pause(clock, failingPauseMs, closed)
+      // A running download could end during the pause, and would then be repeated.
+      const isRunning = needed.some(({ number }) => inFlight.has(number))
+      if ((state.type !== 'healthy' && !isRunning) || damaged.among(needed))
+        await pause(clock, failingPauseMs, closed)
       closed.throwIfAborted()
       const damage = damaged.among(needed)
       if (damage !== undefined) {
