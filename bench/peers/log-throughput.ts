@@ -1,5 +1,6 @@
 // Compares one node whose log is in PostgreSQL with Emmett and with the shared store. All three have one read model, get
 // their commands over HTTP, and use the same server. They take turns, so that a change in the machine's speed affects all.
+// With `--against`, the log of the other checkout takes the place of the other two.
 import { join } from 'node:path'
 import { executable } from '../../test/support/executable.ts'
 import { type Bank, createDriver, warmUpTogether } from '../load/driver.ts'
@@ -28,33 +29,33 @@ await runPart(async (settings, cleanUp) => {
     const options = { nodes: 1, queries: ['balance.ts'], flags, executable: program }
     return (await startHttpCluster(join(settings.folder, name), cleanUp, options)).bank
   }
-  const drivers = new Map([
-    [log, createDriver(await startGlyn('log', '?mode=log'), settings)],
-    [shared, createDriver(await startGlyn('shared', ''), settings)],
-    [labels.emmett, createDriver(await startEmmett(await createDatabase(server, 'emmett'), cleanUp), settings)],
-  ])
-  if (settings.otherPackage !== null) {
-    const program = join(settings.otherPackage, 'bin/glyn-node.js')
-    drivers.set(other, createDriver(await startGlyn('other', '?mode=log', program), settings))
-  }
+  const banks = new Map([[log, await startGlyn('log', '?mode=log')]])
+  if (settings.otherPackage === null) {
+    banks.set(shared, await startGlyn('shared', ''))
+    banks.set(labels.emmett, await startEmmett(await createDatabase(server, 'emmett'), cleanUp))
+  } else banks.set(other, await startGlyn('other', '?mode=log', join(settings.otherPackage, 'bin/glyn-node.js')))
+  const drivers = new Map([...banks].map(([label, bank]) => [label, createDriver(bank, settings)]))
   await warmUpTogether([...drivers.values()], settings.compileMs)
+  // Two versions differ by less than the noise of three turns.
+  const turns = banks.has(other) ? 5 * settings.samples : settings.samples
+  const turnMs = banks.has(other) ? settings.durationMs / 2 : settings.durationMs
 
   // The report takes the median of the rows that the turns repeat.
   const rows: Row[] = []
-  for (let turn = 0; turn < settings.samples; turn += 1) {
+  for (let turn = 0; turn < turns; turn += 1) {
     // Emmett reads an account's whole history for each command, so each turn has new accounts.
     const accounts = new Map<string, readonly string[]>()
     for (const [label, driver] of drivers) accounts.set(label, await driver.openAccounts())
     for (const inFlight of settings.inFlight) {
       const column = inFlightColumn(inFlight)
-      let logRate = 0
-      for (const [label, driver] of drivers) {
-        const { perSecond } = await driver.sample(accounts.get(label) ?? [], inFlight)
+      const rates = new Map<string, number>()
+      for (const [label, driver] of turn % 2 === 0 ? drivers : [...drivers].reverse())
+        rates.set(label, (await driver.sample(accounts.get(label) ?? [], inFlight, turnMs)).perSecond)
+      for (const [label, perSecond] of rates) {
         rows.push(row('log', label, { [column]: plain(perSecond) }))
-        if (label === log) logRate = perSecond
         const goal = goals[label]?.[inFlight]
-        if (goal !== undefined)
-          rows.push(row('ratios', `${log} ÷ ${label}, ${column}`, { value: atLeast(goal, plain(logRate / perSecond)) }))
+        const ratio = plain((rates.get(log) ?? 0) / perSecond)
+        if (goal !== undefined) rows.push(row('ratios', `${log} ÷ ${label}, ${column}`, { value: atLeast(goal, ratio) }))
       }
     }
   }
