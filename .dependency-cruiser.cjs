@@ -1,7 +1,7 @@
 // The import rules of docs/contributing/architecture.md. A folder may import the folders of earlier layers, and never one of its own or a later layer.
 const layers = [
   ['core'],
-  ['time', 'raft'],
+  ['time', 'threads', 'raft'],
   ['store', 'plugin'],
   ['mesh'],
   ['platform', 'replication', 'registry'],

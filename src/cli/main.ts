@@ -2,7 +2,6 @@
 import type { Worker } from 'node:worker_threads'
 import type { Command } from 'commander'
 import { GlynError, isGlynError } from '../core/errors.ts'
-import { endThread } from '../plugin/end-thread.ts'
 import { realTimers, within } from '../time/waiting.ts'
 import { findPath } from './clean-value.ts'
 import { createProgram } from './create-program.ts'
@@ -127,7 +126,7 @@ function watchThreads(): (code: number, printError: (text: string) => Promise<un
   })
   return async (code, printError) => {
     const exits = [...threads].map(worker => new Promise(resolve => worker.once('exit', resolve)))
-    for (const worker of threads) endThread(worker)
+    for (const worker of threads) void worker.terminate()
     await within(realTimers, endMsMax, Promise.all(exits))
     if (threads.size > 0) {
       await printError('a thread is stuck in a SQL statement, so the process is killed\n')

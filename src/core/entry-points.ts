@@ -8,6 +8,7 @@ export const entryPoints = [
   'index',
   'testing/index',
   'zod',
+  'threads/guarded-entry',
   'plugin/type-stripper-thread',
   'readers/query/thread/query-worker',
   'readers/query/sql/sql-child',

@@ -1,11 +1,6 @@
 // Makes better-sqlite3 safe in a thread that can be terminated. This changes the classes of the addon, so it covers
 // the read model as well as any database that a query or a handler opens itself.
-
-/** The two functions of end-thread.ts that decide where a thread may be terminated. */
-export interface Sections {
-  uninterrupted<Result>(work: () => Result): Result
-  interruptible<Result>(work: () => Result): Result
-}
+import { interruptible, uninterrupted } from '../threads/guarded-worker.ts'
 
 type Method = (this: unknown, ...values: unknown[]) => unknown
 
@@ -22,16 +17,25 @@ interface SqliteAddon {
 /** What the addon expects from the factory of a virtual table. */
 type TableDefinition = [sql: string, rows: (...values: unknown[]) => Iterator<unknown>, ...rest: unknown[]]
 
-export function isSqliteAddon(addon: unknown): addon is SqliteAddon {
+function isSqliteAddon(addon: unknown): addon is SqliteAddon {
   const classes = Object(addon) as Record<string, unknown>
   return ['Database', 'Statement', 'StatementIterator'].every(name => typeof classes[name] === 'function')
 }
 
-/** Call it once, directly after the addon has loaded. */
-export function guardSqlite(addon: SqliteAddon, sections: Sections): void {
+/** Call it once, before the addon loads. */
+export function guardSqlite(): void {
+  const dlopen = process.dlopen.bind(process)
+  process.dlopen = (...values) => {
+    dlopen(...values)
+    const { exports } = values[0] as { readonly exports?: unknown }
+    if (isSqliteAddon(exports)) guardClasses(exports)
+  }
+}
+
+function guardClasses(addon: SqliteAddon): void {
   const { Database, Statement, StatementIterator } = addon
-  for (const { prototype } of [Database, Statement, StatementIterator]) guardMethods(prototype, sections)
-  keepCallbacksInterruptible(Database.prototype, sections)
+  for (const { prototype } of [Database, Statement, StatementIterator]) guardMethods(prototype)
+  keepCallbacksInterruptible(Database.prototype)
 
   // The native `all` keeps allocating rows in a terminated thread, until V8 aborts the process. This one can be
   // terminated between any two rows.
@@ -44,7 +48,7 @@ export function guardSqlite(addon: SqliteAddon, sections: Sections): void {
 }
 
 /** Defers termination during native calls. This delays nothing, because SQLite cannot be interrupted anyway. */
-function guardMethods(prototype: Record<string, unknown>, { uninterrupted }: Sections): void {
+function guardMethods(prototype: Record<string, unknown>): void {
   for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
     if (name === 'constructor' || typeof value !== 'function') continue
     prototype[name] = function guarded(this: unknown, ...values: unknown[]): unknown {
@@ -57,10 +61,7 @@ function guardMethods(prototype: Record<string, unknown>, { uninterrupted }: Sec
  * User-defined functions, aggregates and virtual tables may loop, so they must stay interruptible. That is safe: the
  * addon treats a termination inside a callback like an exception, and abandons the statement.
  */
-function keepCallbacksInterruptible(
-  prototype: SqliteAddon['Database']['prototype'],
-  { interruptible }: Sections,
-): void {
+function keepCallbacksInterruptible(prototype: SqliteAddon['Database']['prototype']): void {
   const wrap = (value: unknown): unknown =>
     typeof value === 'function' ? (...values: unknown[]) => interruptible(() => value(...values)) : value
   for (const name of ['function', 'aggregate'] as const) {

@@ -2,7 +2,7 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { InvariantError } from '../core/assert.ts'
 import { hashOfFiles } from './code-hash.ts'
-import { useGuard } from './end-thread.ts'
+import { guardSqlite } from './guard-sqlite.ts'
 import { checkDefinition, importPlugin, partsOfImported } from './import-plugin.ts'
 import { noScope, type ScopeId } from './module-scope.ts'
 import { stemOf } from './plugin-files.ts'
@@ -32,7 +32,7 @@ export function runPlugins<ToThread, FromThread>(
 ): void {
   if (parentPort === null) throw new InvariantError('this is the code of a thread')
   const data = workerData as ThreadData
-  useGuard(data.guard)
+  guardSqlite()
   collectOnRequest(data.collector)
   if ('load' in data) {
     run({ ...loaderOf(data.load, noScope), ...channelOf(parentPort) })

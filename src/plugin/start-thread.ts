@@ -1,7 +1,7 @@
 // Starts a worker thread that isolates user code. All plugin threads are created here.
-import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads'
+import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads'
 import { type entryPoints, entryPointUrl } from '../core/entry-points.ts'
-import { type EndGuard, endThread, startGuarded } from './end-thread.ts'
+import { GuardedWorker } from '../threads/guarded-worker.ts'
 import { type ErrorText, toErrorText } from './error-text.ts'
 import { heapLimitMb, limitMemory } from './memory-limit.ts'
 import type { PluginFile } from './plugin-files.ts'
@@ -74,7 +74,6 @@ export interface PluginLoad {
 
 /** The worker data that `runPlugins` reads. */
 export type ThreadData = {
-  readonly guard: EndGuard
   /** Receives requests to collect garbage. */
   readonly collector: MessagePort
 } & ThreadPurpose
@@ -111,7 +110,7 @@ export function startThread<ToThread, FromThread>(
   })
   return {
     post: message => worker.postMessage(message),
-    terminate: () => endThread(worker),
+    terminate: () => void worker.terminate(),
   }
 }
 
@@ -124,7 +123,7 @@ export function prepareLoad({ plugin, kept = null, limits }: ThreadCode): {
   return { load: { plugin, kept, types, importTimeoutMs: limits.loadMsMax }, release }
 }
 
-/** Starts a worker with a memory limit, which `endThread` can terminate safely. Throws if the system has run out of threads. */
+/** Starts a worker with a memory limit. Throws if the system has run out of threads. */
 export function startWorker(
   code: Pick<ThreadCode, 'name' | 'entry' | 'env' | 'limits'>,
   purpose: ThreadPurpose,
@@ -136,20 +135,17 @@ export function startWorker(
   const { port1: hostPort, port2: collector } = new MessageChannel()
   let worker: Worker
   try {
-    worker = startGuarded(
-      guard =>
-        new Worker(entryPointUrl(code.entry), {
-          workerData: { guard, collector, ...purpose } satisfies ThreadData,
-          transferList: 'load' in purpose ? [purpose.load.types.port, collector] : [collector],
-          env,
-          execArgv: [],
-          resourceLimits: { maxOldGenerationSizeMb: heapLimitMb(memoryMbMax) },
-          name: code.name,
-          // The thread sends its output as messages, so these streams stay unread.
-          stdout: true,
-          stderr: true,
-        }),
-    )
+    worker = new GuardedWorker(entryPointUrl(code.entry), {
+      workerData: { collector, ...purpose } satisfies ThreadData,
+      transferList: 'load' in purpose ? [purpose.load.types.port, collector] : [collector],
+      env,
+      execArgv: [],
+      resourceLimits: { maxOldGenerationSizeMb: heapLimitMb(memoryMbMax) },
+      name: code.name,
+      // The thread sends its output as messages, so these streams stay unread.
+      stdout: true,
+      stderr: true,
+    })
   } catch (error) {
     hostPort.close()
     throw error
@@ -166,7 +162,7 @@ export function startWorker(
     onOver(error) {
       crash = error
       isOutOfMemory = true
-      endThread(worker)
+      void worker.terminate()
     },
   })
   worker.on('exit', code => {

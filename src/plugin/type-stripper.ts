@@ -1,7 +1,8 @@
 // Shares one type-stripping thread among all threads that load plugins. Node's parser would cost each thread 70 ms, and
 // 12 MB for its whole lifetime. The shared thread exits when no more plugins are loading.
-import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads'
+import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../core/entry-points.ts'
+import { GuardedWorker } from '../threads/guarded-worker.ts'
 
 /** How long the idle thread is kept, because more plugins may load soon. */
 const keepMs = 5000
@@ -46,7 +47,7 @@ function endShared(): void {
 }
 
 function startThread(): Worker {
-  const started = new Worker(entryPointUrl('plugin/type-stripper-thread'), {
+  const started = new GuardedWorker(entryPointUrl('plugin/type-stripper-thread'), {
     // Node marks all its type-stripping functions as experimental.
     execArgv: ['--disable-warning=ExperimentalWarning'],
     name: 'glyn-types',

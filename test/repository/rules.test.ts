@@ -43,54 +43,59 @@ interface BiomeReport {
   }[]
 }
 
-t.test('a pure folder has no clock, chance, promises, timers or I/O', async t => {
-  const impure: Readonly<Record<string, string>> = {
-    date: 'export const now = (): number => Date.now()',
-    performance: 'export const now = (): number => performance.now()',
-    chance: 'export const chance = (): number => Math.random()',
-    'chance-taken-apart': 'export const { random } = Math',
-    'chance-of-crypto': 'export const id = (): string => crypto.randomUUID()',
-    promise: 'export const later = Promise.resolve(1)',
-    'promise-as-a-type': 'export type Later = Promise<number>',
-    'async-function': 'export async function later() {\n  return 1\n}',
-    'async-arrow': 'export const later = async () => 1',
-    'async-method': 'export const later = {\n  async now() {\n    return 1\n  },\n}',
-    timeout: 'export const wait = (): unknown => setTimeout(() => 1, 1)',
-    interval: 'export const wait = (): unknown => setInterval(() => 1, 1)',
-    immediate: 'export const wait = (): unknown => setImmediate(() => 1)',
-    microtask: 'export const wait = (): unknown => queueMicrotask(() => 1)',
-    process: 'export const pid = (): number => process.pid',
-    buffer: 'export const bytes = (): unknown => Buffer.alloc(1)',
-    console: "export const say = (): unknown => console.log('hm')",
-    'global-this': 'export const now = (): number => globalThis.Date.now()',
-  }
-  const pure = 'export const larger = (a: number, b: number): number => Math.max(a, b)\n'
-  const files: Record<string, string> = { 'src/core/larger.ts': pure, 'src/raft/larger.ts': pure }
-  for (const [name, text] of Object.entries(impure)) {
-    // The same is allowed where nothing is pure.
-    for (const folder of ['core', 'raft', 'store']) files[`src/${folder}/${name}.ts`] = `${text}\n`
-  }
-  const folder = plant(t.testdir(), files)
-  const report = tool(folder, 'biome', [
-    'lint',
-    'src',
-    '--reporter=json',
-    '--max-diagnostics=none',
-  ]) as BiomeReport
-  const complaints = new Set(
-    report.diagnostics
-      .filter(({ category }) => category !== 'lint/suspicious/noConsole')
-      .map(({ location }) =>
-        JSON.stringify(location.path).replace(/^.*(src\/[a-z-]+\/[a-z-]+\.ts).*$/, '$1'),
-      ),
-  )
-  for (const name of Object.keys(impure)) {
-    t.ok(complaints.has(`src/core/${name}.ts`), `core: ${name}`)
-    t.ok(complaints.has(`src/raft/${name}.ts`), `raft: ${name}`)
-    t.notOk(complaints.has(`src/store/${name}.ts`), `store: ${name}`)
-  }
-  t.notOk(complaints.has('src/core/larger.ts'))
-})
+t.test(
+  'a pure folder has no clock, chance, promises, timers or I/O, and no folder has a plain worker',
+  async t => {
+    const impure: Readonly<Record<string, string>> = {
+      date: 'export const now = (): number => Date.now()',
+      performance: 'export const now = (): number => performance.now()',
+      chance: 'export const chance = (): number => Math.random()',
+      'chance-taken-apart': 'export const { random } = Math',
+      'chance-of-crypto': 'export const id = (): string => crypto.randomUUID()',
+      promise: 'export const later = Promise.resolve(1)',
+      'promise-as-a-type': 'export type Later = Promise<number>',
+      'async-function': 'export async function later() {\n  return 1\n}',
+      'async-arrow': 'export const later = async () => 1',
+      'async-method': 'export const later = {\n  async now() {\n    return 1\n  },\n}',
+      timeout: 'export const wait = (): unknown => setTimeout(() => 1, 1)',
+      interval: 'export const wait = (): unknown => setInterval(() => 1, 1)',
+      immediate: 'export const wait = (): unknown => setImmediate(() => 1)',
+      microtask: 'export const wait = (): unknown => queueMicrotask(() => 1)',
+      process: 'export const pid = (): number => process.pid',
+      buffer: 'export const bytes = (): unknown => Buffer.alloc(1)',
+      console: "export const say = (): unknown => console.log('hm')",
+      'global-this': 'export const now = (): number => globalThis.Date.now()',
+    }
+    const pure = 'export const larger = (a: number, b: number): number => Math.max(a, b)\n'
+    const files: Record<string, string> = { 'src/core/larger.ts': pure, 'src/raft/larger.ts': pure }
+    for (const [name, text] of Object.entries(impure)) {
+      // The same is allowed where nothing is pure.
+      for (const folder of ['core', 'raft', 'store']) files[`src/${folder}/${name}.ts`] = `${text}\n`
+    }
+    files['src/store/thread.ts'] = "export const thread = new Worker('thread.js', {})\n"
+    const folder = plant(t.testdir(), files)
+    const report = tool(folder, 'biome', [
+      'lint',
+      'src',
+      '--reporter=json',
+      '--max-diagnostics=none',
+    ]) as BiomeReport
+    const complaints = new Set(
+      report.diagnostics
+        .filter(({ category }) => category !== 'lint/suspicious/noConsole')
+        .map(({ location }) =>
+          JSON.stringify(location.path).replace(/^.*(src\/[a-z-]+\/[a-z-]+\.ts).*$/, '$1'),
+        ),
+    )
+    t.ok(complaints.has('src/store/thread.ts'), 'a worker without a guard')
+    for (const name of Object.keys(impure)) {
+      t.ok(complaints.has(`src/core/${name}.ts`), `core: ${name}`)
+      t.ok(complaints.has(`src/raft/${name}.ts`), `raft: ${name}`)
+      t.notOk(complaints.has(`src/store/${name}.ts`), `store: ${name}`)
+    }
+    t.notOk(complaints.has('src/core/larger.ts'))
+  },
+)
 
 interface CruiseReport {
   readonly summary: {

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdir, open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Worker } from 'node:worker_threads'
+import type { Worker } from 'node:worker_threads'
 import type { MemberCalls, MemberMethod } from '../../cluster/member-calls.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
@@ -15,6 +15,7 @@ import type { ReadModelIdentity } from '../../readers/query/thread/read-model.ts
 import { listReadModels, readModelPaths } from '../../readers/query/thread/read-model-files.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import type { LocalStore } from '../../store/store.ts'
+import { GuardedWorker } from '../../threads/guarded-worker.ts'
 import type { Snapshot, SnapshotInit } from './snapshot-thread.ts'
 
 const chunkBytes = 256 * 1024
@@ -96,7 +97,7 @@ export function serveSeeds(needs: OfferNeeds): SeedCalls {
   async function prepare(snapshot: Kept, workerData: SnapshotInit): Promise<Snapshot> {
     await mkdir(scratch, { recursive: true })
     closed.throwIfAborted()
-    const worker = new Worker(entryPointUrl('features/seeding/snapshot-thread'), {
+    const worker = new GuardedWorker(entryPointUrl('features/seeding/snapshot-thread'), {
       workerData,
       name: 'glyn-seed',
     })

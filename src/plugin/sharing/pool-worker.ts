@@ -1,5 +1,4 @@
 // The main thread's end of a worker of the pool.
-import { endThread } from '../end-thread.ts'
 import type { ErrorText } from '../error-text.ts'
 import { prepareLoad, startWorker, type ThreadCode } from '../start-thread.ts'
 import type { FromPoolThread, ToPoolThread } from './pool-messages.ts'
@@ -42,6 +41,6 @@ export function startPoolWorker(code: ThreadCode, events: PoolWorkerEvents): Poo
     },
     post: message => worker.postMessage(message),
     sample: () => sampleActivity(activity),
-    terminate: () => endThread(worker),
+    terminate: () => void worker.terminate(),
   }
 }

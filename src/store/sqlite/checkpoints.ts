@@ -1,9 +1,10 @@
 // Schedules WAL checkpoints. A separate thread copies nearly all pages while commits continue. The writer copies the
 // last few between two commits, because the WAL can be reset only when none are left.
 import { once } from 'node:events'
-import { MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads'
+import { MessageChannel, receiveMessageOnPort, type Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { GlynError } from '../../core/errors.ts'
+import { GuardedWorker } from '../../threads/guarded-worker.ts'
 import type { CheckpointInit, FromCheckpoint, ToCheckpoint } from './checkpoint-thread.ts'
 import { fromErrorMessage } from './sqlite-errors.ts'
 import type { Wal } from './wal.ts'
@@ -115,7 +116,7 @@ export function createCheckpoints(components: {
   function start(): Worker {
     const workerData: CheckpointInit = { path, port: port2, isRunning }
     const thread = entryPointUrl('store/sqlite/checkpoint-thread')
-    const started = new Worker(thread, { workerData, transferList: [port2], name: 'glyn-checkpoint' })
+    const started = new GuardedWorker(thread, { workerData, transferList: [port2], name: 'glyn-checkpoint' })
     started.on('error', onCrash)
     // The thread must exit with the writer thread, even if that has failed.
     started.unref()

@@ -1,11 +1,12 @@
 // On a slow disk, every cache miss of an aggregate's load would block the main thread. Once reads are seen to be slow,
 // a few threads read the same pages first, so that the load finds them in the cache of the OS. They return no data, so a
 // late or failed prefetch only means that the load waits for the disk itself.
-import { Worker } from 'node:worker_threads'
+import type { Worker } from 'node:worker_threads'
 import type { Cancel } from '../../core/clock.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { GuardedWorker } from '../../threads/guarded-worker.ts'
 import type { Timers } from '../../time/waiting.ts'
 import type { PrefetchRequest } from '../store.ts'
 
@@ -99,7 +100,7 @@ export function createPrefetcher(init: {
   }
 
   function startThread(): Thread {
-    const worker = new Worker(entryPointUrl('store/sqlite/prefetch-thread'), {
+    const worker = new GuardedWorker(entryPointUrl('store/sqlite/prefetch-thread'), {
       workerData: path,
       name: 'glyn-prefetch',
       resourceLimits: { maxYoungGenerationSizeMb: 2 },

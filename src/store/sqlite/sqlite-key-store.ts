@@ -1,8 +1,8 @@
 // Stores a node's keys on disk, with a separate writer thread. The files and the thread are created with the first key.
 import { resolve } from 'node:path'
-import { Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { GlynError } from '../../core/errors.ts'
+import { GuardedWorker } from '../../threads/guarded-worker.ts'
 import { createKeyFingerprints, firstOf } from '../key-fingerprints.ts'
 import type { KeyStore, SubjectKey } from '../key-store.ts'
 import { hasKeyFiles } from './key-files.ts'
@@ -119,7 +119,7 @@ interface KeyThread {
 
 /** `note` receives every change before the request that caused it resolves. */
 async function startKeyThread(directory: string, note: (changes: KeyChanges) => void): Promise<KeyThread> {
-  const worker = new Worker(entryPointUrl('store/sqlite/sqlite-key-thread'), {
+  const worker = new GuardedWorker(entryPointUrl('store/sqlite/sqlite-key-thread'), {
     workerData: { directory },
     execArgv: [],
     name: 'glyn-keys',

@@ -1,13 +1,13 @@
 // The main thread's side of the writer thread. It sends the writes of one run of microtasks together and settles the
 // callers' promises.
 
-import { Worker } from 'node:worker_threads'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import type { CommittedEnd } from '../../raft/raft.ts'
+import { GuardedWorker } from '../../threads/guarded-worker.ts'
 import { nativeMicrotask } from '../../time/native-timers.ts'
 import { realTimers, withHardDeadline } from '../../time/waiting.ts'
 import type { FetchedBlock, OffloadableBlock } from '../archivable.ts'
@@ -97,7 +97,7 @@ export async function startWriterClient(options: {
   const sent = new Int32Array(new SharedArrayBuffer(4))
   const init: WriterInit = { path, isClosing, sent, packing, isCache }
   const problems = createStoreProblems({ path, log })
-  const worker = new Worker(thread, { workerData: init, name: 'glyn-store' })
+  const worker = new GuardedWorker(thread, { workerData: init, name: 'glyn-store' })
   /** The thread's first message. A migration gets a longer timeout. */
   const begun = Promise.withResolvers<'migrating' | 'open'>()
   const opened = Promise.withResolvers<string>()

@@ -1,8 +1,9 @@
 // Executes one SELECT. The statement blocks its thread and cannot be cancelled, so only child processes use this.
-import { Worker } from 'node:worker_threads'
+
 import type { Database, Statement } from 'better-sqlite3'
 import { entryPointUrl } from '../../../core/entry-points.ts'
 import { messageOf } from '../../../core/errors.ts'
+import { GuardedWorker } from '../../../threads/guarded-worker.ts'
 import {
   type MemoryWatch,
   type SqlAnswer,
@@ -16,7 +17,7 @@ import {
 /** Kills this process if it grows beyond the limit, or if its parent exits. */
 export function limitMemory(limits: SqlStatement['limits']): void {
   const bytesMax = process.memoryUsage.rss() + limits.heapBytesMax
-  const watch = new Worker(entryPointUrl('readers/query/sql/sql-memory'), {
+  const watch = new GuardedWorker(entryPointUrl('readers/query/sql/sql-memory'), {
     workerData: { bytesMax, complaint: tooMuchMemory(limits), parent: process.ppid } satisfies MemoryWatch,
   })
   watch.unref()

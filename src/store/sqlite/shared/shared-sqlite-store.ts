@@ -1,11 +1,12 @@
 // The main thread's side of a SQLite file that the nodes of one machine share. It forwards calls to a thread.
 
 import { dirname, resolve } from 'node:path'
-import { Worker } from 'node:worker_threads'
+import type { Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../../../core/entry-points.ts'
 import { GlynError, messageOf } from '../../../core/errors.ts'
 import { showValue } from '../../../core/format.ts'
 import { type FieldNames, findUnknownFields, noteDroppedFields } from '../../../core/unknown-fields.ts'
+import { GuardedWorker } from '../../../threads/guarded-worker.ts'
 import { realTimers, withHardDeadline } from '../../../time/waiting.ts'
 import { checkAppends } from '../../check-append.ts'
 import { makeDirectory } from '../../make-directory.ts'
@@ -58,7 +59,7 @@ function createStore(path: string): SharedStore {
 
   function start(): Worker {
     const init: SharedFileInit = { path }
-    const started = new Worker(fileThread, { workerData: init, name: 'glyn-shared-store' })
+    const started = new GuardedWorker(fileThread, { workerData: init, name: 'glyn-shared-store' })
     let isDone = false
     started.on('message', (message: FromSharedFile) => {
       if (message.type === 'closed') {

@@ -1,38 +1,48 @@
 // Terminates threads, but never inside native code that cannot tolerate it. Node-API calls fail in a terminated thread,
 // and an addon that does not expect this aborts the whole process. better-sqlite3 does so while it loads, while it
 // builds the rows of `expand()`, and while it reads a virtual table.
-import type { Worker } from 'node:worker_threads'
-import { guardSqlite, isSqliteAddon } from './guard-sqlite.ts'
+import { getEnvironmentData, setEnvironmentData, Worker, type WorkerOptions } from 'node:worker_threads'
+import { entryPointUrl } from '../core/entry-points.ts'
 
 /** One integer with the two flags below, shared between a thread and its parent. */
-export type EndGuard = Int32Array
+type EndGuard = Int32Array
 const inNativeCode = 1
 const ending = 2
+
+/** A new thread receives a copy of the environment data, so `workerData` stays the caller's. */
+const startKey = 'glyn-node/thread-start'
+
+interface ThreadStart {
+  readonly guard: EndGuard
+  readonly moduleUrl: string
+}
 
 /** The total wait for all threads at exit. An addon loads within a few milliseconds. */
 const exitWaitMsMax = 3000
 
 const guards = new Map<Worker, EndGuard>()
 
-/** Starts a guarded thread. `start` must pass the guard to the thread, which calls `useGuard`. */
-export function startGuarded(start: (guard: EndGuard) => Worker): Worker {
-  const guard = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
-  const worker = start(guard)
-  if (guards.size === 0) process.on('exit', waitAtExit)
-  guards.set(worker, guard)
-  worker.once('exit', () => {
-    guards.delete(worker)
-    if (guards.size === 0) process.off('exit', waitAtExit)
-  })
-  return worker
-}
+/** A worker that is safe to terminate at any moment. A lint rule allows no other in `src`. */
+export class GuardedWorker extends Worker {
+  constructor(module: URL, options: WorkerOptions) {
+    const guard = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
+    setEnvironmentData(startKey, { guard, moduleUrl: module.href } satisfies ThreadStart)
+    super(entryPointUrl('threads/guarded-entry'), options)
+    if (guards.size === 0) process.on('exit', waitAtExit)
+    guards.set(this, guard)
+    this.once('exit', () => {
+      guards.delete(this)
+      if (guards.size === 0) process.off('exit', waitAtExit)
+      // A thread can run out of memory inside guarded code.
+      Atomics.notify(guard, 0)
+    })
+  }
 
-/** Use this instead of `terminate` for any thread. The worker's `exit` event reports when it is gone. */
-export function endThread(worker: Worker): void {
-  const guard = guards.get(worker)
-  const terminate = (): void => void worker.terminate()
-  if (guard === undefined || !askToEnd(guard)) terminate()
-  else void Promise.resolve(Atomics.waitAsync(guard, 0, inNativeCode | ending).value).then(terminate)
+  override async terminate(): Promise<number> {
+    const guard = guards.get(this)
+    if (guard !== undefined && askToEnd(guard)) await Atomics.waitAsync(guard, 0, inNativeCode | ending).value
+    return super.terminate()
+  }
 }
 
 /** Prevents the thread from entering guarded code, and returns whether it is currently inside such code. */
@@ -51,22 +61,17 @@ let own: EndGuard | undefined
 /** Whether this thread has set `inNativeCode`. It lets guarded sections nest. */
 let isGuarded = false
 
-/**
- * Guards the loading of every addon, including those that user code imports, and every call of better-sqlite3. Call it
- * once, before any addon is loaded.
- */
-export function useGuard(guard: EndGuard): void {
-  own = guard
+/** Guards the loading of every addon, including those that user code imports. */
+export function installGuard(): ThreadStart {
+  const start = getEnvironmentData(startKey) as ThreadStart
+  own = start.guard
   const dlopen = process.dlopen.bind(process)
-  process.dlopen = (...values) => {
-    uninterrupted(() => dlopen(...values))
-    const { exports } = values[0] as { readonly exports?: unknown }
-    if (isSqliteAddon(exports)) guardSqlite(exports, { uninterrupted, interruptible })
-  }
+  process.dlopen = (...values) => uninterrupted(() => dlopen(...values))
+  return start
 }
 
 /** Runs `work` without being terminated. If termination was already requested, `work` never starts. */
-function uninterrupted<Result>(work: () => Result): Result {
+export function uninterrupted<Result>(work: () => Result): Result {
   if (own === undefined || isGuarded) return work()
   enter(own)
   try {
@@ -80,7 +85,7 @@ function uninterrupted<Result>(work: () => Result): Result {
  * Allows termination during a callback from guarded code. If termination was requested, this never returns, so the
  * native caller does not continue in a terminated thread.
  */
-function interruptible<Result>(work: () => Result): Result {
+export function interruptible<Result>(work: () => Result): Result {
   if (own === undefined || !isGuarded) return work()
   leave(own)
   try {
