@@ -614,7 +614,8 @@ export const plantedBugs: readonly PlantedBug[] = [
         replace: 'state.membership.replace(newFrom, [], hardState.commit)',
       },
     ],
-    seedsMax: 100,
+    seedsMax: 60,
+    inWorld: 'copies',
   },
   {
     name: 'ack-before-fsync',
