@@ -15,10 +15,10 @@ const starters: readonly (readonly [owner: object, name: string])[] = [
   [AbortSignal, 'timeout'],
 ]
 
-/** Excludes tap's deadline timers, and timers that libp2p still starts after an earlier test has closed its node. */
+/** Excludes tap's deadline timers, and timers that libp2p or `fetch` still start after an earlier test has ended. */
 function isFromProject({ stack = '' }: Error): boolean {
   const callers = stack.split('\n').slice(2)
-  if (callers[0]?.includes('@tapjs')) return false
+  if (/@tapjs|node:internal\/deps\/undici/.test(callers[0] ?? '')) return false
   const files = callers.filter(line => /\.[cm]?[jt]s:\d/.test(line))
   return files.length === 0 || files.some(line => !line.includes('node_modules'))
 }
