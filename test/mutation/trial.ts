@@ -1,7 +1,7 @@
 // Runs test files on rewritten source until the first one fails.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { checkout, groupFiles } from '../support/test-files.ts'
@@ -35,6 +35,8 @@ export async function runTrial(
   const [alone] = groupFiles(first).alone
   const batch = alone === undefined ? first : first.slice(0, Math.max(1, first.indexOf(alone)))
   const folder = mkdtempSync(join(tmpdir(), 'glyn-'))
+  // Tests of permissions use their temporary files as another user.
+  chmodSync(folder, 0o711)
   const [plan, journal] = [join(folder, 'plan.json'), join(folder, 'journal')]
   writeFileSync(plan, JSON.stringify({ sources, journal }))
   writeFileSync(journal, '')
