@@ -12,7 +12,7 @@ import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.t
 
 const shell = process.platform === 'win32'
 const [suite, ...args] = process.argv.slice(2)
-const flags = args.filter(arg => arg.startsWith('-'))
+const flags = args.filter(arg => arg.startsWith('-') && arg !== '--alone')
 const files = chooseFiles(args.filter(arg => !arg.startsWith('-')))
 
 // tap generates its Test class from the plugins in .taprc, but too late for the run that notices a difference. We leave out
@@ -88,6 +88,7 @@ function usesInstallation(file: string): boolean {
 
 /** Writes one program for each group of files that share a process, and returns everything that tap has to run. */
 function writeEntries(chosen: readonly string[]): string[] {
+  if (args.includes('--alone')) return [...chosen]
   const folder = '.tap/shared'
   rmSync(join(checkout, folder), { recursive: true, force: true })
   mkdirSync(join(checkout, folder), { recursive: true })
