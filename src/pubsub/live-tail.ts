@@ -85,12 +85,8 @@ export function createLiveTail(init: {
   }
 }): LiveTail {
   const { feed, clock, turns, order } = init
-  const reader =
-    order &&
-    createOrderedReader({
-      readCuts: afterIndex => order.readCuts(afterIndex, reading),
-      read: (partition, range) => feed.read(partition, range, reading),
-    })
+  /** Each `reading` has its own reader of the global order, because an abandoned read still moves its reader. */
+  let reader: OrderedReader | undefined
   /** The followers, grouped by the aggregate that they want. */
   const followers = new Map<string | undefined, Set<Follower>>()
   const allFollowers = (): Follower[] => [...followers.values()].flatMap(group => [...group])
@@ -117,7 +113,7 @@ export function createLiveTail(init: {
 
   /** Discards all batches, which makes every follower find its position again. */
   function forget(): void {
-    reader?.forget()
+    reader = undefined
     reading.abort()
     reading = new AbortController()
     const gone = batches.clear()
@@ -164,7 +160,7 @@ export function createLiveTail(init: {
 
   /** Resolves with the delay before the next batch, or with null to wait until the feed advances. */
   async function readBatch(signal: AbortSignal): Promise<number | null> {
-    if (reader !== undefined) return await readInOrder(reader, signal)
+    if (order !== undefined) return await readInOrder(order, signal)
     const after = new Map<number, number>()
     const rows: StoredEvent[] = []
     let size = 0
@@ -200,9 +196,17 @@ export function createLiveTail(init: {
     return waitMs
   }
 
-  async function readInOrder(from: OrderedReader, signal: AbortSignal): Promise<number | null> {
+  async function readInOrder(cuts: NonNullable<typeof order>, signal: AbortSignal): Promise<number | null> {
+    if (reader === undefined) {
+      reader = createOrderedReader({
+        readCuts: afterIndex => cuts.readCuts(afterIndex, { signal }),
+        read: (partition, range) => feed.read(partition, range, { signal }),
+      })
+      reader.move(positions)
+    }
+    const from = reader
     if (turns.isOver()) await turns.next()
-    const name = await order?.name()
+    const name = await cuts.name()
     const page = await from.next({ limit: pageEvents })
     if (signal.aborted) return 0
     if (page === undefined) return null
@@ -257,10 +261,7 @@ export function createLiveTail(init: {
       followers.set(aggregate, group.add(follower))
       want(followed?.partition)
       if (isFirst) listen()
-      if (isFirst && reader !== undefined && start !== undefined) {
-        positions = start
-        reader.move(start)
-      }
+      if (isFirst && order !== undefined) positions = start ?? positions
       return {
         end: () => ({ next: batches.next, positions }),
         batch(number) {
