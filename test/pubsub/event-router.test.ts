@@ -3,6 +3,7 @@ import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import type { StoredEvent } from '../../src/core/record.ts'
 import { createEventRouter, type RoutedReader, type RouterSource } from '../../src/pubsub/event-router.ts'
+import { KindTable } from '../../src/pubsub/kind-table.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 
 /** One partition whose entries have one event each. */
@@ -47,6 +48,7 @@ function setUp({ isLocal = true, canLose = false } = {}) {
   return {
     clock,
     router,
+    source,
     renamed,
     state,
     async commit(...types: string[]) {
@@ -169,4 +171,75 @@ t.test('a flush from within a delivery does not overtake the deliveries to other
   await commit('Paid')
   await clock.advance(0)
   t.same(seen, ['0-1:1', '1-2:2'])
+})
+
+t.test('readers come and go without affecting the others', async t => {
+  const { commit, subscribe, state, router } = setUp()
+  const first = subscribe('Paid')
+  const left = subscribe('Paid')
+  await commit('Paid')
+  left.route.close()
+  await commit('Paid')
+  const second = subscribe('Paid')
+  await commit('Paid', 'Paid')
+  t.same([first.seen, left.seen, second.seen], [['0-1:1', '1-2:2', '2-4:3,4'], ['0-1:1'], ['2-4:3,4']])
+  subscribe('Paid', { partition: 2 })
+  for (const { route } of [first, second]) route.close()
+  await commit('Paid')
+  t.same([state.reads, router.endOf(1).throughIndex], [3, 4], 'a partition without readers is not read')
+})
+
+t.test('a new reader does not make the others skip the entries that are being fetched', async t => {
+  const { commit, subscribe } = setUp({ isLocal: false })
+  const { seen, route } = subscribe('Paid')
+  const committing = commit('Paid')
+  subscribe('Sent')
+  t.equal(route.skip(1, 0), 0)
+  await committing
+  t.same(seen, ['0-1:1'])
+})
+
+t.test('a partition that becomes known later is routed to its own readers', async t => {
+  const { commit, subscribe, source } = setUp()
+  const { heads } = source
+  source.heads = () => new Map()
+  const [all, own, other] = [undefined, 1, 2].map(partition => subscribe('Paid', { partition }))
+  source.heads = heads
+  await commit('Paid')
+  t.same([all.seen, own.seen, other.seen], [['0-1:1'], ['0-1:1'], []])
+})
+
+for (const [problem, reads] of Object.entries({
+  'a failed local read': {
+    readLocal() {
+      throw new Error('the page is damaged')
+    },
+  },
+  'a fetch without progress': { fetch: async () => ({ events: [], throughIndex: 0 }) },
+}))
+  t.test(`${problem} is a gap`, async t => {
+    const { commit, subscribe, source } = setUp({ isLocal: false })
+    const { seen } = subscribe('Paid')
+    Object.assign(source, reads)
+    await commit('Paid')
+    t.same(seen, ['1-1:'])
+  })
+
+t.test('a loss discards the fetch in flight, and notifies the listeners', async t => {
+  const { commit, subscribe, loseAfter, router } = setUp({ isLocal: false, canLose: true })
+  const { seen } = subscribe('Paid')
+  const routed = []
+  router.onRouted(() => routed.push(router.endOf(1).throughIndex))
+  const committing = commit('Paid', 'Paid')
+  loseAfter(1)
+  await committing
+  t.same([seen, routed], [['discard', '1-1:'], [1]])
+})
+
+t.test('the table of kinds starts over after 10,000 kinds', async t => {
+  let asked = 0
+  const table = new KindTable(() => [++asked])
+  const get = type => table.get({ aggregateType: 'order', type: `Type${type}` })
+  for (let type = 1; type <= 10_000; type += 1) get(type)
+  t.same([1, 10_001, 1, 10_001].flatMap(get), [1, 10_001, 10_002, 10_001])
 })

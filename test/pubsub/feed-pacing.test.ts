@@ -153,6 +153,8 @@ t.test('the entries from gossip are bounded by number and size, and have no gap'
   add(1004)
   add(1005)
   t.same(countsAfter(1001, 1003), [0, 2])
+  add(1007)
+  t.same(countsAfter(1003, 1006), [0, 1])
 })
 
 t.test('a leader is asked for its head once a second, until a stop or a permanent error', async t => {

@@ -46,3 +46,12 @@ t.test('a start that is given up says so', async t => {
   await clock.advance(1)
   await given
 })
+
+t.test('once the node has started, the signal of the start no longer ends the requests', async t => {
+  const starting = new AbortController()
+  const { clock, heads } = start(5000, starting.signal)
+  await clock.advance(3000)
+  starting.abort()
+  await clock.advance(3000)
+  t.equal(heads.get(2), 20)
+})

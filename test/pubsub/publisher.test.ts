@@ -4,6 +4,7 @@ import { GlynError } from '../../src/core/errors.ts'
 import { limits } from '../../src/core/limits.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createMemoryNetwork } from '../../src/mesh/memory/memory-mesh.ts'
+import type { Mesh } from '../../src/mesh/mesh.ts'
 import { createPublisher, type Publisher } from '../../src/pubsub/publisher.ts'
 import { decodeTopicMessage, type TopicMessage, type WireMessage } from '../../src/pubsub/topic-message.ts'
 import type { Entry } from '../../src/raft/entry.ts'
@@ -14,6 +15,7 @@ const gossipBytesMax = 64 * 1024
 
 interface Setting {
   readonly clock: ManualClock
+  readonly mesh: Mesh
   readonly publisher: Publisher
   /** What another peer heard, with its size. */
   readonly heard: { readonly message: TopicMessage; readonly bytes: number }[]
@@ -75,7 +77,7 @@ async function setting({
       return entries
     },
   })
-  return { clock, publisher, heard, reads: () => reads, timers: () => timers, setConnected }
+  return { clock, mesh, publisher, heard, reads: () => reads, timers: () => timers, setConnected }
 }
 
 const indexesOf = (message: TopicMessage | undefined): string =>
@@ -301,4 +303,83 @@ t.test('entries in damaged history are left out, and how far the partition is ge
   publisher.committed(1, { from: 1, to: 3, term: 1 })
   await clock.advance(1000)
   t.match(heard, [{ message: { heads: [{ partition: 1, index: 3 }], groups: [] } }])
+})
+
+t.test('any other failure to read entries is not hidden', async t => {
+  const bug = new Error('a bug')
+  const { clock, publisher } = await setting({
+    entryOf() {
+      throw bug
+    },
+  })
+  publisher.committed(1, { from: 1, to: 1, term: 1 })
+  await t.rejects(clock.advance(1000), bug)
+})
+
+t.test('a commit is published once, with the latest term, and no timer follows it', async t => {
+  const { clock, publisher, heard, timers } = await setting()
+  publisher.committed(1, { from: 1, to: 1, term: 1 })
+  publisher.committed(1, { from: 2, to: 2, term: 2 })
+  await clock.advance(1000)
+  publisher.committed(2, { from: 1, to: 1, term: 1 })
+  await clock.advance(1000)
+  publisher.stop()
+  publisher.committed(2, { from: 2, to: 2, term: 1 })
+  t.same(
+    heard.map(({ message }) => message.heads),
+    [[{ partition: 1, term: 2, index: 2 }], [{ partition: 2, term: 1, index: 1 }]],
+  )
+  t.equal(timers(), 2)
+})
+
+t.test('a spent budget causes no reads, and refills with time', async t => {
+  const { clock, publisher, heard, reads } = await setting({ entryOf: index => entryAt(index, 48_500) })
+  for (const [at, waitMs] of [100, 1000, 100].entries()) {
+    for (const partition of [1, 2]) publisher.committed(partition, { from: at + 1, to: at + 1, term: 1 })
+    await clock.advance(waitMs)
+  }
+  t.same([heard.map(({ message }) => indexesOf(message)), reads()], [['1:1', '', '1:3'], 4])
+})
+
+t.test('a message to queries does not wait for the longer interval of commits', async t => {
+  const { clock, publisher } = await setting({ isTold: () => true })
+  const sentAt = n => publisher.publish(wire(n)).then(clock.now)
+  const [first] = await Promise.all([sentAt(1), clock.advance(10)])
+  const [second] = await Promise.all([sentAt(2), clock.advance(1000)])
+  t.equal(second - first, 100)
+})
+
+t.test('a node that keeps publishing does not keep those that have stopped in the count', async t => {
+  const { clock, publisher, heard } = await setting()
+  for (const peerId of ['b', 'c', 'd', 'e']) publisher.received(peerId)
+  await clock.advance(900)
+  publisher.received('b')
+  for (const index of [1, 2]) {
+    publisher.committed(1, { from: index, to: index, term: 1 })
+    await clock.advance(110)
+  }
+  t.equal(heard.length, 2)
+})
+
+t.test('after the last subscriber has left, commits are dropped, but messages still settle', async t => {
+  const { clock, publisher, mesh, reads } = await setting()
+  publisher.committed(1, { from: 1, to: 1, term: 1 })
+  mesh.subscribers = () => []
+  await clock.advance(1000)
+  t.equal(reads(), 0)
+  const failure = new Error('the mesh has stopped')
+  mesh.publish = () => Promise.reject(failure)
+  await Promise.all([t.rejects(publisher.publish(wire(1)), failure), clock.advance(1000)])
+})
+
+t.test('the queue counts the names of a message, and only while the message waits', async t => {
+  const { clock, publisher, mesh } = await setting()
+  mesh.publish = async () => ({ recipients: 1 })
+  const message = { ...wire(1), aggregate: { type: 'counter', id: 'x'.repeat(400_000) } }
+  const publish = () => publisher.publish(message).catch(({ code }) => code)
+  for (const round of ['at first', 'after a flush']) {
+    const outcomes = Promise.all([publish(), publish()])
+    await clock.advance(1000)
+    t.same(await outcomes, [1, 'OVERLOADED'], round)
+  }
 })

@@ -157,3 +157,92 @@ t.test('a time slice begins after each wait', async t => {
     t.notOk(turns.isOver())
   }
 })
+
+const order = (id, partition = 1) => ({ type: 'order', id, partition })
+
+t.test('a follower of one aggregate gets its batches in order, and skips the others', async t => {
+  const { clock, source, commit, follow } = setUp()
+  const [all, own] = [follow(), follow(order('o-1'))]
+  const { next } = all.end()
+  for (const [at, aggregateId] of ['o-2', 'o-1', 'o-2', 'o-1', 'o-2'].entries()) {
+    source.events = [{ aggregateType: 'order', aggregateId, data: '{}' }]
+    commit(1, at + 1)
+    await clock.advance(100)
+  }
+  const found = ({ batch }, offsets) => offsets.map(offset => batch(next + offset)?.number)
+  t.strictSame(found(own, [0, 1, 2, 4]), [next + 1, next + 1, next + 3, undefined])
+  t.strictSame(found(all, [0, 4, 5]), [next, next + 4, undefined])
+})
+
+t.test('a follower of one aggregate stays live unless its own events are evicted', async t => {
+  const { clock, tail, source, commit, follow } = setUp()
+  const [evicted, late, quiet] = ['o-1', 'o-2', 'o-3'].map(id => follow(order(id)))
+  const { next } = quiet.end()
+  for (const [at, aggregateId] of ['o-1', 'o-2'].entries()) {
+    source.events = [{ aggregateType: 'order', aggregateId, data: 'x'.repeat(2 ** 23) }]
+    commit(1, at + 1)
+    await clock.advance(100)
+  }
+  t.strictSame([evicted.batch(next), late.batch(next).number, quiet.batch(next)], [null, next + 1, undefined])
+  tail.forget()
+  t.equal(quiet.batch(next), null, 'an erasure evicts every follower')
+})
+
+t.test('a further partition begins at its head, and does not move the others', async t => {
+  for (const followed of [order('o-2', 2), undefined]) {
+    const { commit, follow, listeners } = setUp()
+    follow(order('o-1'))
+    commit(1, 3)
+    commit(2, 7)
+    t.same([Object.fromEntries(follow(followed).end().positions), listeners.size], [{ 1: 0, 2: 7 }, 1])
+  }
+})
+
+t.test('leaving, even twice, does not affect other followers', async t => {
+  const { clock, commit, follow } = setUp()
+  const [all, left] = [follow(), follow(order('o-1'))]
+  left.leave()
+  const returned = follow(order('o-1'))
+  left.leave()
+  commit(1, 1)
+  await clock.advance(100)
+  t.same([all.wakes, left.wakes, returned.wakes], [[10], [], [10]])
+})
+
+t.test('the batches are released with the last follower, and the next one begins at the heads', async t => {
+  const { clock, commit, follow } = setUp()
+  const { end, batch, leave } = follow()
+  const { next } = end()
+  commit(1, 1)
+  await clock.advance(100)
+  leave()
+  t.equal(batch(next), null)
+  commit(1, 5)
+  t.equal(follow().end().positions.get(1), 5)
+})
+
+t.test('a full batch is followed by another one without a further commit', async t => {
+  const { clock, reads, source, commit, follow } = setUp()
+  source.events = [{ data: 'x'.repeat(2 ** 20) }]
+  follow()
+  commit(1, 1)
+  commit(2, 1)
+  await clock.advance(1000)
+  t.same(reads, ['1@0', '2@12'])
+})
+
+t.test('a backlog is read without further commits, from the heads and not from a follower', async t => {
+  const { clock, tail, reads, commit } = setUp({ isBusy: true })
+  commit(1, 5)
+  tail.follow(() => {}, undefined, new Map([[1, 0]]))
+  commit(1, 8)
+  await clock.advance(1000)
+  t.same(reads, ['1@0', '1@16', '1@32'])
+})
+
+t.test('without a budget, an old page does not wait during a time slice', async t => {
+  const clock = createManualClock()
+  const waiting = createTurns(clock, () => true).nextOldPage()
+  const [atMs] = await Promise.all([waiting.then(clock.now), clock.advance(100)])
+  t.equal(atMs, 0)
+})

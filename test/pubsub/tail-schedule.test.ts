@@ -23,3 +23,15 @@ for (const [outcome, { retryMs = null, isCancelled = false }, expected] of [
     await clock.advance(1000)
     t.same(reads, expected)
   })
+
+t.test('a cancelled read does not happen, and a read that is due needs no timer', async t => {
+  const clock = createManualClock()
+  const reads = []
+  const schedule = createTailSchedule({ clock, gapMs: () => 2, read: () => reads.push(clock.now()) })
+  schedule.request(500)
+  schedule.cancel()
+  const timers = t.capture(clock, 'after')
+  schedule.request(0)
+  await clock.advance(1000)
+  t.same([reads, timers()], [[0], []])
+})

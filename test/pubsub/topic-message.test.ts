@@ -122,3 +122,10 @@ t.test('the published schema says the same as our codec, both ways', async t => 
   const theirs = type.encode(type.fromObject(read)).finish()
   t.equal(Buffer.compare(encodeTopicMessage(decodeTopicMessage(theirs)), bytes), 0)
 })
+
+t.test('unknown fields of a group and of a message to queries are ignored', async t => {
+  const writer = new PbfWriter()
+  for (const tag of [3, 4]) writer.writeMessage(tag, (_, inner) => inner.writeVarintField(90, 7), null)
+  const { groups, messages } = decodeTopicMessage(writer.finish())
+  t.same([groups, messages[0].timeMs], [[{ partition: 0, entries: [] }], 0])
+})
