@@ -44,10 +44,37 @@ t.test('what is no query is refused with the name of the field and what is allow
       /answer.top.parameters is {}; allowed: a Standard Schema/,
     ],
     [{ name: 'x', handle, answer: { top: { parameters: z.object() } } }, /answer.top.answer is missing/],
+    [{ name: 'x', handle, formerly: 'x' }, /formerly is "x"/],
+    [{ name: 'x', handle, formerly: 'Old' }, /formerly is "Old"/],
+    [{ name: 'x', handle, formerly: 1 }, /formerly is 1/],
+    [{ name: 'x', handle, copies: 0 }, /copies is 0/],
+    [{ name: 'x', handle, copies: 1.5 }, /copies is 1.5/],
+    [{ name: 'x', handle, rebuildOn: 'never' }, /rebuildOn is "never"/],
+    [{ name: 'x', handle, order: 'time' }, /order is "time"/],
+    [{ name: 'x', handle, needsEnded: 1 }, /needsEnded is 1/],
+    [{ name: 'x', handle, handlesRemoved: 1 }, /handlesRemoved is 1/],
+    [{ name: 'x', handle, onMessage: 1 }, /onMessage is 1/],
+    [{ name: 'x', handle, onMessage: async () => {} }, /onMessage is an async function/],
+    [{ name: 'x', handle, onError: 'park', attempts: 1.5 }, /attempts is 1.5/],
+    [{ name: 'x', handle, filter: null }, /filter is null/],
+    [{ name: 'x', handle, filter: { eventTypes: [1] } }, /allowed: a list of names/],
+    [{ name: 'x', handle, answer: 1 }, /answer is 1/],
+    [{ name: 'x', handle, answer: null }, /answer is null/],
+    [{ name: 'x', handle, answer: { get: null } }, /answer.get is null/],
+    [{ name: 'x', handle, answer: { top: {} } }, /answer.top.parameters is missing/],
+    [{ name: 'x', handle, answer: { top: { parameters: null } } }, /answer.top.parameters is null/],
   ]
   for (const [value, message] of table) {
     t.throws(() => checkQuery(value), { code: 'INVALID_ARGUMENT', message }, String(message))
   }
+})
+
+t.test('explicit defaults are accepted, and so is a schema that is a function', async t => {
+  const parameters = Object.assign(() => {}, { '~standard': { validate() {} } })
+  const defaults = { rebuildOn: 'code', needsEnded: false, filter: { eventTypes: undefined } }
+  t.doesNotThrow(() =>
+    checkQuery({ name: 'x', handle, ...defaults, answer: { top: { parameters, answer() {} } } }),
+  )
 })
 
 t.test('a definition is returned as it is', async t => {

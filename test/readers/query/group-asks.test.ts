@@ -27,6 +27,7 @@ t.test('a group leaves at the end of the turn, when it is full, or with any othe
   post(ask(1))
   post(ask(2))
   t.strictSame(posted, [])
+  t.equal(due.length, 1, 'a group schedules one callback')
   endTurn()
   t.strictSame(posted.splice(0), [[ask(1), ask(2)]])
 

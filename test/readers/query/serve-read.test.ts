@@ -62,3 +62,13 @@ t.test('a read leaves nothing behind while its runner lives on', async t => {
   t.equal(held, 0)
   ended.abort()
 })
+
+t.test('only a runner that is catching up learns how far the log file is readable', async t => {
+  const init = { clock: createManualClock(), readMsMax: 1000, ended: new AbortController().signal }
+  const read = async () => ({ events: [], throughIndex: 9 })
+  const readableAt = async (head: number) => {
+    const source = { read, heads: () => new Map([[1, head]]), localLog: { readableThrough: () => 5 } }
+    return (await serveRead({ ...init, source }, request)).readable
+  }
+  t.strictSame([await readableAt(10), await readableAt(9)], [[[1, 5]], undefined])
+})

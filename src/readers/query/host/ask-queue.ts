@@ -91,8 +91,8 @@ export interface AskQueue {
 export interface Ask {
   id: number
   readonly kind: AskKind
-  /** The request map of the queue that currently owns this request. */
-  owner: Map<number, Ask>
+  /** The queue that currently owns this request. */
+  owner: { readonly asks: Map<number, Ask>; maybeAnswered(): void }
   /** Creates the error for a request that has timed out. */
   timeoutError: (ask: Ask, timeoutMs: number) => GlynError
   readonly question: string
@@ -160,6 +160,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     for (const resolve of onAnswered) resolve()
     onAnswered.clear()
   }
+  const owner = { asks, maybeAnswered }
 
   return {
     ask(
@@ -192,7 +193,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
         const ask: Ask = {
           id,
           kind,
-          owner: asks,
+          owner,
           timeoutError,
           question,
           parameters: toJson(parameters),
@@ -202,8 +203,8 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
           buildingError,
           phase: 'waiting',
           settle(result) {
-            if (!ask.owner.delete(ask.id)) return
-            maybeAnswered()
+            if (!ask.owner.asks.delete(ask.id)) return
+            ask.owner.maybeAnswered()
             cancel()
             cancelFailover()
             signal?.removeEventListener('abort', onAbort)
@@ -283,7 +284,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     accept(ask) {
       lastId += 1
       ask.id = lastId
-      ask.owner = asks
+      ask.owner = owner
       ask.timeoutError = timeoutError
       ask.buildingError = buildingError
       asks.set(lastId, ask)

@@ -88,7 +88,7 @@ export class QueryFeed {
 
   /** Subscribes, and sends all heads, even an empty list. The runner reads the log up to them. */
   open(name: string, { filter, order }: Pick<QueryReads, 'filter' | 'order'>): void {
-    this.close()
+    invariant(this.#state === 'closed', 'a feed is closed before it opens again')
     const { source, mayReadLog, progress, limits, post, onWork } = this.#init
     const localLog = mayReadLog ? source.localLog : null
     this.#isOrdered = order === 'cluster'

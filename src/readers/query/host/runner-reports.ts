@@ -1,10 +1,10 @@
 // Handles the reports of a query version's runner, from loading its code and opening its read model to its exit.
 import { invariant } from '../../../core/assert.ts'
-import type { Cancel } from '../../../core/clock.ts'
 import { fromErrorBody } from '../../../core/errors.ts'
 import { noOrder } from '../../../core/event-order.ts'
 import { type ErrorMemory, toErrorText } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
+import { Alarm } from '../../../time/alarm.ts'
 import type { SeedReadModel } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
@@ -56,12 +56,13 @@ export class RunnerReports {
   hasNext = false
   isTruncated = false
   parked: ParkedCounts = { failed: 0, held: 0 }
-  /** Cancels the timer that limits how long questions wait for the initial catch-up. */
-  #cancelFirst: Cancel | undefined
+  /** Limits how long questions wait for the initial catch-up. */
+  readonly #firstWait: Alarm
 
   constructor(init: SupervisorInit, parts: SupervisorParts) {
     this.#init = init
     this.#parts = parts
+    this.#firstWait = new Alarm(init.clock, () => this.#takeQuestions())
   }
 
   receive(message: FromRunner): void {
@@ -269,8 +270,7 @@ export class RunnerReports {
     // The first answer after a restart should include the events that were missed. The wait is limited, because there
     // may be many.
     if (holds.isHeld()) this.#takeQuestions()
-    else
-      this.#cancelFirst = this.#init.clock.after(this.#init.limits.firstLookMs, () => this.#takeQuestions())
+    else this.#firstWait.within(this.#init.limits.firstLookMs)
     messages.open()
     this.#parts.onOpened()
     this.#init.onChange()
@@ -285,8 +285,7 @@ export class RunnerReports {
 
   /** Starts sending questions, once the query has caught up or the initial wait has expired. */
   #takeQuestions(): void {
-    this.#cancelFirst?.()
-    this.#cancelFirst = undefined
+    this.#firstWait.cancel()
     if (this.#parts.identity.isServing && this.#parts.thread.phase === 'open') this.#parts.asks.open()
   }
 
@@ -304,8 +303,7 @@ export class RunnerReports {
   down(): void {
     const { identity, completion, messages, feed, holds, thread, failures } = this.#parts
     this.revision = Symbol()
-    this.#cancelFirst?.()
-    this.#cancelFirst = undefined
+    this.#firstWait.cancel()
     if (thread.phase === 'failed') identity.forgetUntrusted()
     completion.stop()
     messages.close()
