@@ -5,8 +5,8 @@ import { createAnnouncements } from '../../src/log-engine/announcements.ts'
 import { createCurrency } from '../../src/log-engine/currency.ts'
 import { createHeartbeats } from '../../src/log-engine/heartbeats.ts'
 import { whenAvailable } from '../../src/log-engine/open-cache.ts'
-import { createServerCheck } from '../../src/log-engine/server-check.ts'
-import { empty, other, outage, refusal, scriptedContext, self, viewOf } from './scripted-context.ts'
+import { createServerCheck, isUnconfirmed } from '../../src/log-engine/server-check.ts'
+import { empty, lead, other, outage, refusal, scriptedContext, self, viewOf } from './scripted-context.ts'
 
 function withHeartbeats() {
   const scene = scriptedContext()
@@ -203,3 +203,37 @@ for (const [until, error, attempts, abortMs] of [
     t.same([count, progress.length], [attempts, error === outage ? 1 : 0])
     t.equal(await failure, cancel.signal.reason ?? error)
   })
+
+t.test('a server is recorded once it is known, and only a change between known ones counts', async t => {
+  const { context, calls, call, end, health } = scriptedContext()
+  const store = { settings: () => new Map([['followedServer', 'old']]), write: call('write') }
+  const check = createServerCheck(context, { store, onChanged() {} })
+  for (const [recorded, current, change, sent] of [
+    ['old', null, undefined, []],
+    ['a', 'b', { from: 'a', to: 'b' }, []],
+    ['a', 'c', { from: 'a', to: 'c' }, []],
+    ['b', 'c', { from: 'b', to: 'c' }, []],
+    ['old', 'c', undefined, ['c']],
+    [null, 'd', undefined, ['d']],
+  ]) {
+    const server = { recorded, current }
+    check.observe(viewOf({ server }))
+    t.same([check.unverifiableChange(), calls.flatMap(({ args }) => args)], [change, sent])
+    t.equal(isUnconfirmed(server), check.isUnconfirmed())
+    if (sent.length > 0) await end(refusal)
+  }
+  t.equal(health.refusal(), refusal.message)
+})
+
+t.test('a heartbeat with an older term deposes a leader, unless it has committed meanwhile', async t => {
+  const { group, clock, end } = withHeartbeats()
+  lead(group)
+  await end(viewOf())
+  await clock.advance(250)
+  group.confirmed = { ...empty, index: 1 }
+  await end(viewOf())
+  t.equal(group.phase, 'serving')
+  await clock.advance(250)
+  await end(viewOf({ partitions: [{ term: 0, end: group.confirmed }] }))
+  t.same([group.phase, group.term], ['following', 0])
+})

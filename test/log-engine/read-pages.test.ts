@@ -85,3 +85,12 @@ t.test('entries with the right terms and indexes are refused if their hashes dif
   const damaged = ours.with(1, { ...required(ours[1]), payload: required(theirs[1]).payload })
   await t.rejects(readPage(damaged), { code: 'STORE_CORRUPT', message: /entry 2 of partition 0/ })
 })
+
+t.test('a gap or a damaged first entry is not blamed on the cache', async t => {
+  const [first, , third] = logOf([{}, {}, {}])
+  const read = (entries, after) =>
+    readPages({ read: async () => new Map([[0, entries]]) }, [{ partition: 0, after, confirmed: third }])
+  t.same(await read([third], first), [null])
+  t.same(await read(logOf([{}, {}, { text: 'y' }]), beginning), [null], 'nor is another end')
+  await t.rejects(read([{ ...first, term: 2 }], beginning), { code: 'STORE_CORRUPT' })
+})

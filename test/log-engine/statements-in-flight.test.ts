@@ -263,3 +263,31 @@ t.test('a leader whose transfer fails or is fenced steps down', async t => {
     t.same([group.phase, group.successor, leadership.isIdle()], ['following', null, true])
   }
 })
+
+t.test("a write frees the leader's budget, and stays in memory only if it is small", async t => {
+  const { cache, group, end, scheduled } = withFollower()
+  lead(group)
+  for (const bytes of [1, 2 ** 18]) {
+    group.enqueue('command', [new Uint8Array(bytes)])
+    group.confirmed = group.proposed
+    cache.append(group, group.queue.pop())
+    cache.flush()
+    await end()
+    t.same([group.pendingBytes, group.recent.length, scheduled], [0, bytes === 1 ? 1 : 0, []])
+  }
+})
+
+t.test('a follower notifies its listener once of each change of the row, with the reason', async t => {
+  const { group, learn } = withLeadership()
+  const reasons = []
+  group.listener.roleChanged = ({ reason }) => reasons.push(reason)
+  for (const term of [1, 1, 2, 1]) learn(term, other)
+  learn(3, null)
+  learn(4, self)
+  t.same(reasons, [
+    'following b/1',
+    'following b/1',
+    'the partition was released',
+    'the database names this node',
+  ])
+})
