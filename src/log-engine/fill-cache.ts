@@ -22,7 +22,7 @@ const bulkEntriesMin = 1000
  */
 const bulkBytes = 4 * 1024 * 1024
 
-/** The calls of a start. They retry while the database is unavailable. */
+/** The calls of a start. They retry while the database is unavailable, and reject once the start is cancelled. */
 export type StartingDatabase = Pick<LogStore, 'read' | 'location'>
 
 /** A query node caches only the controller. */
@@ -93,7 +93,6 @@ export async function fillCache(
 
   for (const { partition, end: confirmed } of rows) {
     for (let after = cachedOf(partition); after.index < confirmed.index; ) {
-      signal.throwIfAborted()
       const request = { partition, after, confirmed }
       const reading = readPages(database, [request])
       // A failed write ends the fill at once.
