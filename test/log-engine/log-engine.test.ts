@@ -77,6 +77,7 @@ t.test('a new leader commits nothing until its cache has the entries of earlier 
     extend(2)
     release = hold('read')
   })
+  t.ok(engine.isCurrent())
   t.same([row.leader, row.log.length, report().lag], [self, 3, { 1: 2 }])
   engine.touch(9)
   release()
@@ -178,11 +179,16 @@ for (const [what, disturb, expected] of [
     t.strictSame(scene.report(), reportOf('a', expected))
   })
 
-for (const name of ['assign', 'commit', 'read'])
-  t.test(`a node whose calls of ${name} fail reports the error until they work again`, async t => {
-    const { engine, clock, before } = await withEngine(({ fail, extend }) => {
+for (const [what, name, isAffected = () => true] of [
+  ['takeovers', 'assign'],
+  ['reads', 'read'],
+  ['commits', 'commit'],
+  ['commits in one partition', 'commit', (_leader, appends) => appends.some(one => one.partition === 1)],
+])
+  t.test(`a node whose ${what} fail reports the error until they work again`, async t => {
+    const { engine, clock, before } = await withEngine(({ before, extend }) => {
       extend(1)
-      fail(name, outage)
+      before[name] = (...args) => isAffected(...args) && Promise.reject(outage)
     })
     await clock.advance(5000)
     t.has(engine.database().problem, { kind: 'unreachable', message: outage.message })
@@ -239,6 +245,24 @@ for (const name of ['commit', 'write', 'assign', 'heartbeat'])
       t.same([leaders(), report().phase], [[null, null], 'stopped'])
       t.equal(row.log.at(-1).kind, name === 'commit' && delayMs > stopMs ? 'noop' : 'command')
     })
+
+t.test('a read that returns after the stop is not written to the cache', async t => {
+  const { engine, clock, hold, extend, argsOf } = await withEngine(follow)
+  clock.after(1000, hold('read'))
+  extend(1)
+  await clock.advance(250)
+  await Promise.all([engine.stop(), clock.advance(2000)])
+  t.same([argsOf('read').length, argsOf('write')], [1, []])
+})
+
+t.test('a takeover that reveals a lost entry halts the cluster', async t => {
+  const { clock, row, before, extend, seen } = await withEngine(follow)
+  extend(1)
+  row.leader = null
+  before.assign = () => row.log.pop()
+  await clock.advance(250)
+  t.match(seen.fatal, [{ code: 'HISTORY_TRUNCATED' }])
+})
 
 t.test('a node whose cache cannot be written releases its partitions, and reports why it stops', async t => {
   const { engine, clock, fail, propose, leaders, report, seen } = await withEngine()

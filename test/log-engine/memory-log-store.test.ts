@@ -9,3 +9,11 @@ t.test('the memory adapter', t =>
     return () => createMemoryLogStore(tables)
   }),
 )
+
+t.test('a closed connection can neither read nor change the tables', async t => {
+  const store = createMemoryLogStore(createMemoryLogTables())
+  await t.rejects(store.confirm(), { code: 'CLUSTER_MISMATCH' })
+  await store.close()
+  for (const name of ['cluster', 'form', 'deleteNodes', 'read', 'note', 'removeEntries', 'confirmServer'])
+    await t.rejects(store[name]([], []), { code: 'UNAVAILABLE' }, name)
+})

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { decodeJson } from '../../src/core/json.ts'
 import { createAnnouncements } from '../../src/log-engine/announcements.ts'
+import { createCommitWatch } from '../../src/log-engine/commit-watch.ts'
 import { createCurrency } from '../../src/log-engine/currency.ts'
 import { createHeartbeats } from '../../src/log-engine/heartbeats.ts'
 import { whenAvailable } from '../../src/log-engine/open-cache.ts'
@@ -144,6 +145,12 @@ t.test(
   },
 )
 
+t.test('a query node sends no probes, and is not blocked for lack of commits', async t => {
+  const watch = createCommitWatch({ timing: scriptedContext().context.timing, commits: false })
+  for (let beat = 0; beat < 100; beat += 1) watch.beat(true)
+  t.same([watch.isProbeDue(), watch.isBlocked()], [false, false])
+})
+
 t.test("a heartbeat makes a node current only once it has applied the controller's entries", async t => {
   const { context, group, clock } = scriptedContext()
   const currency = createCurrency(context)
@@ -154,8 +161,14 @@ t.test("a heartbeat makes a node current only once it has applied the controller
   t.notOk(currency.isCurrent())
   group.cached = { ...empty, index: 1 }
   t.ok(currency.isCurrent(), 'later entries do not keep it waiting')
+  t.doesNotThrow(currency.check)
   await clock.advance(20_000)
   t.notOk(currency.isCurrent())
+  t.throws(currency.check, { code: 'UNAVAILABLE' })
+  confirm(1)
+  await clock.advance(30_000)
+  confirm(1)
+  t.ok(currency.isCurrent(), 'the latest heartbeat counts, although no caller asked in between')
 })
 
 t.test(
@@ -207,7 +220,9 @@ for (const [until, error, attempts, abortMs] of [
 t.test('a server is recorded once it is known, and only a change between known ones counts', async t => {
   const { context, calls, call, end, health } = scriptedContext()
   const store = { settings: () => new Map([['followedServer', 'old']]), write: call('write') }
-  const check = createServerCheck(context, { store, onChanged() {} })
+  const levels = []
+  const log = { info: () => levels.push('info'), warn: () => levels.push('warn') }
+  const check = createServerCheck({ ...context, log }, { store, onChanged() {} })
   for (const [recorded, current, change, sent] of [
     ['old', null, undefined, []],
     ['a', 'b', { from: 'a', to: 'b' }, []],
@@ -222,6 +237,7 @@ t.test('a server is recorded once it is known, and only a change between known o
     t.equal(isUnconfirmed(server), check.isUnconfirmed())
     if (sent.length > 0) await end(refusal)
   }
+  t.same(levels, ['warn', 'warn', 'warn', 'info', 'info'], 'it warns only if an operator may be needed')
   t.equal(health.refusal(), refusal.message)
 })
 

@@ -3,12 +3,13 @@ import t from 'tap'
 import { GlynError } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createDurableStatements } from '../../src/log-engine/postgres/durable-statements.ts'
-import { entryValues } from '../../src/log-engine/postgres/entry-rows.ts'
+import { decodePage, entryValues } from '../../src/log-engine/postgres/entry-rows.ts'
 import { findObstacle } from '../../src/log-engine/postgres/find-obstacle.ts'
 import { createFormatRaise } from '../../src/log-engine/postgres/log-format.ts'
 import { openLogSchema } from '../../src/log-engine/postgres/log-schema.ts'
 import { postgresLog } from '../../src/log-engine/postgres/postgres-log.ts'
 import { createSnapshotAge, serverIdentitySql } from '../../src/log-engine/postgres/server-facts.ts'
+import { kindNumber } from '../../src/store/entry-codec.ts'
 import { createChain } from '../store/entries.ts'
 
 const serverError = code => Object.assign(new Error(code), { code })
@@ -167,6 +168,19 @@ t.test("only a data partition's commands get a readable copy, and its offsets co
     t.same(entry, Buffer.concat([hash, payload]))
     t.match(copy.join(), row === 0 ? /^bank_account,zoë,\["command-1-1-1",.*]]]$/ : /^,,$/)
   }
+})
+
+t.test('a page is decoded into its entries, also with indexes beyond 32 bits', async t => {
+  const chain = createChain()
+  const entries = [chain.command('ann'), { ...chain.noop(), index: 2 ** 40 + 1 }]
+  const hex = (number, bytes) => number.toString(16).padStart(2 * bytes, '0')
+  const frames = entries.flatMap(({ index, term, kind, hash, payload }) => [
+    Buffer.from(hex(index, 8) + hex(term, 8) + hex(kindNumber(kind), 2) + hex(payload.length, 4), 'hex'),
+    hash,
+    payload,
+  ])
+  const plain = entry => ({ ...entry, hash: entry.hash.join(), payload: entry.payload.join() })
+  t.same(decodePage(Buffer.concat(frames).toString('base64')).map(plain), entries.map(plain))
 })
 
 t.test('a log refuses a connection string that allows a standby', async t => {

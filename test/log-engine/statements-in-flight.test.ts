@@ -132,11 +132,11 @@ function withFollower() {
 }
 
 t.test('a follower reads the next page only after the cache has the last one', async t => {
-  const { turn, end, entries } = withFollower()
+  const { turn, end, entries, calls } = withFollower()
   for (const page of [entries.slice(0, 1), entries.slice(1)]) {
     t.same([turn(), turn()], [['read'], ['read']])
     await end(new Map([[0, page]]))
-    t.same(turn(), ['write'])
+    t.same([calls.length, turn()], [1, ['write']], 'the write does not wait for a turn')
     await end()
   }
   t.same(turn(), [])
@@ -251,6 +251,14 @@ t.test('a node that resigns releases only the rows that still name it', async t 
     [{ clusterId: 'c', partition: 1, term: 2, leader: null }],
   )
   t.equal(groups[1].phase, 'following')
+})
+
+t.test('a node that resigns also releases a row that it could not take over yet', async t => {
+  const { leadership, learn, end, requested } = withLeadership()
+  learn(1, self)
+  await end(outage)
+  leadership.resign('test')
+  t.same(requested(), [null])
 })
 
 t.test('a leader whose transfer fails or is fenced steps down', async t => {
