@@ -197,11 +197,8 @@ export async function firstPosition(
   { partition, throughIndex }: Readonly<Record<'partition' | 'throughIndex', number>>,
   pause: () => Promise<void>,
 ): Promise<number> {
-  /** Searches the part's initial entries or, with `isWhole`, all of its entries. */
-  async function positionIn(
-    part: number,
-    { isWhole }: { readonly isWhole: boolean },
-  ): Promise<number | undefined> {
+  const last = await lastPart(store, partition, throughIndex)
+  async function positionIn(part: number, entries: 'initial' | 'all'): Promise<number | undefined> {
     for (let fromSequence = 1; ; fromSequence += pageEntries) {
       const range = { partition, fromSequence, throughIndex, limit: pageEntries }
       const rows = await store.readAggregate(checkpointPartKey(partition, part), range)
@@ -210,19 +207,22 @@ export async function firstPosition(
         if (!row.data.includes('"positions":')) continue
         const { positions = {}, whole } = JSON.parse(row.data) as CheckpointChange
         if (positions[reaction] !== undefined) return positions[reaction]
-        if (!isWhole && whole === true) return undefined
+        if (entries === 'initial' && whole === true) return undefined
       }
-      if (rows.length < pageEntries || (part === 1 && !isWhole)) return undefined
+      if (rows.length < pageEntries) break
       await pause()
     }
+    if (entries === 'all') return undefined
+    // An unfinished part has no positions, so the next part answers for it. Without one, the search must turn back.
+    return part < last ? await positionIn(part + 1, 'initial') : 0
   }
   // A part begins with all positions, so the first record is in the last part that begins without this reaction.
   let low = 1
-  let high = (await lastPart(store, partition, throughIndex)) + 1
+  let high = last + 1
   while (high - low > 1) {
     const middle = (low + high) >> 1
-    if ((await positionIn(middle, { isWhole: false })) === undefined) low = middle
+    if ((await positionIn(middle, 'initial')) === undefined) low = middle
     else high = middle
   }
-  return (await positionIn(low, { isWhole: true })) ?? 0
+  return (await positionIn(low, 'all')) ?? 0
 }

@@ -1,7 +1,8 @@
 // What a new leader concludes from the checkpoints that earlier leaders have left.
 import t from 'tap'
-import { firstPosition } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
+import { firstPosition, readPart } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
 import { loadCheckpoint } from '../../../src/readers/reactions/load-checkpoint.ts'
+import { serverChangeRecord } from '../../../src/readers/reactions/restores.ts'
 import { createPromptClock } from './one-partition.ts'
 
 /** Takes the data of each aggregate's events by its id. `reactions` has one event for each resume. */
@@ -59,4 +60,43 @@ t.test("a reaction's first position is found in any part, with pauses between pa
   const find = key => firstPosition(store, key, { partition: 1, throughIndex: 99 }, async () => pauses++)
   t.same([await find('a'), pauses], [1, 2])
   t.same([await find('b'), await find('c'), await find('d')], [3, 5, 0])
+})
+
+t.test("a part that a leader left unfinished does not hide a reaction's first position", async t => {
+  const store = storeOf({
+    '1.1': [{ positions: { a: 1 } }],
+    '1.2': [{ set: [] }],
+    '1.3': [{ set: [] }],
+    '1.4': [{ positions: { a: 2 }, whole: true }, { positions: { b: 3 } }],
+    '1.5': [{ set: [] }],
+  })
+  const find = key => firstPosition(store, key, { partition: 1, throughIndex: 99 }, async () => {})
+  t.same([await find('a'), await find('b'), await find('c')], [1, 3, 0])
+})
+
+t.test('the first loss of events is recorded', async t => {
+  const truncation = { knownMs: 1, keptIndex: 3, lostIndex: 9, timeMs: 60 }
+  const { loss, written } = await load({ '1.1': [{ positions: { a: 9 } }] }, { truncation })
+  t.same([loss, written], [{ keptIndex: 3, lostIndex: 9, timeMs: 60, resumed: 0 }, [{ a: 3 }]])
+})
+
+t.test('a long part is read with pauses between pages', async t => {
+  let pauses = 0
+  const store = storeOf({ '1.1': Array(40).fill({}) })
+  const { sequence } = await readPart(
+    store,
+    { partition: 1, part: 1, throughIndex: 99 },
+    async () => pauses++,
+  )
+  t.same([sequence, pauses], [40, 2])
+})
+
+t.test('each change of the database server is marked once', async t => {
+  const store = storeOf({ 1: [{ serverChange: { from: 'a', to: 'b' } }] })
+  const mark = ([from, to]) =>
+    serverChangeRecord(store, { partition: 1, index: 9 }, { timeMs: 1, serverChange: { from, to } })
+  t.same(
+    ['ab', 'ac', 'cb'].map(change => mark(change)?.firstSequence),
+    [undefined, 2, 2],
+  )
 })
