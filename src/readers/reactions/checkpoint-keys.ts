@@ -185,9 +185,9 @@ function parseBody(type: KnownKey['type'], body: string): KnownKey | undefined {
       return name === undefined ? undefined : { type, name, version: Number(version) }
     }
     case 'process': {
-      const [, name, suffix] = /^([^/@#]+)\/(\w+)$/.exec(body) ?? []
+      const [, name = '', suffix] = /^([^/@#]+)\/(\w+)$/.exec(body) ?? []
       const part = processParts.find(one => one === suffix)
-      return name === undefined || part === undefined ? undefined : { type, name, part }
+      return part === undefined ? undefined : { type, name, part }
     }
     case 'pause': {
       const [, name = '', part] = /^([^/@#]+)\/(\w+)$/.exec(body) ?? []

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { createConcurrentCursor } from '../../../src/readers/reactions/concurrent-cursor.ts'
 import { createCursor } from '../../../src/readers/reactions/cursor.ts'
+import { Halted } from '../../../src/readers/reactions/lane-turn.ts'
 import { all, entryOf, scriptedCursor } from './scripted-cursor.ts'
 import { watch } from './scripted-steps.ts'
 
@@ -271,3 +272,55 @@ test('an event is parked only once all members know the list', async (t, setUp) 
   await world.after(1000)
   t.same([world.listed(), world.position], [['a1 parked'], 1])
 })
+
+test('nothing is read if the leadership ends during the wait for the budget', async (t, setUp) => {
+  const budget = { nextPage: async () => world.abort() }
+  const world = setUp({ history: 'a- '.repeat(201), environment: { budget } })
+  t.same((await world.start()).steps, ['load'])
+})
+
+test('a commit is handled once, at whichever moment of a read it arrives', async (t, setUp) => {
+  for (let microtasks = 0; microtasks < 12; microtasks += 1) {
+    const world = setUp({ history: 'a-' })
+    world.hold('read')
+    await world.start()
+    void world.release('read')
+    for (let left = microtasks; left > 0; left -= 1) await undefined
+    await world.commit('b')
+    t.same([world.calls(), world.position], ['b1', 2])
+  }
+})
+
+test('a delivery of the range that is being read does not repeat its events', async (t, setUp) => {
+  const world = setUp({ history: 'a b' })
+  world.hold('read')
+  await world.start()
+  world.cursor.receive({ afterIndex: 0, throughIndex: 1, events: [{ ...world.rows[0] }] })
+  await world.release('read')
+  t.same([world.steps, world.logged], [['load', 'read', 'a1', 'b1'], []])
+})
+
+test('a call that a pause has halted is no failure, and continues with the resume', async (t, setUp) => {
+  const world = setUp({ history: 'a' })
+  world.hold('a1')
+  world.fail('a1', new Halted())
+  await world.start()
+  await world.setPaused(true)
+  await world.release('a1')
+  t.same([world.cursor.status().waits, world.logged], [{ paused: 1 }, []])
+  world.repair('a1')
+  await world.setPaused(false)
+  t.equal(world.position, 1)
+})
+
+for (const [onError, message] of [
+  ['again', /a1 failed; retrying in 100 ms/],
+  ['stop', /a1 failed; stopped on this partition/],
+  ['park', /a1 failed; parked: .*mail/],
+])
+  test(`the verdict ${onError} is logged, and the status has the stack`, async (t, setUp) => {
+    const world = setUp({ history: 'a', onError })
+    world.fail('a1')
+    t.match((await world.start()).logged, [message])
+    t.type(world.cursor.status().lastError.stack, 'string')
+  })

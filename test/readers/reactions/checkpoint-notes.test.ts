@@ -1,5 +1,6 @@
 // How far handlers are, kept beside the log: on every voter, or else in the log, and of no other history.
 
+import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
 import { createMemberCalls, type MemberCallsInit } from '../../../src/cluster/member-calls.ts'
 import { GlynError } from '../../../src/core/errors.ts'
@@ -32,6 +33,7 @@ function createReplicas(names: readonly string[]) {
     const rpc: MemberCallsInit['rpc'] = {
       serve: (method, handler) => void own.set(method, handler),
       async request(peerId, method, body) {
+        await facts.sent
         const handler = served.get(peerId)?.get(method)
         const left = busy.get(peerId) ?? 0
         busy.set(peerId, left - 1)
@@ -56,6 +58,7 @@ function createReplicas(names: readonly string[]) {
       store: {
         settings: () => settings,
         async write(batch: StoreBatch) {
+          await facts.written
           for (const [name, value] of Object.entries(batch.settings)) settings.set(name, String(value))
         },
         log: () => ({
@@ -64,7 +67,7 @@ function createReplicas(names: readonly string[]) {
             return hash === undefined ? undefined : Uint8Array.of(hash)
           },
           term: () => undefined,
-          entries: () => [],
+          entries: () => [{ kind: facts.kind }],
         }),
       },
     })
@@ -216,4 +219,50 @@ t.test('what cannot be kept beside the log goes into it', async t => {
   checkpointer.note('handler/a', 206, done)
   await clock.advance(1000)
   t.strictSame(logged.at(-1), { positions: { 'handler/a': 206 } })
+})
+
+t.test('a voter is asked only once if a note is known, or if it cannot have one', async t => {
+  for (const holder of ['a', 'b', undefined]) {
+    const { replicas, busy, voters } = createReplicas(['a', 'b', 'c'])
+    const [a, , c] = replicas
+    const everyone = voters.splice(0, 3, holder)
+    if (holder === undefined) c.forget()
+    else await a.places.keep(1, { x: 7 })
+    voters.splice(0, 1, ...everyone)
+    const before = holder === undefined ? 0 : 9
+    busy.set('c', before)
+    await a.places.kept(1)
+    t.equal(before - busy.get('c'), 1)
+  }
+})
+
+t.test('a delayed note does not replace a later one, even while that is being written', async t => {
+  const { replicas } = createReplicas(['a', 'b'])
+  const [a, b] = replicas
+  const [network, disk] = [Promise.withResolvers(), Promise.withResolvers()]
+  a.facts.sent = network.promise
+  b.facts.written = disk.promise
+  const delayed = a.places.keep(1, { x: 1 })
+  await turn()
+  a.facts.sent = undefined
+  const later = a.places.keep(1, { x: 2 })
+  for (const { resolve } of [network, disk]) await turn().then(resolve)
+  t.same([await delayed, await later], [false, true])
+})
+
+t.test('a note needs a hash, for which it passes only removed and committed entries', async t => {
+  for (const [kind, hashed, isKept] of [
+    ['removed', 5, true],
+    ['removed', 10, false],
+    ['command', 5, false],
+  ]) {
+    const { replicas, away } = createReplicas(['a'])
+    const [{ facts, places }] = replicas
+    // A node has no connection to itself.
+    away.add('a')
+    Object.assign(facts, { kind, hash: index => (index === hashed ? index : undefined) })
+    t.equal(await places.keep(1, { x: 3 }), isKept)
+    facts.term = undefined
+    t.equal(await places.keep(2, { x: 3 }), false, 'a node without the replica keeps nothing')
+  }
 })

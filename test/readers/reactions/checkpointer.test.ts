@@ -166,3 +166,50 @@ for (const [what, position, days, pausedBy] of [
     for (const one of [pauses, lead()])
       t.same([one.applyRestore('charge', position), one.by('charge')], [false, pausedBy])
   })
+
+t.test('skipped events cause a write only when one reaction has skipped 5000', async t => {
+  const { note, after, steps } = setUp()
+  note({ passed: 4999 })
+  note({ passed: 4999 }, 'handler/b')
+  await after(120_000)
+  t.same(steps, [])
+  note({ passed: 1 })
+  t.same(steps, ['log'])
+})
+
+t.test('positions that are kept early leave no timer beyond the leadership', async t => {
+  const { note, leadership, timers } = setUp()
+  note({ performed: 1 })
+  note({ performed: 199 })
+  leadership.abort()
+  t.equal(timers.size, 0)
+})
+
+t.test('timers are written in bounded entries before the positions, and a new part repeats them', async t => {
+  const lost = { keptIndex: 3 }
+  const state = { positions: {}, timers: new Map(), lost }
+  const { checkpointer, written } = setUp({ known: { state, part: 1, sequence: 500, lastPart: 1 } })
+  const timers = Array.from({ length: timerChangesMax + 1 }, (_, at) => timerOf(`t${at}`))
+  const sizes = () => written.log.splice(0).map(change => (change.set ?? change.gone)?.length ?? change)
+  for (const timer of timers) checkpointer.set(timer)
+  await checkpointer.flush()
+  t.strictSame(sizes(), [timerChangesMax, 1, { positions: {} }])
+  await checkpointer.drop(() => true)
+  t.strictSame(sizes(), [timerChangesMax, 1, { positions: {}, lost, whole: true }])
+  for (const timer of timers) checkpointer.gone(timerKey(timer))
+  await checkpointer.flush()
+  t.strictSame(sizes(), [timerChangesMax, 1, { positions: {} }])
+})
+
+t.test('leaders of a shared store use distinct command ids, even if a term repeats', async t => {
+  const ids = new Set()
+  const execute = async (_partition, { commandId }) => ids.add(commandId)
+  const environment = { ...scriptedSteps(), checkpointScope: () => '', execute }
+  for (const epoch of [1, 2]) {
+    const known = { state: { positions: {}, timers: new Map(), epoch }, part: 1, sequence: 0, lastPart: 1 }
+    const { checkpointer, note } = setUp({ environment, known })
+    note()
+    await checkpointer.flush()
+  }
+  t.equal(ids.size, 2)
+})

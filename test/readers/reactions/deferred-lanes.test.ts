@@ -3,9 +3,10 @@ import t from 'tap'
 import { forgottenEventType } from '../../../src/core/system-types.ts'
 import { parkedMax } from '../../../src/readers/dead-letters/parked-events.ts'
 import { withAdvice } from '../../../src/readers/reactions/call-errors.ts'
+import { createDeferredList } from '../../../src/readers/reactions/deferred-list.ts'
 import { Postponed } from '../../../src/readers/reactions/lane-turn.ts'
 import { all, entryOf, scriptedCursor } from './scripted-cursor.ts'
-import { watch } from './scripted-steps.ts'
+import { scriptedSteps, watch } from './scripted-steps.ts'
 
 const activity = { reaction: { isActivity: true } }
 const firstPage = { pages: 1, commands: 5, startedMs: 0 }
@@ -535,4 +536,76 @@ t.test('a test clock skips neither the moment at which a lane is deferred, nor t
   t.equal(world.timers.size, 0)
   world.abort()
   t.equal(sleepers.size, 0)
+})
+
+t.test('a slot that is granted just before a pause is given back', async t => {
+  const world = await scriptedCursor({ concurrency: 1 }).start()
+  await Promise.all([world.commit('a'), world.setPaused(true)])
+  t.equal(world.calls(), '')
+  await world.setPaused(false)
+  t.equal(world.calls(), 'a1')
+})
+
+t.test('a dropped event does not wait for a slot', async t => {
+  const world = await hanging('a b', { concurrency: 1, ...activity })
+  await world.cursor.handleParked('drop', () => false, 'order/b/1')
+  await world.after()
+  t.equal(world.calls(), 'a1 drop b1')
+})
+
+t.test('an event can be dropped before its first attempt, and a new leader keeps a drop', async t => {
+  const world = resumed('a', { list: [entryOf('a', { isDropped: true })], ...activity })
+  await world.setPaused(true)
+  await world.commit('b')
+  await world.cursor.handleParked('drop', () => false, 'order/b/1')
+  await world.after()
+  t.equal(world.calls(), 'drop a1 drop b1')
+})
+
+t.test('an event that keeps failing is deferred ten seconds after its first attempt', async t => {
+  const world = await hanging('a')
+  world.fail('a1')
+  await world.release('a1')
+  await world.after(10_000)
+  t.same(world.listed(), ['a1 retrying'])
+})
+
+t.test('a postponed event uses up no attempt, and is parked only on request', async t => {
+  const world = await hanging('a', { onError: 'skip' })
+  world.fail('a1', new Postponed('planned', { delayMs: 500, waitsFor: 'giving-up' }))
+  await world.release('a1')
+  t.hasStrict(world.cursor.status(), { lastError: null, failedAttempts: 0, waits: { 'giving-up': 1 } })
+  world.fail('a1', new Postponed('no leader'))
+  await world.after(500)
+  t.same([world.calls(), world.cursor.status().lastError.stack], ['a1 a1', null])
+  world.hold('a1')
+  await world.after(100)
+  await world.cursor.urge('park', all)
+  await world.release('a1')
+  t.match(world.list, [{ state: 'parked', attempts: 0 }])
+  t.equal(world.list[0].dueMs, undefined)
+})
+
+t.test("a failure has the reaction's blocker, and a backoff that ends when it must give up", async t => {
+  const world = await hanging('a', { reaction: { blockerOf: () => 'version' } })
+  world.contexts.a1.turn.retryBy(world.clock.wallTime() + 30)
+  world.fail('a1', Object.assign(new Error('from a library'), { delayMs: 5000 }))
+  await world.release('a1')
+  await world.after(30)
+  t.same([world.calls(), world.cursor.status().waits], ['a1 a1', { version: 1 }])
+})
+
+t.test('changes to the list are written in batches of 100, each with its own command id', async t => {
+  const written = new Map()
+  const execute = async (_partition, { commandId, command: { data } }) =>
+    written.set(commandId, [data.set.length, data.gone.length])
+  const list = createDeferredList({
+    environment: { ...scriptedSteps(), execute },
+    listId: { owner: 'handler/mail', partition: 1 },
+    term: 1,
+    signal: new AbortController().signal,
+  })
+  for (const entry of parkedOthers(101)) void list.save(entry.aggregate, entry)
+  await list.save(entryOf('a').aggregate, null)
+  t.equal([...written.values()].join(' '), '100,0 1,1')
 })

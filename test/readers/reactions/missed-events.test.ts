@@ -4,6 +4,7 @@ import { defineHandler } from '../../../src/readers/handler/define-handler.ts'
 import { end, send } from '../../../src/readers/process/actions.ts'
 import { defineProcess } from '../../../src/readers/process/define-process.ts'
 import { checkpointPartKey } from '../../../src/readers/reactions/checkpoint-aggregate.ts'
+import { findMissed } from '../../../src/readers/reactions/missed-events.ts'
 import { createPartition } from './one-partition.ts'
 
 type Wants = Partial<Parameters<typeof defineHandler>[0]> & { readonly backfill?: true | readonly string[] }
@@ -160,3 +161,44 @@ t.test(
     t.same(partition.eventsOf('b-told'), ['Placed', 'Paid'], 'a new event starts it')
   },
 )
+
+/** The reaction `r` wants A and B, began at index 2, and is at 6. */
+const missedWith = (positions, backfill) =>
+  findMissed({
+    reaction: 'r',
+    reads: { filter: { eventTypes: ['A', 'B'] }, backfill },
+    positions,
+    position: 6,
+    began: 2,
+    renamed: new Map(),
+  })
+const readings = (narrowFrom, wideFrom) => ({
+  r: 6,
+  'reads/r#1#[null,["A"]]': narrowFrom,
+  'reads/r#2#[null,["A","B"]]': wideFrom,
+})
+
+for (const [what, positions, backfill, indexes] of [
+  ['is not requested', readings(0, 4), [], undefined],
+  [
+    'follows a filter that read nothing',
+    { ...readings(4, 4), 'reads/r#0#[null,["A","B"]]': 0 },
+    true,
+    undefined,
+  ],
+  ['has passed the gap', { ...readings(0, 4), 'filled/r#true': 4 }, true, undefined],
+  ['has reached the position', { ...readings(8, 8), 'filled/r#true': 6 }, true, undefined],
+  ['follows a partial one', { ...readings(0, 4), 'filled/r#["B"]': 2 }, true, [3, 4]],
+  ['follows that of another reaction', { ...readings(0, 2), 'filled/s#true': 6 }, true, [1, 2]],
+])
+  t.test(`a backfill that ${what} reads ${indexes ? 'only the missed events' : 'nothing'}`, async t => {
+    const { fill, notes } = missedWith(positions, backfill)
+    const isMissed = index => fill.isMissed({ index, aggregateType: 'order', type: 'B' })
+    t.strictSame([fill && [1, 2, 3, 4, 5, 6].filter(isMissed), notes], [indexes, {}])
+  })
+
+t.test('the first recorded filter counts from where the reaction began', async t => {
+  const first = 'reads/r#1#[null,["A","B"]]'
+  for (const backfill of [true, []]) t.strictSame(missedWith({ r: 6 }, backfill).notes, { [first]: 2 })
+  t.strictSame(missedWith({}, ['B']).notes, { [first]: 6 })
+})

@@ -1,4 +1,5 @@
 // How the parts around the cursors limit their work, and what they leave behind when they end.
+import { getEventListeners } from 'node:events'
 import t from 'tap'
 import { ownIdPrefix, userIdPrefix } from '../../../src/core/system-types.ts'
 import { createBacklogCommands } from '../../../src/readers/reactions/backlog-commands.ts'
@@ -132,6 +133,7 @@ function gated(limits) {
 t.test('a halt dismisses the calls that wait, and leaves no timer', async t => {
   const { clock, halt, enter, after, timers } = gated({ perSecond: 0.01 })
   const [, ...waiting] = [enter(), enter(), enter({ deadlineMs: clock.wallTime() + 5000 })]
+  t.equal(getEventListeners(halt.signal, 'abort').length, 1, 'the calls share one listener')
   halt.abort()
   await after()
   t.strictSame([...waiting.map(({ result }) => result), timers.size], [undefined, undefined, 0])
@@ -173,4 +175,39 @@ t.test('a call that is repeated after a crash keeps its slot, unless it is dropp
   first.result()
   await after()
   t.type(second.result, 'function')
+})
+
+t.test('calls start at the rate, and retries and first attempts take turns', async t => {
+  const { clock, gate, halt, after } = gated({ perSecond: 10 })
+  const started = []
+  const note = name => () => started.push(`${name} ${clock.now()}`)
+  for (const name of ['first', 'first', 'first', 'first', 'first', 'retry'])
+    void gate.enter(halt.signal, { isRetry: name === 'retry' }).then(note(name))
+  void readmit(gate, halt.signal, undefined).then(note('repeat'))
+  void readmit(gate, halt.signal, undefined).then(note('repeat'))
+  await after(1000)
+  t.equal(
+    started.join(', '),
+    'first 0, repeat 100, first 200, repeat 300, first 400, retry 500, first 600, first 700',
+  )
+})
+
+t.test('an expired call takes no slot, and an admitted one leaves no timer for its deadline', async t => {
+  const { clock, enter, after, timers } = gated({ concurrency: 1 })
+  const calls = [-1, 5000].map(ms => enter({ deadlineMs: clock.wallTime() + ms }))
+  await after()
+  t.same([...calls.map(({ result }) => typeof result), timers.size], ['undefined', 'function', 0])
+})
+
+t.test('a committed delivery reaches its reader with its events, and wakes it only once', async t => {
+  const { clock, after } = scriptedSteps()
+  const router = stubRouter()
+  const { signal } = new AbortController()
+  const routes = createPartitionRoutes({ router, clock, partition: 1, commitIndex: () => 1, signal })
+  const received = []
+  routes.subscribe({ deliver: ({ events }) => received.push(events) })
+  router.deliver({ afterIndex: 0, throughIndex: 1, events: ['event'] })
+  routes.committed()
+  await after()
+  t.same(received, [['event']])
 })

@@ -1,0 +1,52 @@
+// The bounds on what a cursor reads ahead, and how it reads.
+import t from 'tap'
+import { ReadWindow } from '../../../src/readers/reactions/read-window.ts'
+import { scriptedCursor } from './scripted-cursor.ts'
+
+const rowOf = (characters = 0) => ({ index: 1, data: 'x'.repeat(characters), metadata: '' })
+
+for (const [what, reaction, add, limit] of [
+  ['unfinished events', {}, window => window.open(rowOf()), 1000],
+  ['events that a crash would repeat', {}, window => window.countPerformed(), 200],
+  ['repeatable events', { isRepeatable: true }, window => window.countPerformed(), 5000],
+])
+  t.test(`reading stops at ${limit} ${what}`, async t => {
+    const window = new ReadWindow(0, reaction)
+    let count = 0
+    for (; window.hasRoom && count <= limit; count += 1) {
+      add(window)
+      window.advance(false)
+    }
+    t.equal(count, limit)
+  })
+
+t.test('a released row frees no room, because it has taken none', async t => {
+  const window = new ReadWindow(0, {})
+  window.open(rowOf(2 ** 21))
+  window.close(rowOf(1000))
+  t.notOk(window.hasRoom)
+})
+
+t.test('a delivery is taken only if it is new and at most a page', async t => {
+  const takes = (throughIndex, rows) =>
+    new ReadWindow(5, {}).canReceive({ afterIndex: 0, throughIndex, events: Array(rows) })
+  t.same([takes(6, 200), takes(6, 201), takes(5, 1)], [true, false, false])
+})
+
+const paid = { eventTypes: ['Paid'] }
+for (const [what, isShared, reaction, steps] of [
+  ['with a filter', undefined, { filter: () => paid }, 'background filtered background filtered turn'],
+  ['without a filter', undefined, {}, 'background all background all turn'],
+  ['of timers', undefined, { isAwaited: true }, 'awaited all awaited all turn'],
+  ['on a shared store', true, { filter: () => paid }, 'all turn all'],
+])
+  t.test(`a backlog ${what} is paced by either the budget or the event loop`, async t => {
+    function readPartition(_partition, { afterIndex, filter, entriesMax }) {
+      world.steps.push(filter || entriesMax ? 'filtered' : 'all')
+      return { events: [], throughIndex: afterIndex + 150 }
+    }
+    const environment = { store: { isShared, readPartition }, budget: { nextPage: name => world.step(name) } }
+    const world = scriptedCursor({ history: 'a- '.repeat(300), reaction, environment })
+    world.clock.soon(() => world.steps.push('turn'))
+    t.equal((await world.start()).steps.join(' '), `load ${steps}`)
+  })
