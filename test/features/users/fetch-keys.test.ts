@@ -20,6 +20,8 @@ t.test('discovery and key sets are validated', async t => {
     '/other': { issuer: `${origin}/good/`, jwks_uri: `${origin}/keys` },
     '/unsafe': { issuer: `${origin}/unsafe/`, jwks_uri: 'data:application/json,{}' },
     '/empty': { keys: [] },
+    '/secret': { keys: [{ kty: 'oct' }] },
+    '/many': { keys: Array(101).fill(provider.jwk) },
     '/large': { keys: [provider.jwk], padding: 'x'.repeat(300_000) },
   }
   const signal = AbortSignal.timeout(60_000)
@@ -32,5 +34,15 @@ t.test('discovery and key sets are validated', async t => {
   await t.rejects(from('/moved'), /the status is 302/)
   t.same(await from('/empty'), [])
   await t.rejects(from('/good'), /has 0 public keys/)
+  await t.rejects(from('/secret'), /has 0 public keys/)
+  await t.rejects(from('/many'), /has 101 public keys; allowed: 1 to 100/)
   await t.rejects(from('/large'), /exceeds/)
+})
+
+t.test('the body of an error is cancelled, so that it holds no connection', async t => {
+  const cancel = t.captureFn(() => {})
+  t.capture(globalThis, 'fetch', async () => new Response(new ReadableStream({ cancel }), { status: 502 }))
+  const options = { issuer: 'shop', jwks: 'mock:keys' }
+  await t.rejects(fetchKeys(options, new AbortController().signal), /the status is 502/)
+  t.equal(cancel.calls.length, 1)
 })

@@ -1,6 +1,7 @@
 // The definition of users, and what its grants cover. `givenUser` runs the same code as a node.
 import t from 'tap'
 import { z } from 'zod'
+import { applyRules, findSelectedTypes } from '../../../src/features/users/index.ts'
 import { defineUsers, type UsersDefinition } from '../../../src/index.ts'
 import { given } from '../../../src/testing/given.ts'
 import { givenUser } from '../../../src/testing/given-user.ts'
@@ -86,6 +87,63 @@ t.test('a missing or empty value frees no parameter', async t => {
   userWith('', (_user, allow) => [allow.query(desk, 'raw')]).may.query(desk, 'raw', { org: 'acme' })
 })
 
+t.test(
+  'fixed parameters are an object of strings, numbers and booleans, and all must be present',
+  async t => {
+    const fixing = fixed => userWith('', (_user, allow) => [allow.query(desk, 'raw', fixed)])
+    const fixed = { org: 'acme', floor: 0, isPrivate: false }
+    t.ok(fixing(fixed).may.query(desk, 'raw', fixed))
+    t.ok(fixing(fixed).mayNot.query(desk, 'raw', { ...fixed, isPrivate: true }))
+    t.ok(fixing({ ...fixed, org: undefined }).mayNot.query(desk, 'raw', fixed))
+    for (const other of ['a', ['a']]) t.ok(fixing(other).mayNot.query(desk, 'raw', { 0: 'a' }))
+  },
+)
+
+t.test('a selector checks the tenant that a call names, and its condition must be synchronous', async t => {
+  const where = condition =>
+    userWith('', (_user, allow) => [
+      allow.load('org', allow.idsWhere('org', condition)),
+      allow.events(ticket, { within: allow.idsWhere('org', condition) }),
+      allow.query(desk, 'list', { org: allow.idsWhere('org', condition) }),
+    ]).withState('org', 'acme', {})
+  const user = where(() => true)
+  user.may.load('org', 'acme').mayNot.load('org', 'acme/1').mayNot.load('org', 'globex')
+  user.may.events(ticket, 'acme/1').mayNot.events(ticket, 'acme').mayNot.load(ticket, 'acme/1')
+  user.may.query(desk, 'list', { org: 'acme' }).mayNot.query(desk, 'list', { org: 'globex' })
+  t.throws(() => user.may.query(desk, 'list', { org: 'a\nb' }), /the id of the tenant is/)
+  const promising = where(async () => true)
+  t.throws(() => promising.may.load('org', 'acme'), /the condition on org failed: it returned a promise/)
+  t.ok(promising.mayNot.events('org', 'acme'), 'the conditions of other grants do not run')
+})
+
+t.test('the selected aggregates are found without a user, even if may then fails', async t => {
+  const may = (user, allow) => [
+    [ticket, 'org', 'org'].map(aggregate =>
+      allow.load(
+        aggregate,
+        allow.idsWhere(aggregate, () => true),
+      ),
+    ),
+    user.teams.map(String),
+  ]
+  t.strictSame(findSelectedTypes({ ...rules, may }), ['ticket', 'org'])
+})
+
+t.test('an asynchronous schema of the claims refuses the user', async t => {
+  const claims = z.object({}).refine(async () => false)
+  t.throws(() => givenUser({ ...rules, claims }, ann), { code: 'PLUGIN_FAILED', message: /is asynchronous/ })
+})
+
+t.test('a definition may have lists, a type, each kind of public key, and undefined limits', async t => {
+  const jwks = { keys: ['RSA', 'EC', 'OKP'].map(kty => ({ kty })) }
+  const jwt = { issuer: 'shop', audience: ['a', 'b'], algorithms: ['PS512', 'EdDSA'], type: 'at+jwt', jwks }
+  t.doesNotThrow(() => defineUsers({ ...rules, jwt, limits: { burst: undefined, watches: 1 } }))
+})
+
+t.test('a grant whose claim is missing yields no permission at all', async t => {
+  for (const may of [within, exact]) t.strictSame(applyRules({ may }, { sub: 'ann' }).possibleRights, [])
+})
+
 t.test('a mistake in may refuses the user', async t => {
   const mistakes: [UsersDefinition['may'], RegExp][] = [
     [async () => [], /returned a promise/],
@@ -96,6 +154,9 @@ t.test('a mistake in may refuses the user', async t => {
     [(_user, allow) => [allow.execute(ticket, 'acme', ['glyn.Claim'])], /a command of allow.execute/],
     [(_user, allow) => [allow.events('glyn.controller', 'cluster')], /the aggregate of allow.events/],
     [(_user, allow) => Array.from({ length: 1001 }, () => allow.load(ticket, 'a')), /allowed: 1000/],
+    [(_user, allow) => [allow.query(desk, '')], /the question of allow.query is ""/],
+    [(_user, allow) => [allow.load(undefined, 'a')], /the aggregate of allow.load is undefined/],
+    [(_user, allow) => [allow.idsWhere(ticket, true)], /the condition of allow.idsWhere is true/],
     [user => user.missing.field, /may failed: Cannot read.*rules.test.ts/],
   ]
   for (const [may, message] of mistakes)
@@ -117,6 +178,19 @@ t.test('an unsafe or misspelt definition is refused', async t => {
     [jwt({ algorithms: ['HS256'] }), /jwt.algorithms/],
     [jwt({ algorithms: ['none'] }), /jwt.algorithms/],
     [jwt({ algorithm: 'ES256' }), /jwt has "algorithm"; allowed: /],
+    [jwt({ algorithms: [['ES256']] }), /jwt.algorithms/],
+    [jwt({ algorithms: 'ES256' }), /jwt.algorithms/],
+    [jwt({ audience: ['desk', 7] }), /jwt.audience/],
+    [jwt({ issuer: 'ftp://localhost' }), /an https URL/],
+    [jwt({ jwks: ['https://login.example.org/keys'] }), /jwt.jwks/],
+    [jwt({ jwks: { keys: ['a PEM file'] } }), /jwt.jwks/],
+    [jwt({ jwks: { keys: [null] } }), /jwt.jwks/],
+    [jwt({ type: '' }), /jwt.type is ""/],
+    ...[null, [], 5].map(limits => [{ limits }, /limits is .*allowed: an object with/]),
+    ...[1.5, '5'].map(burst => [{ limits: { burst } }, /limits.burst is .*a whole number/]),
+    ...[[':'], 'a'].map(separator => [{ separator }, /separator is/]),
+    [{ origins: 'https://app.example.org' }, /origins is .*a list/],
+    [{ origins: [undefined] }, /origins is .*a list/],
     [{ claims: { org: z.string() } }, /claims is .*a schema/],
     [{ may: [] }, /may is/],
     [{ origins: ['https://*.example.org'] }, /origins/],

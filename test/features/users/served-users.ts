@@ -6,11 +6,11 @@ import type { Test } from 'tap'
 import type { NodeApi } from '../../../src/api/node-api.ts'
 import { usersField } from '../../../src/api/users-api.ts'
 import type { Clock } from '../../../src/core/clock.ts'
-import type { Log } from '../../../src/core/log.ts'
 import type { fetchKeys } from '../../../src/features/users/fetch-keys.ts'
 import { startUsers, type UsersDefinition } from '../../../src/features/users/index.ts'
 import { type ControlServerOptions, createControlServer } from '../../../src/server/control-server.ts'
 import { issuer, rules } from './help-desk.ts'
+import { recordLog } from './record-log.ts'
 
 const startMs = Date.UTC(2026, 0, 1)
 export const startSeconds = startMs / 1000
@@ -107,13 +107,6 @@ export function httpAt(url: string | null) {
     return ask(`POST ${path}`, { as, body: { command, ...fields } })
   }
   return { open, ask, follow, send }
-}
-
-export function recordLog(): { readonly log: Log; readonly logged: string[] } {
-  const logged: string[] = []
-  const at = (level: string) => (fields: object, message: string) =>
-    void logged.push(`${level} ${message} ${JSON.stringify(fields)}`)
-  return { logged, log: { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') } }
 }
 
 /** The access token of the server is `master`. */

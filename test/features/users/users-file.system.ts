@@ -8,7 +8,8 @@ import { withTestProvider } from '../../../src/testing/given-user.ts'
 import { eventually } from '../../support/eventually.ts'
 import { createFolder, createMemoryIo } from '../../support/memory-io.ts'
 import { ann, application, issuer, rules } from './help-desk.ts'
-import { httpAt, provider, recordLog } from './served-users.ts'
+import { recordLog } from './record-log.ts'
+import { httpAt, provider } from './served-users.ts'
 
 t.setTimeout(600_000)
 
