@@ -70,6 +70,24 @@ t.test('orders that were paid before an outage do not expire after it', t =>
   }),
 )
 
+t.test('a node that stops while it holds an answer about its progress starts no further poll', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', application({ isBroken: () => true }))
+    await sendAll(node, ['after-1'], 'Placed')
+    await sendAll(node, ['after-1'], 'Paid')
+    const { progress } = world.partsOf('a').reactions
+    const reads = t.capture(progress, 'positionOf', progress.positionOf)
+    await world.advance(14_900)
+    await world.until(() => reads().length > 0, 'the first poll has begun', { everyMs: 5 })
+    await node.close()
+    // The held answer reads only memory. The port rules fail the test for any other call, or a timer that is left.
+    await world.advance(110)
+    t.ok(reads().length <= 21, 'the hold runs out within 100 ms')
+    await world.advance(5000)
+    t.same(reads(), [])
+  }),
+)
+
 t.test('a failing event delays all timers of its process, and status names it after ten seconds', t =>
   onVirtualTime(t, async world => {
     let isBroken = true

@@ -176,6 +176,8 @@ t.test('a migration that cannot be stored fails with the reason', async t => {
   const cases: readonly [AnyProcess, RegExp][] = [
     [release([{}, { state: fail }]), /the migration to version 3 failed: no plan/],
     [release([{ state: () => undefined }]), /state returned nothing/],
+    [release([{ state: () => Promise.resolve({}) }]), /state returned a promise/],
+    [release([{ timer: () => false as never }]), /timer returned false for a/],
     [release([{ state: () => ({ tags: new Set() }) }]), /state.tags is a Set/],
     [release([{ state: () => 'x'.repeat(2 ** 20) }]), /the migration yields \d+ bytes/],
     [release([{ state: () => Math.random() }]), /is not pure/],

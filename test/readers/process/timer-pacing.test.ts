@@ -177,6 +177,28 @@ t.test('a leader holds its answer briefly, and only a missing answer is requeste
   )
 })
 
+t.test('a leader that lacks the method blocks timers, unless it may run a release before 0.4.0', async t => {
+  const error = new GlynError('INVALID_ARGUMENT', 'rpc method is "reactions.told"')
+  const method = () => ({
+    tryOn: async () => ({ failure: 'unsupported' }),
+    onLeader: () => Promise.reject(error),
+  })
+  const cluster = { members: { method }, dataPartitions: () => [1], leaderOf: () => 'a' }
+  const readAt = level =>
+    createProgressReader({ ...cluster, level: () => level })('p', new AbortController().signal)
+  t.same(await readAt(3), [{ partition: 1, position: 0, commitIndex: 0 }])
+  t.same(await readAt(4), [{ partition: 1, obstacle: { text: error.message, isFault: true } }])
+})
+
+t.test('a skipped timer is logged each time, and an abbreviated time zone once', async t => {
+  const { clock, log, logged } = scriptedSteps()
+  const notices = createTimerNotices('p', { clock, log: { ...log, info: log.warn } })
+  const step = { input: { type: 'timer', name: 'x' }, timers: [{ timeZone: 'bst' }, { timeZone: 'UTC' }, {}] }
+  for (const skipped of [undefined, 'noon', 'night']) notices.note({ aggregateId: 'i' }, { ...step, skipped })
+  t.match(logged.join('\n'), /^.*BST is an abbreviation.*\n.*skipped the timer x.*noon.*\n.*night.*$/)
+  t.strictSame(notices.warnings(), { ambiguousTimeZones: ['BST'] })
+})
+
 t.test('a dropped timer counts once and for a day, unless its limit intended that', async t => {
   const script = scriptedSteps()
   const notices = createTimerNotices('p', script)
