@@ -290,3 +290,13 @@ t.test('the pending timers and the checkpoint follow each step, also if it is re
     for (const { all } of Object.values(leadership)) t.strictSame([...all.values()], expected)
   }
 })
+
+t.test('a queued timer fires with its scheduled date and the event that set it', async t => {
+  const { perform, sent } = setUp()
+  await perform('out', stepRow({ next: queued.timer }))
+  t.match(sent[0].command.data, {
+    waited: 2,
+    scheduledFor: new Date(5).toISOString(),
+    event: { id: input.id },
+  })
+})

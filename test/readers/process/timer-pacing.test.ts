@@ -1,6 +1,7 @@
 // How often timers poll and retry, how many fire at once, and what they leave behind when they stop.
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
+import { after as afterDelay, at, send } from '../../../src/readers/process/actions.ts'
 import { createProgressReader } from '../../../src/readers/process/process-progress.ts'
 import { createTimerBarrier } from '../../../src/readers/process/timer-barrier.ts'
 import { createTimerNotices } from '../../../src/readers/process/timer-notices.ts'
@@ -12,7 +13,7 @@ const caughtUp = { partition: 1, position: 1, commitIndex: 1 }
 const lagging = { partition: 2, position: 0, commitIndex: 1 }
 
 /** Its steps are `poll` and `fire`. */
-function setUp(reports = [caughtUp]) {
+function setUp(reports = [caughtUp], isKnown = () => true) {
   const script = scriptedSteps()
   const { log, step } = script
   const sleepers = new Set()
@@ -29,7 +30,7 @@ function setUp(reports = [caughtUp]) {
     partition: 1,
     signal: leadership.signal,
     commitIndex: () => 1,
-    isKnown: () => true,
+    isKnown,
     barrierOf: () => barrier,
     meterOf: () => new WorkMeter(clock),
   })
@@ -141,6 +142,73 @@ t.test('the barrier runs one poll at a time, for as long as any listener waits',
   t.same(steps, ['poll', 'second'])
 })
 
+t.test('the answer to an abandoned poll releases no timer', async t => {
+  const { barrier, set, hold, release, pending } = setUp()
+  hold('poll')
+  await set(1)
+  pending.stop()
+  await release('poll')
+  t.equal(barrier.passedAt({ wallMs: 0, ms: 0 }), undefined)
+})
+
+t.test('a long wait remembers the targets of only its first 99 polls and its last', async t => {
+  const { clock, log, after } = scriptedSteps()
+  const pollsMs = []
+  let position = 0
+  const readProgress = async () => [{ partition: 1, position, commitIndex: pollsMs.push(clock.now()) }]
+  const barrier = createTimerBarrier({ process: 'p', clock, log, readProgress })
+  barrier.wait(() => {})
+  await after(60_000)
+  position = 105
+  await after(1000)
+  t.equal(barrier.passedAt({ wallMs: clock.wallTime(), ms: clock.now() }).ms, pollsMs[98])
+})
+
+t.test('a test cluster skips up to the next timer, and past those that cannot fire', async t => {
+  let isKnown = false
+  const { set, after, sleepers, pending } = setUp([lagging], () => isKnown)
+  const [sleeper] = sleepers
+  const shown = () => [sleeper.isBusy(), sleeper.dueInMs(), pending.stuck().length]
+  await set(1, 101)
+  t.same(shown(), [false, Infinity, 1], 'without a file')
+  isKnown = true
+  t.same(shown(), [false, 100, 0])
+  await after(1000)
+  t.same(shown(), [true, Infinity, 0], 'due')
+  await after(11_000)
+  t.same(shown(), [false, Infinity, 1], 'stalled')
+  pending.gone('t0')
+  t.same(pending.stuck(), [])
+})
+
+t.test('the due timers of a process without a file cause no poll, and fire when it is back', async t => {
+  let isKnown = true
+  const { set, after, steps, count, hold, release } = setUp([caughtUp], () => isKnown)
+  hold('poll')
+  await set(1)
+  isKnown = false
+  await release('poll')
+  await after(5000)
+  t.same(steps, ['poll'])
+  isKnown = true
+  await after(1000)
+  t.equal(count('fire'), 1)
+})
+
+t.test('a backlog continues without a poll as soon as half of the slots are free', async t => {
+  const { set, after, hold, fail, repair, release, count } = setUp()
+  fail('fire')
+  await set(16)
+  repair('fire')
+  hold('fire')
+  await set(60)
+  await after(10)
+  t.equal(count('fire'), 32)
+  hold('poll')
+  await release('fire')
+  t.equal(count('fire'), 76)
+})
+
 t.test('a leader holds its answer briefly, and only a missing answer is requested again', async t => {
   const { clock, step, steps, fail, after } = scriptedSteps()
   const positions = { 1: 5, 2: 4, 3: 4 }
@@ -209,3 +277,21 @@ t.test('a dropped timer counts once and for a day, unless its limit intended tha
   await script.after(86_400_000)
   t.strictSame(notices.warnings(), {})
 })
+
+t.test(
+  'only a date without a limit causes the warning about late, once for each version of the code',
+  async t => {
+    const script = scriptedSteps()
+    const notices = createTimerNotices('p', script)
+    const bill = send('account', 'ann', { type: 'Bill' })
+    const dated = options => at('2030-01-01T00:00:00Z', bill, options)
+    notices.noteActions([null, bill, afterDelay('1m', bill), dated({ late: '0s' })])
+    notices.noteActions([dated({ name: 'x' }), dated()])
+    notices.codeChanged()
+    notices.noteActions([dated()])
+    t.same(
+      script.logged.map(text => text.split(' has ')[0]),
+      ['process/p: the timer x', 'process/p: a timer'],
+    )
+  },
+)

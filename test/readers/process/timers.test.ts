@@ -237,3 +237,14 @@ t.test('firings that began before their process was held do not block the timers
   await manual.advance(50)
   t.same(fired, ['glyn:due/p/1/other/i'])
 })
+
+t.test('overdue timers fire in the order of their dates, whenever they were set', async t => {
+  const { manual, timers, timer, fired } = start(t)
+  const dates = [9, 3, 7, 1, 8, 2, 6, 4, 5]
+  for (const dueMs of dates) timers.set(timer(`n-${dueMs}`, minuteMs, dueMs))
+  await manual.advance(10)
+  t.same(
+    fired,
+    dates.toSorted().map(dueMs => `glyn:due/p/1/n-${dueMs}/i`),
+  )
+})
