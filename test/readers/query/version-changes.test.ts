@@ -85,6 +85,13 @@ t.test('a swap that takes too long releases the old version, and is tried again'
   t.equal(await world.sum(), 220)
 })
 
+t.test('a new version that lacks a single event does not take over at the deadline of the swap', async t => {
+  const world = await steeredHost(t)
+  await waitInSwap(world)
+  await world.advance(queryLimits.swapMsMax)
+  t.equal(await world.sum(), 21)
+})
+
 t.test('a new version that fails during the swap releases the old one at once', async t => {
   const world = await steeredHost(t)
   const catchUp = await waitInSwap(world)
