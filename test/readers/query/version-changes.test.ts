@@ -92,6 +92,17 @@ t.test('a new version that lacks a single event does not take over at the deadli
   t.equal(await world.sum(), 21)
 })
 
+t.test('a new version that has caught up does not take over while its thread is down', async t => {
+  const world = await steeredHost(t)
+  const hold = world.block(0, 'hold')
+  await world.change({ factor: 10 })
+  world.unloadable.add(10)
+  world.threads[1].crash()
+  await world.advance()
+  await hold()
+  t.equal(await world.sum(), 20)
+})
+
 t.test('a new version that fails during the swap releases the old one at once', async t => {
   const world = await steeredHost(t)
   const catchUp = await waitInSwap(world)
