@@ -89,3 +89,10 @@ t.test('a query that has reached its limit of parked entries waits for room', as
   t.match(world.status(), { state: 'running', parked: 1, lag: 0 }, 'the entry that waited is parked now')
   t.equal(await world.sum(), 23)
 })
+
+t.test('an id that is the aggregate type and one more character is not ambiguous', async t => {
+  const { world, operate } = await withParked(t)
+  world.source.append(4, { type: 'order', id: 'order1', events: [['Added', {}]] })
+  await world.advance(1000)
+  t.match(await operate('drop', { of: 'order1' }), { dropped: 1 })
+})

@@ -194,10 +194,11 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
     const position = parsePosition(text)
     const entry = position === null ? undefined : parked.find(position)
     if (entry !== undefined) return { entry }
-    const slash = text.indexOf('/')
     const aggregates = [
       ...parked.aggregatesWithId(text),
-      ...parked.aggregatesWithId(text.slice(slash + 1)).filter(({ type }) => type === text.slice(0, slash)),
+      ...parked
+        .aggregatesWithId(text.slice(text.indexOf('/') + 1))
+        .filter(key => aggregateName(key) === text),
     ]
     const [aggregate, ...more] = aggregates
     if (aggregate === undefined) {
