@@ -1,121 +1,9 @@
 // A runner receives the messages of its host at awkward moments: while it opens, reads, applies a batch or answers.
-import Sqlite from 'better-sqlite3'
-import t, { type Test } from 'tap'
+import { hash } from 'node:crypto'
+import t from 'tap'
+import { GlynError } from '../../../src/core/errors.ts'
 import { decodeJson } from '../../../src/core/json.ts'
-import { normalizeQuery } from '../../../src/readers/query/define-query.ts'
-import { queryLimits } from '../../../src/readers/query/query-limits.ts'
-import { startQueryRunner } from '../../../src/readers/query/thread/start-query-runner.ts'
-import { createManualClock } from '../../mesh/manual-clock.ts'
-import { createMemorySource } from './memory-source.ts'
-
-const localLog = { path: 'glyn.db', readerModule: 'reader' }
-const close = { type: 'close', isUrgent: false }
-
-/** Opens a runner whose host is the test. `query` is a function query, or fields of a definition. */
-async function openRunner(t: Test, { query = {}, settings = {}, openReader } = {}) {
-  const clock = createManualClock()
-  const source = createMemorySource(null, clock)
-  const seen = { reports: [], handled: [], databases: [], isClosed: false, workedMs: 0, yields: 0 }
-  const handle = (_id, events) => void seen.handled.push(...events.map(({ position }) => position.index))
-  const definition = { name: 'counts', handle, answer: { count: () => seen.handled.length }, ...query }
-  let receive: (message: unknown) => void
-  startQueryRunner({
-    port: {
-      post: report => seen.reports.push(report),
-      onMessage(listener) {
-        receive = listener
-      },
-      close() {
-        seen.isClosed = true
-      },
-    },
-    load: async () => normalizeQuery(typeof query === 'function' ? query : definition),
-    soon(action) {
-      seen.yields += 1
-      clock.soon(action)
-    },
-    after: clock.after,
-    now: () => clock.now() + seen.workedMs,
-    wallTime: clock.wallTime,
-    buildLimits: { openMs: 200, logPages: 2000 },
-    connect() {
-      seen.databases.push(new Sqlite(':memory:'))
-      return seen.databases.at(-1)
-    },
-    openReader,
-  })
-  t.teardown(() => receive({ type: 'close', isUrgent: true }))
-
-  /** Returns the types of the reports that the messages cause, without those of the calls into the query. */
-  const send = async (...messages) => {
-    const before = seen.reports.length
-    for (const message of messages) receive(message)
-    await clock.advance(0)
-    return seen.reports.slice(before).flatMap(({ type }) => (type === 'begin' || type === 'end' ? [] : type))
-  }
-  const reports = (wanted: string) => seen.reports.filter(({ type }) => type === wanted)
-  /** Appends entries, and returns the new head. */
-  const append = (count: number, partition = 1) => {
-    for (let done = 0; done < count; done += 1)
-      source.append(partition, { id: `a-${partition}`, events: [['Added', {}]] })
-    return { partition, index: source.heads().get(partition), readable: 0 }
-  }
-  await send()
-  await send({
-    type: 'open',
-    ...queryLimits,
-    path: 'counts.db',
-    nextPath: null,
-    contentHash: 'hash',
-    linkedHash: '',
-    history: 'test',
-    parkedAlongside: null,
-    localLog: null,
-    resting: [],
-    suspects: [],
-    cacheBytes: 1 << 20,
-    ...settings,
-  })
-  return {
-    clock,
-    source,
-    seen,
-    send,
-    reports,
-    append,
-    /** Like `append`, but the head carries its events. */
-    route(count: number, partition = 1) {
-      const head = append(count, partition)
-      const events = source
-        .all()
-        .filter(event => event.partition === partition)
-        .slice(-count)
-      return { ...head, routed: { afterIndex: head.index - count, events } }
-    },
-    /** Answers the last read, and sends these messages right behind the answer. */
-    async serveRead(...messages) {
-      const read = reports('read').at(-1)
-      return await send(
-        { type: 'events', id: read.id, ...(await source.read(read.partition, read)) },
-        ...messages,
-      )
-    },
-  }
-}
-
-const heads = (...changed) => ({ type: 'heads', heads: changed })
-const ask = (question: string, fields = {}) => ({
-  type: 'ask',
-  id: 1,
-  kind: 'question',
-  question,
-  parameters: '{}',
-  ...fields,
-})
-const watch = (questions: string[], limits = {}) => {
-  const slice = { budgetMs: 10, bytesMax: 100, questions: questions.map(one => [one, '{}', '']), ...limits }
-  return ask('', { kind: 'watch', parameters: JSON.stringify(slice) })
-}
+import { ask, close, heads, localLog, openRunner, raise, routeEach, watch } from './open-runner.ts'
 
 t.test('messages that arrive during a read start no second batch', async t => {
   const { send, append, serveRead, seen } = await openRunner(t)
@@ -349,12 +237,6 @@ t.test('a message is handled once, even if it fails', async t => {
   t.same([outcomes.length, reports('end').length], [6, 6])
 })
 
-/** Routes one entry for each of these aggregates. */
-function routeEach(source, ids: string[]) {
-  for (const id of ids) source.append(1, { id, events: [['Added', {}]] })
-  return { partition: 1, index: ids.length, readable: 0, routed: { afterIndex: 0, events: source.all() } }
-}
-
 t.test('a transaction takes no further aggregate or partition once its time is used up', async t => {
   for (const ids of [
     ['a', 'b'],
@@ -430,3 +312,117 @@ t.test('an answer that fails after closing does not reopen the read model', asyn
   await send()
   t.equal(seen.databases.length, 1)
 })
+
+t.test('a failed partition does not join the transaction of another one', async t => {
+  const { send, route, seen } = await openRunner(t, { settings: { resting: [2] } })
+  await send(heads(route(1), route(2, 2)))
+  t.same(seen.handled, [1])
+})
+
+t.test('a handler may return anything but a promise', async t => {
+  for (const result of [null, 'text', { changes: 1 }]) {
+    const { send, route, reports } = await openRunner(t, {
+      query: { handle: () => result, onMessage: () => result },
+    })
+    t.same(await send(heads(route(1))), ['progress', 'idle'])
+    await send({ type: 'message', id: 1, message: '{}' })
+    t.equal(reports('message-done')[0].error, null)
+  }
+})
+
+t.test(
+  'a call receives the consecutive events of one aggregate, and trailing empty entries are passed',
+  async t => {
+    const calls = []
+    const handle = (id, events) => void calls.push(`${events[0].aggregate.type}/${id} ${events.length}`)
+    for (const query of [{ handle }, handle]) {
+      const { send, source, serveRead, reports } = await openRunner(t, { query })
+      for (const [type, id] of ['xa', 'xa', 'ya', 'yb'])
+        source.append(1, { type, id, events: [['Added', {}]] })
+      await send(heads({ partition: 1, index: source.appendNoop(1), readable: 0 }))
+      await serveRead()
+      t.same(calls.splice(0), ['x/a 2', 'y/a 1', 'y/b 1'])
+      t.match(reports('progress'), [{ index: 5, events: 4, timeMs: source.all()[3].timeMs }])
+    }
+  },
+)
+
+t.test('with tracing on, progress names up to 32 distinct traces of the handled events', async t => {
+  const many = Array.from({ length: 40 }, (_, index) => `trace-${index}`)
+  const handle = (_id, events) =>
+    events.some(({ metadata }) => metadata.traceparent === 'bad') && raise(new Error('broken'))
+  for (const [isTracing, parents, expected] of [
+    [true, ['a', undefined, 'a', 'b', 'bad'], ['a', 'b']],
+    [true, many, many.slice(0, 32)],
+    [true, [undefined], undefined],
+    [false, ['a'], undefined],
+  ]) {
+    const { send, route, reports } = await openRunner(t, { query: { handle }, settings: { isTracing } })
+    const head = route(parents.length)
+    for (const [index, traceparent] of parents.entries())
+      head.routed.events[index].metadata = JSON.stringify({ traceparent })
+    await send(heads(head))
+    t.strictSame(reports('progress')[0].traces?.traceparents, expected)
+  }
+})
+
+t.test('the host learns which answers ran and which are to blame', async t => {
+  const answer = {
+    fine: () => 1,
+    broken: () => raise(new Error('bug')),
+    refusing: () => raise(new GlynError('ENTITY_NOT_FOUND', 'no such row')),
+  }
+  const { send, reports, seen } = await openRunner(t, { query: { answer } })
+  const unchanged = ['fine', '{}', hash('sha256', '1', 'base64')]
+  for (const [request, question, calls] of [
+    [ask('fine'), 'fine', ['fine ok']],
+    [ask('broken'), 'broken', ['broken failed']],
+    [ask('refusing'), 'refusing', []],
+    [watch([], { questions: [unchanged] }), 'fine', ['fine ok']],
+    [watch(['unknown']), undefined, []],
+    [watch(['fine', 'fine'], { budgetMs: 0 }), undefined, ['fine ok']],
+    [watch(['broken', 'refusing', 'fine']), undefined, ['broken failed', 'fine ok']],
+  ]) {
+    await send(request)
+    const reported = seen.reports.at(-1).calls.map(([name, error]) => `${name} ${error ? 'failed' : 'ok'}`)
+    t.same([reports('begin').at(-1).question, reported], [question, calls])
+  }
+  t.equal(reports('end').length, 7)
+  t.match(reports('answer-failed'), [
+    { error: { code: 'QUERY_FAILED', message: /counts: broken threw: .*bug/ } },
+    { error: { code: 'ENTITY_NOT_FOUND' } },
+  ])
+})
+
+t.test('the ids of the last 10,000 messages are remembered', async t => {
+  const { send, reports } = await openRunner(t, { query: { onMessage() {} } })
+  const messages = [...Array(10_001).keys(), 1, 0].map(id => ({
+    type: 'message',
+    id,
+    message: `{"id":${id}}`,
+  }))
+  await send(...messages)
+  t.match(reports('message-done').slice(-2), [{ isRepeated: true }, { isRepeated: false }])
+})
+
+t.test(
+  'a batch in the global order waits for a watch, and is dropped by a close, that arrives while it is gathered',
+  async t => {
+    for (const [message, handled] of [
+      [watch(['slow']), [1]],
+      [close, []],
+    ]) {
+      const answer = Promise.withResolvers()
+      const query = { order: 'cluster', answer: { slow: () => answer.promise } }
+      const { send, route, source, serveRead, reports, seen } = await openRunner(t, { query })
+      await send(heads({ partition: 1, index: source.appendNoop(1), readable: 0 }, route(2, 2)))
+      const events = [{ index: 1, data: '{"reaches":[[2,1]]}' }]
+      await send({ type: 'events', id: reports('read-cuts')[0].id, events, throughIndex: 1 })
+      await serveRead(message)
+      t.same(seen.handled, [])
+      answer.resolve(1)
+      await send()
+      t.same([seen.handled, seen.databases.length], [handled, 1])
+    }
+  },
+)

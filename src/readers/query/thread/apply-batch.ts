@@ -83,7 +83,7 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
       failure = met.failure
       // Some SQLite errors roll back the whole transaction automatically.
       if (!db.open || !db.inTransaction) {
-        if (db.open) model.parked.refresh()
+        transaction.rollback()
         return { reached: new Map(), failure: failure ?? lostTransaction(), lastPartition }
       }
       if (met.index > start) {
@@ -94,7 +94,7 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
     }
     if (run.leavesOpen !== true) transaction.commit()
   } catch (error) {
-    if (db.open && db.inTransaction) transaction.rollback()
+    transaction.rollback()
     return { reached: new Map(), failure: failureOf(error), lastPartition }
   }
   for (const [partition, index] of reached) model.positions.set(partition, index)
@@ -199,7 +199,7 @@ function inOrder(
  */
 export function parkBatch(run: Run, batch: Batch, why: ParkedFailure): BatchFailure | null {
   const { model, query } = run
-  const { db, transaction, parked } = model
+  const { transaction, parked } = model
   const { definition } = query
   if (definition === null) throw new InvariantError('a function has no dead letters')
   assertExactlyOnce([batch], model.positions)
@@ -214,7 +214,7 @@ export function parkBatch(run: Run, batch: Batch, why: ParkedFailure): BatchFail
     model.writeCheckpoint(batch.partition, batch.throughIndex, entryOf(batch, batch.throughIndex))
     transaction.commit()
   } catch (error) {
-    if (db.open && db.inTransaction) transaction.rollback()
+    transaction.rollback()
     return { error, by: 'read-model' }
   }
   model.positions.set(batch.partition, batch.throughIndex)

@@ -36,7 +36,7 @@ export function applyMessage(
     transaction.commit()
     return 'handled'
   } catch (error) {
-    if (db.open && db.inTransaction) transaction.rollback()
+    transaction.rollback()
     return { error: rememberFailed(db, key) ?? error }
   }
 }

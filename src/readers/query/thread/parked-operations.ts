@@ -107,15 +107,13 @@ export function createParkedOperations(init: ParkedOperationsInit): ParkedOperat
   })
 
   /** Runs the action atomically. */
-  const inTransaction = (model: ReadModel, action: () => void): void => {
-    const { transaction, db, parked } = model
+  const inTransaction = ({ transaction }: ReadModel, action: () => void): void => {
     transaction.begin()
     try {
       action()
       transaction.commit()
     } catch (error) {
-      if (db.open && db.inTransaction) transaction.rollback()
-      else if (db.open) parked.refresh()
+      transaction.rollback()
       throw error
     }
   }

@@ -243,7 +243,7 @@ export class QueryRunner {
       const reach = await this.#nextReach()
       if (this.#isClosed) return
       if (reach === undefined || this.#isHeld) {
-        if (this.#build.commit() || this.#model.current === undefined) break
+        if (this.#build.commit()) break
         continue
       }
       await this.#advance(...reach)
@@ -279,7 +279,7 @@ export class QueryRunner {
 
   /** Returns the range to read next. Without a global order, that is the whole rest of a partition. */
   #nextReach(): Reach | undefined | Promise<Reach | undefined> {
-    if (this.#isHeld) return undefined
+    if (this.#isHeld || this.#model.current === undefined) return undefined
     if (this.#order !== undefined) return this.#nextInOrder(this.#order)
     const partition = this.#partitions.next()
     return partition === undefined ? undefined : [partition, Number.POSITIVE_INFINITY]
@@ -329,12 +329,12 @@ export class QueryRunner {
     return !this.#isClosed && this.#model.current === model
   }
 
-  /** Returns the routed batches of the other partitions. One that is limited to a single entry is left for its own turn. */
+  /** Returns the routed batches of the other partitions. One that is limited to a single entry, as after a failure, is left out. */
   #takeRouted(first: Batch): readonly Batch[] {
     const batches: Batch[] = []
     let room = this.#settings.batchEventsMax - first.events.length
     for (const partition of this.#routed.partitions()) {
-      if (partition === first.partition || !this.#partitions.isDue(partition)) continue
+      if (partition === first.partition) continue
       const limit = Math.min(room, this.#partitions.limitOf(partition))
       const afterIndex = this.#model.positionOf(partition)
       const batch = limit > 1 ? this.#reads.readRouted(partition, { afterIndex, limit }) : undefined

@@ -42,7 +42,7 @@ export interface ReadModel {
   readonly transaction: {
     begin(): void
     commit(): void
-    /** Closes the database if the rollback fails. */
+    /** Call this even if SQLite has rolled back, because it restores the parked counts. Closes the database if it fails. */
     rollback(): void
     /** Starts a savepoint for the current group of events. There is only one at a time. */
     beginGroup(): void
@@ -245,7 +245,7 @@ function prepare(
       commit: statement(db, 'commit'),
       rollback() {
         try {
-          rollBack()
+          if (db.inTransaction) rollBack()
           parked.refresh()
         } catch {
           // The original error is already known. Closing also rolls back, and the runner reopens a closed database.
