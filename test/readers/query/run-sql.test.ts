@@ -1,6 +1,10 @@
 // SQL on a read model file: what is refused, and how much an answer may hold, without a node around it.
+import childProcess from 'node:child_process'
+import { EventEmitter, getEventListeners } from 'node:events'
 import { existsSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
 import Sqlite from 'better-sqlite3'
 import t, { type Test } from 'tap'
 import { createSqlRunner } from '../../../src/readers/query/sql/run-sql.ts'
@@ -66,4 +70,64 @@ t.test("a timeout names the caller's limit, although part of it was spent before
     code: 'TIMEOUT',
     message: /did not finish within 3600000 ms/,
   })
+})
+
+/** Allows one statement at a time. The test plays the part of its child process. */
+function withFakeChildren(t: Test) {
+  const children = []
+  const { spawn } = childProcess
+  const use = replacement => {
+    childProcess.spawn = replacement
+    syncBuiltinESMExports()
+  }
+  t.teardown(() => use(spawn))
+  use(() => {
+    const streams = { stdin: new PassThrough(), stdout: new PassThrough(), stderr: new PassThrough() }
+    const child = Object.assign(new EventEmitter(), streams, { kill: t.captureFn(() => {}) })
+    children.push(child)
+    return child
+  })
+  const run = createSqlRunner({ ...sqlLimits, atOnceMax: 1 })
+  const call = {
+    name: 'own',
+    path: import.meta.filename,
+    text: 'select 1',
+    parameters: {},
+    rows: 1,
+    leftMs: 60_000,
+  }
+  return { children, sql: (fields = {}) => run({ ...call, ...fields }) }
+}
+
+t.test('a statement that cannot run starts no process, and an abort kills one that runs', async t => {
+  const { children, sql } = withFakeChildren(t)
+  await t.rejects(sql({ path: 'missing.db' }), { code: 'QUERY_FAILED', message: /no read model yet/ })
+  const caller = new AbortController()
+  const running = sql({ signal: caller.signal })
+  await t.rejects(sql(), { code: 'OVERLOADED' })
+  caller.abort(new Error('gone'))
+  await t.rejects(running, /gone/)
+  await t.rejects(sql({ signal: caller.signal }), /gone/)
+  t.same(
+    children.map(({ kill }) => kill.args()),
+    [[['SIGKILL']]],
+  )
+  children[0].emit('close', null, 'SIGKILL')
+})
+
+t.test('a failed process is explained briefly, and leaves no listener', async t => {
+  const { children, sql } = withFakeChildren(t)
+  const { signal } = new AbortController()
+  for (const [fail, message] of [
+    [() => {}, /failed: it exited with 1$/],
+    [child => child.emit('error', new Error('EAGAIN')), /failed: EAGAIN$/],
+    [child => child.stdin.emit('error', new Error('EPIPE')), /failed: EPIPE$/],
+    [child => ['x'.repeat(10_000), 'more'].map(text => child.stderr.emit('data', text)), /failed: x+$/],
+  ]) {
+    const running = sql({ signal })
+    fail(children.at(-1))
+    children.at(-1).emit('close', 1)
+    await t.rejects(running, { code: 'QUERY_FAILED', message })
+  }
+  t.same(getEventListeners(signal, 'abort'), [])
 })
