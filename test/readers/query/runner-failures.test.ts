@@ -206,3 +206,31 @@ t.test('an erasure is scrubbed only once the query has had the chance to delete 
     t.same(await runner.send(forgotten, { ...forgotten, subjects: 2 }, close), ['scrub-failed'])
   }
 })
+
+t.test('neither a function query nor a restart causes a scrub', async t => {
+  const folder = directoryOf(t)
+  const notify = () => {}
+  for (const [name, query] of [
+    ['function', notify],
+    ['full', {}],
+  ]) {
+    const path = join(folder, `${name}.db`)
+    const first = await openRunner(t, { query, settings: { path } })
+    await first.send({ type: 'forgotten', subjects: 1 })
+    if (query !== notify) await first.clock.advance(3000)
+    await first.send(close)
+    writeFileSync(`${path}.damaged`, 'a scrub would delete this')
+    const { send, clock } = await openRunner(t, { query, settings: { path } })
+    await send(heads())
+    await clock.advance(3000)
+    t.ok(existsSync(`${path}.damaged`), name)
+  }
+})
+
+t.test('a handler that closes the database is blamed, even if its batch has an erasure', async t => {
+  const { send, route, reports } = await withParked(t, { handle: (_id, _events, { db }) => db.close() })
+  const head = route(1, 2)
+  head.routed.events[0].type = 'glyn.Forgotten'
+  await send(heads(head))
+  t.match(reports('failed'), [{ error: { message: /handle ended the transaction/ } }])
+})

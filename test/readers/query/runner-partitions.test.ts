@@ -21,3 +21,21 @@ t.test('old history on this node comes before old history elsewhere, but nothing
   t.strictSame(take(4), [2, 3, 2, 3])
   t.ok(take(128).includes(1))
 })
+
+t.test('partitions take turns, and batches grow back to their limit but not beyond it', async t => {
+  const partitions = createRunnerPartitions({
+    batchEventsMax: 5,
+    resting: [1],
+    suspects: [],
+    positionOf: () => 0,
+  })
+  partitions.learn([1, 2].map(partition => ({ partition, index: 10, readable: 0 })))
+  partitions.wake(1)
+  const turns = Array.from({ length: 8 }, () => {
+    const partition = partitions.next()
+    const limit = partitions.limitOf(partition)
+    partitions.grow(partition)
+    return limit
+  })
+  t.same([turns, partitions.isDue(3)], [[1, 5, 2, 5, 4, 5, 5, 5], false])
+})

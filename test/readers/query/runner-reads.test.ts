@@ -154,3 +154,9 @@ t.test('events that are routed while they are being read are handled once', asyn
   t.same(await serveRead(), ['progress', 'idle'])
   t.same(seen.handled, [1, 2])
 })
+
+t.test('unwanted entries after the routed events need no batch of their own', async t => {
+  const { send, route, reports } = await openRunner(t)
+  await send(heads({ ...route(1), index: 9 }))
+  t.match(reports('progress'), [{ index: 9 }])
+})

@@ -1,8 +1,11 @@
 // A scrub works in short steps, gives way to other programs, and never writes to a page that it does not understand.
-import { closeSync, copyFileSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import fs, { closeSync, copyFileSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
+import { openReadModel } from '../../../src/readers/query/thread/read-model.ts'
+import { purgeFullTextIndexes } from '../../../src/readers/query/thread/scrub/full-text.ts'
 import { Scrubber } from '../../../src/readers/query/thread/scrub/scrubber.ts'
 import { clearUnusedSpace } from '../../../src/readers/query/thread/scrub/unused-space.ts'
 import { directoryOf } from '../../support/directory-of.ts'
@@ -118,4 +121,41 @@ t.test('a malformed file is refused', async t => {
     damaged.writeUInt16BE(value, offset)
     t.throws(() => clear(folder, damaged), message, name)
   }
+})
+
+t.test(
+  'a pass syncs the file only if it has changed it, and the read model closes its descriptor',
+  async t => {
+    const { model } = openReadModel(join(directoryOf(t), 'names.db'), {
+      name: 'names',
+      version: 1,
+      contentHash: '',
+      history: '',
+    })
+    model.db.exec(`create table names (name); insert into names values ('somebody'); delete from names`)
+    const real = { fdatasyncSync: fs.fdatasyncSync, closeSync }
+    const synced = []
+    const close = t.captureFn(real.closeSync)
+    const use = functions => {
+      Object.assign(fs, functions)
+      syncBuiltinESMExports()
+    }
+    t.teardown(() => use(real))
+    use({ fdatasyncSync: descriptor => synced.push(descriptor), closeSync: close })
+    for (const pass of ['first', 'second']) {
+      Array.from(model.scrubber.pass(() => false))
+      t.equal(synced.length, 1, pass)
+    }
+    close.calls.length = 0
+    model.close()
+    model.close()
+    t.same(close.args(), [synced])
+  },
+)
+
+t.test('a merge ends although the query keeps adding to the index', async t => {
+  const { db } = open(t, 'create virtual table words using fts5 (text)')
+  const add = () => db.exec(`insert into words values ('ann'); insert into words values ('bob')`)
+  add()
+  t.ok(purgeFullTextIndexes(db).map(add).take(20).toArray().length < 20)
 })
