@@ -38,6 +38,17 @@ t.test('probes change nothing, and report the mutants that would', async t => {
   }
 })
 
+t.test('an operand whose value is the result counts as reached', async t => {
+  const text = 'a => a && { a }'
+  const [, operand] = findMutants('src/x.ts', text)
+  const reached = []
+  compile(
+    withProbes(text, [operand]),
+    createProbe(id => reached.push(id)),
+  )(true)
+  t.same(reached, [operand.id])
+})
+
 t.test('the seed decides the sample, and a larger sample contains a smaller one', async t => {
   t.same(drawSample(mutants, 1, 2), drawSample(mutants, 1, 4).slice(0, 2))
   t.notSame(drawSample(mutants, 1, 5), drawSample(mutants, 2, 5))

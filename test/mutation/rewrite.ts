@@ -22,7 +22,8 @@ export const createProbe = (report: (id: string) => void) => (id: string, consta
   // A statement that only throws has no value.
   if (constant === undefined) report(id)
   return (value: unknown) => {
-    if (Boolean(value) !== constant) report(id)
+    // The result of `a && b` may be used as a value, so being truthy is not the same as being `true`.
+    if (value !== constant) report(id)
     return value
   }
 }
