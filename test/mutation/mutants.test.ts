@@ -40,7 +40,7 @@ t.test('probes change nothing, and report the mutants that would', async t => {
 
 t.test('an operand whose value is the result counts as reached', async t => {
   const text = 'a => a && { a }'
-  const [, operand] = findMutants('src/x.ts', text)
+  const operand = findMutants('src/x.ts', text).at(-1)
   const reached = []
   compile(
     withProbes(text, [operand]),
