@@ -14,6 +14,8 @@ const startKey = 'glyn-node/thread-start'
 
 interface ThreadStart {
   readonly guard: EndGuard
+  /** Terminating a thread also terminates the threads that it has started. */
+  readonly parentGuard: EndGuard | undefined
   readonly moduleUrl: string
 }
 
@@ -26,7 +28,7 @@ const guards = new Map<Worker, EndGuard>()
 export class GuardedWorker extends Worker {
   constructor(module: URL, options: WorkerOptions) {
     const guard = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
-    setEnvironmentData(startKey, { guard, moduleUrl: module.href } satisfies ThreadStart)
+    setEnvironmentData(startKey, { guard, parentGuard: own, moduleUrl: module.href } satisfies ThreadStart)
     super(entryPointUrl('threads/guarded-entry'), options)
     if (guards.size === 0) process.on('exit', waitAtExit)
     guards.set(this, guard)
@@ -66,18 +68,22 @@ export function installGuard(): ThreadStart {
   const start = getEnvironmentData(startKey) as ThreadStart
   own = start.guard
   const dlopen = process.dlopen.bind(process)
-  process.dlopen = (...values) => uninterrupted(() => dlopen(...values))
+  process.dlopen = (...values) => uninterrupted(() => holding(start.parentGuard, () => dlopen(...values)))
   return start
 }
 
 /** Runs `work` without being terminated. If termination was already requested, `work` never starts. */
 export function uninterrupted<Result>(work: () => Result): Result {
-  if (own === undefined || isGuarded) return work()
-  enter(own)
+  return isGuarded ? work() : holding(own, work)
+}
+
+function holding<Result>(guard: EndGuard | undefined, work: () => Result): Result {
+  if (guard === undefined) return work()
+  enter(guard)
   try {
     return work()
   } finally {
-    leave(own)
+    leave(guard)
   }
 }
 

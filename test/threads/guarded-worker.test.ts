@@ -1,0 +1,54 @@
+// Runs in its own process: a failure aborts it.
+// `plugin/end-thread.system.ts` covers the calls of plugins, and `process.exit`.
+import { once } from 'node:events'
+import { createRequire } from 'node:module'
+import Sqlite from 'better-sqlite3'
+import t from 'tap'
+import { GuardedWorker } from '../../src/threads/guarded-worker.ts'
+
+new Sqlite(':memory:').close()
+const addon = Object.keys(createRequire(import.meta.url).cache).find(path => /sqlite.*\.node$/.test(path))
+
+const source = new URL('../../src/threads/guarded-worker.ts', import.meta.url)
+const urlOf = code => new URL(`data:text/javascript,${encodeURIComponent(code)}`)
+
+/** The last wait keeps the thread inside the addon until a termination has reached it through its parent. */
+const loading = urlOf(`
+  import { parentPort, workerData as step } from 'node:worker_threads'
+  const exports = {
+    set Database(_) {
+      parentPort.postMessage('loading')
+      Atomics.wait(step, 0, 0)
+      Atomics.wait(step, 0, 1, 200)
+      Atomics.store(step, 0, 2)
+    },
+  }
+  process.dlopen({ exports }, ${JSON.stringify(addon)})
+  for (;;);`)
+
+t.test('a thread that knows nothing of the guard finishes loading SQLite before it is terminated', t =>
+  terminateWhileLoading(t, loading),
+)
+
+t.test('so does a thread whose parent is terminated', t =>
+  terminateWhileLoading(
+    t,
+    urlOf(`
+    import { parentPort, workerData } from 'node:worker_threads'
+    import { GuardedWorker } from ${JSON.stringify(source)}
+    new GuardedWorker(new URL(${JSON.stringify(loading)}), { workerData })
+      .on('message', message => parentPort.postMessage(message))`),
+  ),
+)
+
+async function terminateWhileLoading(t, module) {
+  const step = new Int32Array(new SharedArrayBuffer(4))
+  const worker = new GuardedWorker(module, { workerData: step })
+  await once(worker, 'message')
+  const terminated = worker.terminate()
+  Atomics.store(step, 0, 1)
+  Atomics.notify(step, 0)
+  t.equal(await terminated, 1)
+  t.equal(Atomics.load(step, 0), 2)
+  await t.resolves(worker.terminate(), 'a second call does not wait')
+}
