@@ -213,7 +213,7 @@ export async function firstPosition(
       await pause()
     }
     if (entries === 'all') return undefined
-    // An unfinished part has no positions, so the next part answers for it. Without one, the search must turn back.
+    // An unfinished part has no positions, so use the next part. After the last part, 0 makes the search try earlier ones.
     return part < last ? await positionIn(part + 1, 'initial') : 0
   }
   // A part begins with all positions, so the first record is in the last part that begins without this reaction.

@@ -28,7 +28,7 @@ t.test('a pause restores at most the burst, and a refused request is free', asyn
   }
 })
 
-t.test('a stream frees exactly one place, however often it is ended', async t => {
+t.test('a stream frees exactly one slot, however often it is ended', async t => {
   const quotas = createUserQuotas(createManualClock())
   const open = () => quotas.countStream('ann', limits)
   for (const round of ['at first', 'after all streams have ended']) {

@@ -1,4 +1,4 @@
-// When the thread of a query gives back memory.
+// When the thread of a query releases memory.
 import t from 'tap'
 import { eventually } from '../../support/eventually.ts'
 import { withHost } from './with-host.ts'

@@ -1,4 +1,4 @@
-// A runner whose read model fails reports the cause, and keeps its checkpoints and counts true.
+// A runner whose read model fails reports the cause, and keeps its checkpoints and counts accurate.
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

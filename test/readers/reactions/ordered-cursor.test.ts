@@ -60,7 +60,7 @@ t.test('a system event does not wait for the global order', async t => {
   t.equal((await world.start()).calls(), 'a1')
 })
 
-t.test('a row of a backlog frees its place in any case, and needs none if it keeps pace', async t => {
+t.test('a row of a backlog frees its slot in any case, and needs none if it keeps pace', async t => {
   const backlogCommands = { admit: () => world.step('admit').then(() => () => world.steps.push('leave')) }
   const history = `a! a ${'b- '.repeat(200)}`
   const world = ordered({ history, environment: { backlogCommands }, reaction: { sendsCommands: true } })

@@ -51,7 +51,7 @@ for (const [commandId, rows] of [
     t.same([admitted.length - 1, router.readers.size], [rows, 1])
   })
 
-t.test('a row frees its place once, and clients are watched only during a backlog', async t => {
+t.test('a row frees its slot once, and clients are watched only during a backlog', async t => {
   const { router, admitted, request, after, timers } = backlog()
   await request(10)
   admitted[0]()

@@ -20,7 +20,7 @@ for (const [what, reaction, add, limit] of [
     t.equal(count, limit)
   })
 
-t.test('a released row frees no room, because it has taken none', async t => {
+t.test('a released row frees no capacity, because it has taken none', async t => {
   const window = new ReadWindow(0, {})
   window.open(rowOf(2 ** 21))
   window.close(rowOf(1000))

@@ -42,7 +42,7 @@ export interface ReadModel {
   readonly transaction: {
     begin(): void
     commit(): void
-    /** Call this even if SQLite has rolled back, because it restores the parked counts. Closes the database if it fails. */
+    /** Restores the parked counts, so call this even after an automatic rollback. A failed rollback closes the database. */
     rollback(): void
     /** Starts a savepoint for the current group of events. There is only one at a time. */
     beginGroup(): void
