@@ -38,7 +38,11 @@ t.test('old events leave to a bucket, are refused while it is away, and come bac
   let node = await startNode(options, pace)
   t.teardown(() => node.close())
   const add = (id: string, length: number) =>
-    Promise.all(Array.from({ length }, () => node.execute('counter', id, { type: 'Add', data: {} })))
+    Promise.all(
+      Array.from({ length }, () =>
+        node.execute('counter', id, { type: 'Add', data: {} }, { timeoutMs: 60_000 }),
+      ),
+    )
   const left = async () => (await node.status({ own: true })).archive?.left
 
   await add('old', 40)

@@ -11,7 +11,8 @@ const prefix = `gl${process.pid % 100_000}`
 const hosts = ['n1', 'n2', 'n3'] as const
 /** More than the seven seconds in which both ends notice that nothing arrives. */
 const cutMs = 20_000
-const commandMs = 10_000
+/** The link stays cut until every command has returned, so no command can succeed by outlasting the cut. */
+const commandMs = 60_000
 
 t.setTimeout(600_000)
 const place = createWorkplace()

@@ -12,6 +12,7 @@ import { freePort } from '../support/postgres-server.ts'
 import { startBrowser } from './start-browser.ts'
 
 t.setTimeout(900_000)
+const soonMs = 90_000
 const workplace = createWorkplace()
 t.teardown(() => workplace.close())
 const pictures = process.env['SCREENSHOTS']
@@ -94,7 +95,7 @@ async function openPage(
 ): Promise<Page> {
   const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, ...options })
   t.teardown(() => context.close())
-  context.setDefaultTimeout(30_000)
+  context.setDefaultTimeout(soonMs)
   const page = await context.newPage()
   page.on('pageerror', error => faults.push(String(error)))
   page.on('console', message => message.type() === 'error' && faults.push(message.text()))
@@ -416,6 +417,7 @@ t.test('a token that may only look is offered nothing else', async t => {
   const { token } = await client.tokens.create('looking', { may: ['events order/*', 'load order/*'] })
   const context = await browser.newContext()
   t.teardown(() => context.close())
+  context.setDefaultTimeout(soonMs)
   await context.addInitScript(`sessionStorage.setItem('glyn-token', ${JSON.stringify(token)})`)
   const page = await context.newPage()
   await page.goto(`${url}/#/story/${encodeURIComponent('order/o-300')}`)

@@ -81,6 +81,13 @@ t.test('the URL sets the timeouts, and calls that wait for a connection fail wit
   await openLogStore(t, { connectionString, schema }).form(settings, first)
   const url = `${connectionString}?statementTimeoutMs=2000&connectTimeoutMs=1900&poolSize=2`
   const store = openLogStore(t, { connectionString: url, schema, connectTimeoutMs: undefined })
+  // The connection is opened first, because a busy machine can exceed the short limit for connecting.
+  const isConnected = (): Promise<boolean> =>
+    store.note(1).then(
+      () => true,
+      error => (error.code === 'UNAVAILABLE' ? false : Promise.reject(error)),
+    )
+  await eventually(isConnected, 'the store has a connection')
   await admin.query(`begin; lock ${schema}.partitions`)
   const errors = await Promise.all([1, 2, 3].map(() => store.note(1).catch(error => error)))
   await admin.query('rollback')

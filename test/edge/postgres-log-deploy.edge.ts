@@ -79,9 +79,11 @@ t.test('the pods of the Deployment are replaced one by one, and then all at once
   const [, deposited] = /^(\d+) deposits, 0 failed/.exec(await deposits.finish()) ?? []
 
   const [{ node, port }] = pods as [{ node: RealNode; port: number }]
-  t.match(
-    (await runHere(['status', '--data-dir', node.dataDir])).stdout,
-    /^database +postgres:\S+.*, commits the log.*\ncache +/m,
+  // After late heartbeats, a node briefly reports that the database is unreachable.
+  const healthy = /^database +postgres:\S+.*, commits the log.*\ncache +/m
+  await eventually(
+    async () => healthy.test((await runHere(['status', '--data-dir', node.dataDir])).stdout),
+    'status shows the database and the cache',
   )
   await server.kill()
   await eventually(

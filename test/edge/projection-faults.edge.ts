@@ -56,6 +56,19 @@ interface Library<Transaction> {
 
 const problems = async (): Promise<string> => (await node.status()).problems.join('\n')
 
+/** Returns the first problems that include `text`. A single status omits the consumers that take over a second to report. */
+async function problemsWith(text: string): Promise<string> {
+  let found = ''
+  await eventually(
+    async () => {
+      found = await problems()
+      return found.includes(text)
+    },
+    () => `status names ${text}: ${found}`,
+  )
+  return found
+}
+
 function check<Transaction>(name: string, { storeOf, insert }: Library<Transaction>): void {
   const project = (pool: Pool, table: string, options: { until?: 'now'; signal?: AbortSignal } = {}) =>
     client.project({
@@ -72,9 +85,9 @@ function check<Transaction>(name: string, { storeOf, insert }: Library<Transacti
     server.sql(`create table ${name} (cents smallint)`)
     const pool = poolOf(t)
     const stopped = t.rejects(project(pool, name), { message: /checkpoint has vanished/ })
-    await eventually(async () => (await problems()).includes('till/t-25/1'), 'status names the command')
-    t.match(await problems(), 'value "…" is out of range for type smallint [SQLSTATE 22003] (Paid event')
-    t.notMatch([await problems(), ...warnings].join(), `${tooLarge}`)
+    const refusal = await problemsWith('till/t-25/1')
+    t.match(refusal, 'value "…" is out of range for type smallint [SQLSTATE 22003] (Paid event')
+    t.notMatch([refusal, ...warnings].join(), `${tooLarge}`)
     server.sql(`alter table ${name} alter cents type bigint`)
     await eventually(() => countOf(name) === '40', 'the projection continues')
 
@@ -88,13 +101,13 @@ function check<Transaction>(name: string, { storeOf, insert }: Library<Transacti
     await project(pool, name, { until: 'now' })
     t.equal(countOf(name), '40')
     t.match(warnings.at(-1), `projection ${name} has no checkpoint in its database`)
-    t.match(await problems(), `glyn-node consumers confirm-rebuild ${name}`)
+    t.match(await problemsWith('confirm-rebuild'), `glyn-node consumers confirm-rebuild ${name}`)
     const words = ['consumers', 'confirm-rebuild', name, '--url', `${node.http}`]
     t.match(await runCli(folder, words, { env: { GLYN_HTTP_TOKEN: token } }), {
       code: 0,
       out: /no unconfirmed rebuild/,
     })
-    t.equal(await problems(), '')
+    await eventually(async () => (await problems()) === '', 'no problem is left')
   })
 
   t.test(

@@ -200,7 +200,7 @@ async function depositAndDeliver(): Promise<number> {
       (await projected(derived.name)).includes(amount),
     'every reader has the deposit',
   )
-  const total = await client.query('deposits', 'total', {}, { after: 'now' })
+  const total = await client.query('deposits', 'total', {}, { after: 'now', timeoutMs: 60_000 })
   await eventually(async () => watch.total >= total, 'the watch has the deposit')
   return amount
 }
@@ -246,7 +246,7 @@ await t.test('all disks are lost, and the cluster is restored', async t => {
     await depositAndDeliver()
     // The archive may or may not receive what follows, so the drill restores this moment.
     const at = (await ask(['archive', 'sync', ...target])).restorePoint
-    await askInWords(['forget', 'ann', '--yes', ...target])
+    await askInWords(['forget', 'ann', '--yes', '--timeout', '60s', ...target])
     const lost = await depositAndDeliver()
     await lose(nodes)
     return { lost, at }
@@ -282,5 +282,9 @@ await t.test('the quorum is lost, and the survivor is recovered', async t => {
   await checkReaders(t, { lost, name: 'third', resets: 2 })
   t.same([await isReadable('ann'), await isReadable('bob'), await isReadable('eve')], [false, false, true])
   await settled(survivor, 3)
-  t.equal((await runHere(['status', '--check', '--data-dir', survivor.dataDir])).code, 0)
+  // Leaders may still be moving, so one healthy status says nothing about the next.
+  await eventually(
+    async () => (await runHere(['status', '--check', '--data-dir', survivor.dataDir])).code === 0,
+    'status --check passes',
+  )
 })

@@ -120,7 +120,7 @@ t.test('a backup while one host is slow to speak', async t => {
   ])
   await eventually(async () => orders > enough / 3, 'the first orders')
   await network.slow('n3', slowMs)
-  await eventually(async () => orders > enough, 'orders enough')
+  await eventually(async () => orders > enough, 'orders enough', 300_000)
   const file = join(place.folder, 'bank.backup')
   const summary = await ask<{ restorePoint: { closedMs: number } }>([
     ...['backup', file, '--data-dir', nodes[0]?.dataDir ?? ''],

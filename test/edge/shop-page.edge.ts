@@ -167,8 +167,11 @@ t.test('a page follows one aggregate with an events ticket, but only from a list
   const read = (page: Page) =>
     page.evaluate(`(async () => {
       const { createClient } = await import('/client.js')
-      const client = createClient({ url: '${voterUrl}', ticket: async () => '${ticket}' })
-      const [loaded] = await client.loadEvents('show', 'hamlet', { timeoutMs: location.hostname === 'localhost' ? 1000 : ${soonMs} })
+      const isUnlisted = location.hostname === 'localhost'
+      // The short timeout must not cancel the request before the node has received it.
+      const send = (url, init) => fetch(url, isUnlisted ? { ...init, signal: null } : init)
+      const client = createClient({ url: '${voterUrl}', ticket: async () => '${ticket}', fetch: send })
+      const [loaded] = await client.loadEvents('show', 'hamlet', { timeoutMs: isUnlisted ? 1000 : ${soonMs} })
       const filter = { aggregateTypes: ['show'], aggregateId: 'hamlet' }
       for await (const event of client.subscribe({ from: 'start', filter })) return [loaded.type, event.type]
     })()`)
