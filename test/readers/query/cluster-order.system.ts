@@ -106,10 +106,7 @@ t.test('of large events few are held at once, however short the turns are', asyn
     source: { ...source, readCuts },
     limits: { memoryMbMax: 64 },
   })
-  await until(() => status('seen').lag === 0, {
-    see: () => [status('seen'), lines.at(-1)],
-    timeoutMs: 20_000,
-  })
+  await until(() => status('seen').lag === 0, { see: () => [status('seen'), lines.at(-1)] })
   t.equal(((await host.ask('seen', 'all', {}, { timeoutMs: 30_000 })) as string[]).length, 390)
   t.same(
     lines.filter(({ level }) => level === 'warn' || level === 'error'),

@@ -238,7 +238,7 @@ t.test('an object runs on the main thread, a function too, with read models in m
   t.equal(await host.ask('total', 'sum', {}, { timeoutMs: 60_000 }), 6)
   t.equal(seen.length, 6)
   t.match(status('audit'), { file: null, state: 'running' })
-  await t.rejects(host.ask('audit', 'sum', {}, { timeoutMs: 1000 }), { code: 'UNKNOWN_QUESTION' })
+  await t.rejects(host.ask('audit', 'sum', {}, { timeoutMs: 60_000 }), { code: 'UNKNOWN_QUESTION' })
 })
 
 t.test(

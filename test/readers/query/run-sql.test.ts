@@ -38,9 +38,10 @@ t.test('one row that is larger than an answer may be is refused; many small ones
 t.test('a statement that takes too much memory is ended, and told why', async t => {
   const { sql } = given(t)
   // Each of them for itself is small enough.
-  const texts = ['a', 'b', 'c', 'd'].map(name => `hex(zeroblob(50000000)) ${name}`)
-  const sizes = 'select length(a) + length(b) + length(c) + length(d) as bytes from t'
-  await t.rejects(sql(`with t as materialized (select ${texts.join()}) ${sizes}`), {
+  const texts = [2, 3, 4, 5].map(divisor => `hex(zeroblob(50000000 - i % ${divisor}))`)
+  // The statement never ends, so it cannot finish before the thread that measures its memory has started.
+  const endless = 'with recursive n(i) as (select 1 union all select i + 1 from n)'
+  await t.rejects(sql(`${endless} select count(max(${texts.join()})) from n`, 60_000), {
     code: 'INVALID_ARGUMENT',
     message: /the statement needs more than 256 MiB of memory: select fewer rows/,
   })

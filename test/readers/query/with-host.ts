@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Worker } from 'node:worker_threads'
+import type { Cancel, Clock } from '../../../src/core/clock.ts'
 import type { Log, LogFields } from '../../../src/core/log.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import { loadQueries } from '../../../src/readers/query/load-queries.ts'
@@ -62,6 +63,27 @@ function awaitThreads(t: TestOfHosts): void {
   t.teardown(() => until(() => threads.size === 0))
 }
 
+const stepMs = 100
+
+/**
+ * Its timers wait in steps, so a stall of this process uses up only one step. Tests shorten deadlines such as `batchMsMax`
+ * for a call that hangs, and those deadlines also apply to the healthy calls.
+ */
+const steppedClock: Clock = {
+  ...systemClock,
+  after(delayMs, action) {
+    let cancel: Cancel
+    const wait = (leftMs: number): void => {
+      cancel =
+        leftMs > stepMs
+          ? systemClock.after(stepMs, () => wait(leftMs - stepMs))
+          : systemClock.after(leftMs, action)
+    }
+    wait(delayMs)
+    return () => cancel()
+  },
+}
+
 export async function withHost(t: TestOfHosts, given: Given): Promise<Running> {
   const directory = given.directory ?? directoryOf(t)
   const folder = join(directory, 'queries-source')
@@ -77,7 +99,7 @@ export async function withHost(t: TestOfHosts, given: Given): Promise<Running> {
     queries: [...queries, ...(given.queries ?? [])],
     dataDirectory: given.inMemory === true ? null : join(directory, 'data'),
     source,
-    clock: systemClock,
+    clock: steppedClock,
     log,
     history: given.history ?? 'test',
     limits: {
