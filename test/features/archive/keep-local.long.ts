@@ -124,8 +124,15 @@ t.test('one node whose archive is enough', async t => {
   renameSync(place.archive, `${place.archive}-away`)
   node = await place.start('a', alone)
   t.match(await deposit(node, 'new', 1), { sequence: 1 }, 'while the archive is away, new aggregates work')
-  await t.rejects(node.loadAggregate('account', 'kept', { timeoutMs: 500 }), unreadable)
-  await t.rejects(node.loadAggregate('account', 'early', { timeoutMs: 500 }), unreadable)
+  for (const id of ['kept', 'early']) {
+    // A load is retried until its deadline, and can name the archive only if an attempt has ended by then.
+    let failure: unknown
+    await eventually(async () => {
+      failure = await node.loadAggregate('account', id, { timeoutMs: 500 }).catch((error: unknown) => error)
+      return !String(failure).includes('did not answer within')
+    }, 'an attempt has ended')
+    t.match(failure, unreadable, id)
+  }
   t.match((await leftOf(node))?.problem, /there is no folder/)
   renameSync(`${place.archive}-away`, place.archive)
 

@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
+import { hasCode } from '../../../src/core/errors.ts'
 import { defineActivity, defineHandler, defineProcess, send } from '../../../src/index.ts'
 import { eventually } from '../../support/eventually.ts'
 import { scratchRoot } from '../../support/scratch-root.ts'
@@ -146,8 +147,13 @@ t.test(
     let parkedBy = ''
     await eventually(
       async () => {
-        const { lease } = await node.consumers.pull('mail', { timeoutMs: 1000 })
-        if (lease !== null) await node.consumers.nack('mail', lease, { error: 'zebulonconsumer0' })
+        try {
+          const { lease } = await node.consumers.pull('mail', { timeoutMs: 1000 })
+          if (lease !== null) await node.consumers.nack('mail', lease, { error: 'zebulonconsumer0' })
+        } catch (error) {
+          // A leader may miss the short deadline, and an election ends the lease.
+          if (!hasCode(error, 'UNAVAILABLE', 'LEASE_ENDED')) throw error
+        }
         const { owners } = await node.failures.list()
         parkedBy = owners
           .flatMap(({ name, failures }) => (failures[0]?.state === 'failed' ? name : []))

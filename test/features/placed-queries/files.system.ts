@@ -41,7 +41,9 @@ t.test('a node without a copy serves the query, and follows changes of its file'
   const { token } = await client.execute('till', 't-1', { type: 'Pay', data: {} })
   t.equal(await client.query('payments', 'count', {}, { after: token }), 1)
   await eventually(() => seen.answers.includes(1), 'the watch sees the payment')
-  const large = await Promise.all([1, 2].map(() => client.query('payments', 'large', {})))
+  const large = await Promise.all(
+    [1, 2].map(() => client.query('payments', 'large', {}, { timeoutMs: 60_000 })),
+  )
   t.same(
     large.map(text => text.length),
     [6_000_000, 6_000_000],

@@ -1,15 +1,15 @@
 // A projection's pages report a stalled partition, and give every partition its turn.
 import t from 'tap'
+import type { Clock } from '../../../src/core/clock.ts'
 import { GlynError } from '../../../src/core/errors.ts'
 import { readPage } from '../../../src/features/projections/read-page.ts'
 import { subscribeToFeed } from '../../../src/features/subscriptions/subscription.ts'
-import { systemClock as clock } from '../../../src/platform/system-clock.ts'
 import type { Feed } from '../../../src/pubsub/feed.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { catchUp, createMemoryDatabase, pay, till } from './memory-database.ts'
 
 /** Reads a page from two partitions with one excluded entry each. Partition 1 fails with `error`. */
-function readFailing(error: Error, from: Record<number, number>) {
+function readFailing(clock: Clock, error: Error, from: Record<number, number>) {
   const feed = {
     heads: () => new Map([1, 2].map(partition => [partition, 1])),
     async read(partition: number) {
@@ -40,11 +40,13 @@ for (const [cause, error] of [
   ['a missing key', new GlynError('KEY_UNAVAILABLE', 'no member has the key')],
   ['a failed archive', new GlynError('UNAVAILABLE', 'the archive is down', { details: { archive: 'a' } })],
 ] as const)
-  t.test(`${cause} fails a page only if the page makes no progress`, async t => {
-    t.same((await readFailing(error, {})).positions, new Map([[2, 1]]))
-    await t.rejects(readFailing(error, { 2: 1 }), { code: error.code, message: error.message })
-    t.same((await readFailing(error, { 1: 1, 2: 1 })).events, [], 'an idle page is no failure')
-  })
+  t.test(`${cause} fails a page only if the page makes no progress`, t =>
+    onVirtualTime(t, async ({ clock }) => {
+      t.same((await readFailing(clock, error, {})).positions, new Map([[2, 1]]))
+      await t.rejects(readFailing(clock, error, { 2: 1 }), { code: error.code, message: error.message })
+      t.same((await readFailing(clock, error, { 1: 1, 2: 1 })).events, [], 'an idle page is no failure')
+    }),
+  )
 
 t.test('a backlog in one partition does not starve the others', t =>
   onVirtualTime(t, async world => {

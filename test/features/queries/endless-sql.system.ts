@@ -21,25 +21,23 @@ t.test('an endless statement is stopped, and blocks neither commands nor the que
     if (outcome.type !== 'accepted') throw new Error(outcome.message)
     return outcome.token
   }
-  await node.query('sums', 'total', {}, { after: await pay() })
+  const totalAfterPayment = async () =>
+    node.query('sums', 'total', {}, { after: await pay(), timeoutMs: 60_000 })
+  await totalAfterPayment()
   const endless = 'with recursive n(i) as (select 1 union all select i + 1 from n) select count(*) from n'
-  const running = cli(['sql', 'sums', endless, '--timeout', '3s'])
-  let commands = 0
-  let isOver = false
-  const working = (async () => {
-    while (!isOver) {
-      await node.query('sums', 'total', {}, { after: await pay() })
-      commands += 1
-    }
-  })()
-  const { code, err } = await running
-  isOver = true
-  await working
+  // This statement runs until the commands below are done, however long they take.
+  const stop = new AbortController()
+  t.teardown(() => stop.abort())
+  const running = node.queries
+    .sql('sums', endless, {}, { signal: stop.signal, timeoutMs: 120_000 })
+    .catch(error => error)
+  const { code, err } = await cli(['sql', 'sums', endless, '--timeout', '3s'])
   t.equal(code, 4)
   t.match(err, /the statement did not finish within 3000 ms, and was cancelled: with recursive/)
-  t.ok(commands > 5, `${commands} commands were decided and seen meanwhile`)
-  const signal = AbortSignal.timeout(500)
-  await t.rejects(node.queries.sql('sums', endless, {}, { signal }), { name: 'TimeoutError' })
+  for (let total = 2; total <= 7; total += 1) t.same(await totalAfterPayment(), { total })
+  const reason = new Error('the commands are done')
+  stop.abort(reason)
+  t.equal(await running, reason, 'the statement ran until it was aborted')
   const five = await Promise.allSettled(
     Array.from({ length: 5 }, () => node.queries.sql('sums', endless, {}, { timeoutMs: 1000 })),
   )

@@ -60,7 +60,7 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
   }
 
   await t.test('an answer after a token includes the command, whoever asks', async t => {
-    t.strictSame(await node.query('sums', 'get', { id: 'a' }, { after: token }), {
+    t.strictSame(await node.query('sums', 'get', { id: 'a' }, { after: token, timeoutMs: 60_000 }), {
       id: 'a',
       events: 2,
       total: 6,

@@ -54,6 +54,9 @@ t.test('a survivor has missed a forget, and the key location is not mounted', as
   await note(first, 'bob')
   const isForgotten = async () => (await first.forget('ann', { timeoutMs: 500 })).keyCopy?.isRemoved === true
   await eventually(isForgotten, 'the key copy records the erasure')
+  // So short a `forget` can return before its tombstone, which is one of the two lost commands below.
+  const hasTombstone = async () => (await first.loadEvents('customer', 'ann', patient)).length === 2
+  await eventually(hasTombstone, 'the log records the erasure')
   await first.archive.sync(patient)
   await Promise.all([first.close(), second.close()])
 

@@ -199,6 +199,11 @@ t.test('a deleted handler or process manager stops, and misses no event if it re
   const calls = () => lines.filter(line => /^(first|second) \d/.test(line))
   await add(1)
   await eventually(() => calls().length === 2, 'the event and its copy are handled')
+  // A call logs before it returns, and is repeated if the deletion cuts it off.
+  await eventually(
+    async () => (await node.status()).reactions.some(({ name, lag }) => name === 'teller' && lag === 0),
+    'both calls have returned',
+  )
   remove('handlers/teller.ts')
   remove('processes/copier.ts')
   await told('teller.ts was deleted')

@@ -3,6 +3,7 @@ import { existsSync, globSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import t, { type Test } from 'tap'
+import type { Deletion } from '../../../src/api/deletion.ts'
 import { orderKeptFor, tryToDelete } from '../../node/shop.ts'
 import { eventually } from '../../support/eventually.ts'
 import { startQueryNode } from '../../support/query-node.ts'
@@ -59,7 +60,13 @@ t.test('a deletion does not load parked events', async t => {
   readModel.close()
 
   t.match(await node.deleteAggregate('till', 'early'), { isDeleted: true })
-  t.match(await tryToDelete(node, 'till', 'poisoned'), {
+  // A query that does not list its parked events within half a second is reported as hanging.
+  let deletion: Deletion | undefined
+  await eventually(async () => {
+    deletion = await tryToDelete(node, 'till', 'poisoned')
+    return !deletion?.waitsFor.some(({ text }) => text.includes('did not answer'))
+  }, 'the query has answered')
+  t.match(deletion, {
     isDeleted: false,
     waitsFor: [{ text: /^query tills has parked events of this aggregate/ }],
   })

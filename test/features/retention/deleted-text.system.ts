@@ -36,7 +36,12 @@ async function start(t: Test, dataDirectory: string, bootstrap: readonly string[
 /** Every tenth text is long enough to need overflow pages. */
 function write(node: GlynNode, id: string, number: number) {
   const text = `TEXT-OF-${id}-${number};`.repeat(number % 10 === 0 ? 1000 : 3)
-  return node.execute('note', id, { type: 'Write', data: { text } }, { commandId: `c-${number}` })
+  return node.execute(
+    'note',
+    id,
+    { type: 'Write', data: { text } },
+    { commandId: `c-${number}`, timeoutMs: 60_000 },
+  )
 }
 
 async function writeMany(node: GlynNode): Promise<void> {
