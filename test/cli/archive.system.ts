@@ -3,6 +3,8 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
+import { graceMs } from '../../src/api/timeouts.ts'
+import { withPostponedTimers } from '../client/postponed-timers.ts'
 import { customer, note } from '../features/archive/customers.ts'
 import { serveNode } from '../features/backup/served-node.ts'
 import { directoryOf } from '../support/directory-of.ts'
@@ -49,7 +51,11 @@ t.test('repair rewrites a damaged object', async t => {
 
 t.test('while the key location is gone, forget is pending and sync fails', async t => {
   renameSync(join(folder, 'keys'), join(folder, 'unmounted'))
-  t.match(await cli('forget', 'ann', '--yes', '--timeout', '1s'), {
+  const pending = await withPostponedTimers(
+    delayMs => delayMs === 1100 + graceMs,
+    () => cli('forget', 'ann', '--yes', '--timeout', '1100ms'),
+  )
+  t.match(pending, {
     code: 4,
     out: `key copy ${keys}: pending, because`,
   })

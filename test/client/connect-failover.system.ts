@@ -8,16 +8,23 @@ import { closedPort } from '../support/closed-port.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { eventually } from '../support/eventually.ts'
 import { connected, deposit, open, startNode } from './bank-node.ts'
+import { withPostponedTimers } from './postponed-timers.ts'
 
 t.setTimeout(300_000)
 
 t.test('connect fails at its deadline when no node is there', async t => {
   const folder = directoryOf(t)
   const short = { timeoutMs: 2000 }
-  await t.rejects(connect(join(folder, 'control.sock'), short), { code: 'NODE_NOT_RUNNING' })
-  const port = await closedPort()
-  await t.rejects(connect(`http://127.0.0.1:${port}`, short), { code: 'NODE_NOT_RUNNING' })
-  await t.rejects(connect(`/ip4/127.0.0.1/tcp/${port}`, short), { code: 'PEER_UNREACHABLE' })
+  // The retries end at the deadline, but the last attempt must get to finish. Timeouts are whole numbers, and backoffs are not.
+  await withPostponedTimers(Number.isInteger, async () => {
+    await t.rejects(connect(join(folder, 'control.sock'), short), { code: 'NODE_NOT_RUNNING' })
+    await t.rejects(connect(`http://127.0.0.1:${await closedPort()}`, short), { code: 'NODE_NOT_RUNNING' })
+  })
+  const member = `/ip4/127.0.0.1/tcp/${await closedPort()}`
+  await withPostponedTimers(
+    delayMs => delayMs > short.timeoutMs,
+    () => t.rejects(connect(member, short), { code: 'PEER_UNREACHABLE' }),
+  )
 })
 
 t.test('a deadline is kept when nobody is there any more, the search for a leader included', async t => {

@@ -35,13 +35,17 @@ async function serve(t: Test) {
 const { url } = await serve(t)
 const client = createClient({ url, token })
 
-/** Does what the server of an application does, and records what it was asked for. */
+/**
+ * Does what the server of an application does, and records what it was asked for. `validForMs` applies only to the first ticket
+ * of each scope, because a call fails if its renewed ticket expires on the way.
+ */
 function issuing(validForMs?: number): { readonly asked: TicketScope[]; readonly ticket: GetTicket } {
   const asked: TicketScope[] = []
-  const options = validForMs === undefined ? {} : { validForMs }
   return {
     asked,
     async ticket(scope) {
+      const isRenewal = asked.some(earlier => JSON.stringify(earlier) === JSON.stringify(scope))
+      const options = validForMs === undefined || isRenewal ? {} : { validForMs }
       asked.push(scope)
       const { ticket } = await (scope.type === 'answer'
         ? client.createAnswerTicket(scope.query, scope.question, scope.parameters, options)

@@ -8,7 +8,7 @@ import { silentLog } from '../../src/core/log.ts'
 import { partitionOf } from '../../src/core/partition-of.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
-import { observeCommands, startMemoryNode } from '../support/memory-node.ts'
+import { changeStatus, observeCommands, startMemoryNode } from '../support/memory-node.ts'
 
 const add = { type: 'Add', data: { by: 1 } }
 const partitions = 4
@@ -109,7 +109,8 @@ t.test(
     const leader = await serve(t, node)
     const client = createHttpClient({ url: [other.url, leader.url] })
     t.teardown(() => client.close())
-    // Each of them says that it leads everything: the last one to say so is believed.
+    // If both reported that they lead, the later response would change the route during the test.
+    changeStatus(other.node, () => ({ partitions: [] }))
     const isFound = async (): Promise<boolean> => {
       await client.execute('counter', 'warm', add)
       return leader.node.executed.length > 0

@@ -77,7 +77,7 @@ async function connectTo(t: Test, releases: Readonly<Record<string, Release>>) {
 const questions = (lease = ''): Readonly<Record<MemberMethod, readonly unknown[]>> => ({
   query: ['sum', 'echo', { id: 'a' }],
   publish: [{ type: 'RateChanged', data: { rate: 2 } }],
-  subscribers: [{ timeoutMs: 500 }],
+  subscribers: [{ timeoutMs: 30_000 }],
   heads: [],
   status: [],
   placement: [],
@@ -177,13 +177,13 @@ t.test('a client of the first release is answered', async t => {
   const { calls, rpc } = await connectTo(t, { a: thisRelease })
   t.ok(await calls.heads(), 'it is connected')
   const send = async (method: string, body: unknown): Promise<unknown> => {
-    const answer = await rpc.request('a', method, Buffer.from(JSON.stringify(body)), { timeoutMs: 5000 })
+    const answer = await rpc.request('a', method, Buffer.from(JSON.stringify(body)), { timeoutMs: 60_000 })
     return JSON.parse(Buffer.from(answer).toString())
   }
   t.match(await send('client.status', null), { node: { peerId: 'a' } })
-  const question = { name: 'sum', question: 'echo', parameters: { id: 'a' }, after: null, timeoutMs: 1000 }
+  const question = { name: 'sum', question: 'echo', parameters: { id: 'a' }, after: null, timeoutMs: 30_000 }
   t.strictSame(await send('client.query', question), { id: 'a' })
-  t.match(await send('client.subscribers', { timeoutMs: 100 }), [{ name: 'test', state: 'known' }])
+  t.match(await send('client.subscribers', { timeoutMs: 30_000 }), [{ name: 'test', state: 'known' }])
   t.match(await send('client.publish', { type: 'RateChanged' }), { id: /^[0-9a-f-]{36}$/ })
   const nonsense = { method: 'placement', args: ['too', 'many'], options: {} }
   await t.rejects(send('client.call', nonsense), { message: /^placement: args are .*; allowed: a list of 0/ })

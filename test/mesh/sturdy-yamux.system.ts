@@ -1,4 +1,5 @@
 // Streams over our yamux: all bytes arrive, in both directions and beyond every window, and few frames say how far.
+import { mock } from 'node:test'
 import type { MultiaddrConnection, Stream, StreamMuxer } from '@libp2p/interface'
 import { multiaddrConnectionPair } from '@libp2p/utils'
 import t, { type Test } from 'tap'
@@ -103,6 +104,10 @@ t.test('a window widens where the link takes more, and not where pings wait behi
     if (piece === 4) measured.rtt = 5000
   }
   t.equal(window(), narrow)
+  // A window widens only if it is used up within 20 ms. With a stopped clock, the link is that fast on any machine.
+  const nowMs = performance.now()
+  const stopped = mock.method(performance, 'now', () => nowMs)
+  t.teardown(() => stopped.mock.restore())
   const there = arrived(far, 60 * 100 * kibibyte)
   await pour(near, 60, 100 * kibibyte)
   await there

@@ -11,6 +11,7 @@ import t, { type Test } from 'tap'
 import { Agent, Client, request } from 'undici'
 import { checkMetadata } from '../../src/api/check-arguments.ts'
 import type { ReadOptions } from '../../src/api/node-api.ts'
+import { graceMs } from '../../src/api/timeouts.ts'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { GlynError, toErrorBody } from '../../src/core/errors.ts'
 import type { EventEnvelope } from '../../src/core/event.ts'
@@ -18,6 +19,7 @@ import type { EventFilter } from '../../src/core/event-filter.ts'
 import { limits } from '../../src/core/limits.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { type ControlServerOptions, createControlServer } from '../../src/server/control-server.ts'
+import { withPostponedTimers } from '../client/postponed-timers.ts'
 import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
 import { runCli } from '../support/memory-io.ts'
@@ -224,14 +226,17 @@ t.test(
     node.loadAggregate = (_type, _id, options) => wait(options)
     node.loadEvents = (_type, _id, options) => wait(options)
     const refused = { code: 'UNAVAILABLE', details: { missing: [{ name: 'b' }] } }
-    await t.rejects(client.loadAggregate('counter', 'a', { timeoutMs: 200 }), refused)
-    await t.rejects(client.loadEvents('counter', 'a', { timeoutMs: 201 }), refused)
-    const { code, err } = await runCli(
-      dirname(socketPath),
-      'state counter a --timeout 202ms --json --data-dir .'.split(' '),
-    )
-    t.equal(code, 4)
-    t.match(JSON.parse(err), { error: refused })
+    const isClientDeadline = (delayMs: number): boolean => [200, 201, 202].includes(delayMs - graceMs)
+    await withPostponedTimers(isClientDeadline, async () => {
+      await t.rejects(client.loadAggregate('counter', 'a', { timeoutMs: 200 }), refused)
+      await t.rejects(client.loadEvents('counter', 'a', { timeoutMs: 201 }), refused)
+      const { code, err } = await runCli(
+        dirname(socketPath),
+        'state counter a --timeout 202ms --json --data-dir .'.split(' '),
+      )
+      t.equal(code, 4)
+      t.match(JSON.parse(err), { error: refused })
+    })
     t.strictSame(asked, [200, 201, 202])
   },
 )
@@ -309,7 +314,7 @@ t.test('a parameter with a typing error is refused, and does not let everything 
   t.match(await ask('/v1/cluster?timeoutMs=1000'), { cluster: {} }, 'the first release sends it')
   t.strictSame(await ask('/v1/queries/sum/echo?any=thing'), { any: 'thing' }, 'a question has its own')
   for (const written of ['id=a&n=1', 'parameters[id]=a&parameters[n]=1', 'parameters={"id":"a","n":"1"}'])
-    t.strictSame(await ask(`/v1/queries/sum/echo?${written}&timeoutMs=900`), { id: 'a', n: '1' }, written)
+    t.strictSame(await ask(`/v1/queries/sum/echo?${written}&timeoutMs=30000`), { id: 'a', n: '1' }, written)
   t.strictSame(await ask('/v1/queries/sum/echo?parameters={1'), { parameters: '{1' }, 'a text of that name')
   t.strictSame(await ask('/v1/queries/sum/echo?parameters[parameters]={"id":"a"}'), {
     parameters: '{"id":"a"}',

@@ -1,4 +1,5 @@
 // A restricted ticket opens one answer or the events of one aggregate, and nothing else, also for pages of other origins.
+import { mock } from 'node:test'
 import t, { type Test } from 'tap'
 import { operations } from '../../src/api/operations.ts'
 import { hashOfToken } from '../../src/api/tokens-api.ts'
@@ -197,6 +198,10 @@ t.test('issuing needs the permission that the ticket grants, and a valid request
 
 t.test('a stream ends when its ticket expires, or when the token that issued it is revoked', async t => {
   const { token } = await node.tokens.create('revoked', { may: ['query sum'] })
+  // The wall clock stops until the streams are open. A server keeps the clock that it started with, so this needs a new one.
+  mock.timers.enable({ apis: ['Date'], now: Date.now() })
+  t.teardown(() => mock.timers.reset())
+  const { open, ask, issue } = await serve(t, node)
   const validForMs = 1500
   const events = await issue('aggregates/counter/a', { validForMs })
   const [ofEvents, expiring, revoked] = await Promise.all([
@@ -205,6 +210,7 @@ t.test('a stream ends when its ticket expires, or when the token that issued it 
     open('GET /v1/watch/sum/all', { as: await issue('queries/sum/all', {}, token) }),
   ])
   await node.tokens.revoke('revoked')
+  mock.timers.tick(validForMs)
   t.match(await ofEvents.text(), 'counter/a/1')
   t.match(await expiring.text(), /event: failure\nid: end\n.*UNAUTHORIZED.*the ticket expired at/)
   t.match(await revoked.text(), /event: failure\nid: end\n.*UNAUTHORIZED.*was revoked/)
