@@ -82,7 +82,10 @@ t.test(
     // Ends the locks of this process, as a copy does.
     closeSync(openSync(file, 'r'))
     process.kill(keeper, 'SIGKILL')
-    await until('it is told', () => opened.store.problems().length > 0)
+    // The helper may have reported the lost lock before it was killed.
+    await until('the exit is reported', () =>
+      opened.store.problems().some(({ text }) => text.includes('is not running')),
+    )
     t.match(opened.store.problems(), [{ text: /is not running \(it exited with SIGKILL\)/ }])
     t.match(await tryToTake(directory), /ALREADY_RUNNING/)
     await until('it runs again', () => opened.store.problems().length === 0)

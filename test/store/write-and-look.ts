@@ -5,6 +5,7 @@ import { DatabaseSync } from 'node:sqlite'
 import { silentLog } from '../../src/core/log.ts'
 import { openDataDirectory } from '../../src/platform/data-directory.ts'
 import { batchOf, filler } from './entries.ts'
+import { printLine } from './print-line.ts'
 
 const [directory = '', mode = 'read'] = process.argv.slice(2)
 const { store } = await openDataDirectory(directory, silentLog, { onTaken: fail })
@@ -18,7 +19,7 @@ for (let number = 1; ; number += 1) {
     other.close()
   }
   await written.catch(fail)
-  writeSync(1, `ok ${number}\n`)
+  printLine(`ok ${number}`)
 }
 
 function fail(error: Error): void {

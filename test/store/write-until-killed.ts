@@ -1,16 +1,15 @@
 // A process that writes batches to a SQLite store and prints what was acknowledged, until it is killed.
 // Lines: `open`; `cut <partition> <index>` before entries from that index are given up;
 // `ack <partition> <index> <hash>` once everything up to that entry is durable.
-import { writeSync } from 'node:fs'
 import { genesisHash } from '../../src/raft/entry.ts'
 import { openSqliteStore } from '../../src/store/sqlite/sqlite-store.ts'
 import { createChain } from './entries.ts'
+import { printLine } from './print-line.ts'
 import { createRandom } from './random.ts'
 
 const [path = '', seed = '0', partitions = '4', writesMax = '1000000'] = process.argv.slice(2)
 const store = await openSqliteStore({ path })
-const print = (line: string): void => void writeSync(1, `${line}\n`)
-print('open')
+printLine('open')
 
 async function writePartition(partition: number): Promise<void> {
   const random = createRandom(Number(seed) * 100 + partition)
@@ -26,7 +25,7 @@ async function writePartition(partition: number): Promise<void> {
     let truncateFrom: number | null = null
     if (random() < 0.1 && commit < last) {
       truncateFrom = commit + 1 + Math.floor(random() * (last - commit))
-      print(`cut ${partition} ${truncateFrom}`)
+      printLine(`cut ${partition} ${truncateFrom}`)
       chain.cut(truncateFrom)
       term += 1
     }
@@ -46,10 +45,10 @@ async function writePartition(partition: number): Promise<void> {
       settings: { [`last-${partition}`]: String(chain.entries.length) },
     })
     const hash = Buffer.from(chain.entries.at(-1)?.hash ?? genesisHash).toString('hex')
-    print(`ack ${partition} ${chain.entries.length} ${hash}`)
+    printLine(`ack ${partition} ${chain.entries.length} ${hash}`)
   }
 }
 
 await Promise.all(Array.from({ length: Number(partitions) }, (_, number) => writePartition(number + 1)))
 await store.close()
-print('done')
+printLine('done')
