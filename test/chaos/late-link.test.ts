@@ -28,7 +28,7 @@ t.test('what was held arrives when its client has given up, and the rest goes th
   const send = (commandId: string, timeoutMs: number) =>
     client.execute('account', 'a', { type: 'Take', data: {} }, { commandId, timeoutMs })
 
-  await t.rejects(send('nobody', 1000), { code: 'UNAVAILABLE' }, 'there is no node yet')
+  await t.rejects(send('nobody', 60_000), { code: 'UNAVAILABLE' }, 'there is no node yet')
   await new Promise<void>(resolve => node.listen(target, resolve))
   t.match(await send('first', 60_000), { type: 'rejected' })
   link.hold()

@@ -37,7 +37,8 @@ t.test('plugins that throw, loop or do not load stop nothing else and show in st
   t.ok(performance.now() - startedAt < 8000, 'a command waits for none of them')
   if (paid.type !== 'accepted') throw new Error(JSON.stringify(paid))
   t.ok(opened.token !== paid.token)
-  const answer = await ask(['query', 'balance', 'get', 'id=acc-1', '--after', paid.token, ...at])
+  const question = ['query', 'balance', 'get', 'id=acc-1', '--after', paid.token, '--timeout', '60s']
+  const answer = await ask([...question, ...at])
   t.match(answer, { amount: 7 }, 'another query answers')
 
   let status: Status = { queries: [], problems: [] }

@@ -2,6 +2,7 @@
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { createControlClient } from '../../src/client/control-client.ts'
 import { ask, askInWords, createWorkplace, eventually, repository, runHere } from './real-node.ts'
 
 t.setTimeout(600_000)
@@ -115,8 +116,13 @@ t.test('a node with a thread inside of a SQL statement without end can be stoppe
     async () => (await ask<Query[]>(['queries', '--data-dir', node.dataDir]))[0]?.state === 'running',
     'the thread is there',
   )
-  const asked = await runHere(['query', 'endless', 'ever', '--timeout', '2s', '--data-dir', node.dataDir])
-  t.match(asked.stderr, /did not answer ever within 2000 ms/)
+  // The CLI would wait only one second longer than the node, and then report a timeout of its own.
+  const client = createControlClient({ socketPath: node.ready.control })
+  const path = '/v1/queries/endless/ever?timeoutMs=2000'
+  await t.rejects(client.call({ method: 'GET', path, timeoutMs: 60_000 }), {
+    message: /did not answer ever within 2000 ms/,
+  })
+  await client.close()
   await node.kill('SIGTERM')
   t.match(node.log(), /a thread is stuck in a SQL statement, so the process is killed/)
 })

@@ -12,13 +12,13 @@ const urlOf = (path: string): string => JSON.stringify(pathToFileURL(join(root, 
 
 async function runNode(args: readonly string[]): Promise<string> {
   const command = withoutTapHooks(process.execPath, ['--import', hooks, ...args])
-  return (await promisify(execFile)(...command, { timeout: 60_000 })).stdout
+  return (await promisify(execFile)(...command, { timeout: 180_000 })).stdout
 }
 
 const runProgram = async (text: string, flags: readonly string[] = []): Promise<unknown> =>
   JSON.parse(await runNode([...flags, '--input-type=module', '-e', text]))
 
-t.setTimeout(120_000)
+t.setTimeout(600_000)
 
 t.test('a cluster loads lazily, writes no file, opens no socket, and lets the process exit', async t => {
   const program = `

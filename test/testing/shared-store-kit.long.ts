@@ -12,10 +12,12 @@ t.test('every mistake is found, by a claim that says what to do', async t => {
     await t.test(mistake, async t => {
       const claims = sharedStoreClaims.filter(({ name }) => pattern.test(name))
       t.ok(claims.length > 0, 'the claim exists')
+      // Only the store that hangs is meant to reach the deadline.
+      const timeoutMs = mistake === 'close() does not come back' ? 2000 : 60_000
       const found: string[] = []
       for (const claim of claims) {
         try {
-          await checkClaim(claim, { ...subjectOf(make), timeoutMs: 2000 })
+          await checkClaim(claim, { ...subjectOf(make), timeoutMs })
         } catch (error) {
           found.push((error as Error).message)
         }
