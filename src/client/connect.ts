@@ -8,7 +8,7 @@ import { controlSocketName } from '../api/control-socket.ts'
 import { type TypedCalls, type TypedInspection, withDefinitions } from '../api/glyn-node.ts'
 import type { MemberApi, NodeApi } from '../api/node-api.ts'
 import { warnOfUnknownFields } from '../api/warn-unknown-fields.ts'
-import { GlynError, messageOf } from '../core/errors.ts'
+import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { type Log, silentLog } from '../core/log.ts'
 import { type FieldNames, findUnknownFields } from '../core/unknown-fields.ts'
@@ -93,8 +93,8 @@ export interface Client
  * - A list of members or HTTP addresses. The client fails over between them, and sends commands to the leader among
  *   them.
  *
- * Throws INVALID_ARGUMENT for any other target, NODE_NOT_RUNNING or PEER_UNREACHABLE if no node responds, UNAUTHORIZED,
- * or CLUSTER_MISMATCH for another scope.
+ * Throws INVALID_ARGUMENT for any other target, UNAUTHORIZED, NODE_NOT_RUNNING or PEER_UNREACHABLE if no node of this
+ * scope is there, or TIMEOUT if the target stays silent.
  */
 export async function connect(
   target: string | readonly string[],
@@ -114,16 +114,23 @@ async function openClient(target: string | readonly string[], options: ConnectOp
   refuseOptions(targets, kind, options)
   const { signal, lazy = false } = options
   signal?.throwIfAborted()
-  // The attempts time out slightly earlier, with a more specific error.
+  // Despite `graceMs`, the deadline can cut off the last attempt. An earlier failure then says more than the timeout.
+  let failure: GlynError | undefined
+  const onRetry = (error: GlynError): void => {
+    if (error.code !== 'TIMEOUT') failure = error
+  }
   const inTime = <Result>(work: () => Promise<Result>): Promise<Result> =>
     withHardDeadline(systemClock, timeoutMs + graceMs, work, {
       late: () => new GlynError('TIMEOUT', `${name} did not answer within ${timeoutMs} ms`),
       outer: signal,
+    }).catch((error: unknown) => {
+      signal?.throwIfAborted()
+      throw hasCode(error, 'TIMEOUT') ? (failure ?? error) : error
     })
   if (kind.type === 'peer') {
     const open = (): Promise<PeerClient> => openPeer(targets, options)
     if (lazy) return toClient(name, (await import('./lazy-client.ts')).createLazyClient(open), options)
-    const opening = callRetrying(open, { timeoutMs, signal })
+    const opening = callRetrying(open, { timeoutMs, signal, onRetry })
     try {
       return toClient(name, await inTime(() => opening), options)
     } catch (error) {
@@ -143,7 +150,7 @@ async function openClient(target: string | readonly string[], options: ConnectOp
   )
   if (lazy) return toClient(name, opened, options)
   try {
-    await inTime(() => reach(signal === undefined ? { timeoutMs } : { timeoutMs, signal }))
+    await inTime(() => reach(signal === undefined ? { timeoutMs } : { timeoutMs, signal }, onRetry))
   } catch (error) {
     await opened.close()
     throw error

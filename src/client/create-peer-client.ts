@@ -6,7 +6,7 @@ import { watchClient } from './watch-client.ts'
 
 const optionFields: FieldNames<PeerClientOptions> = { peer: true, scope: true, secret: true, log: true }
 
-/** Throws PEER_UNREACHABLE if no member responds, or CLUSTER_MISMATCH if it has another scope. */
+/** Throws PEER_UNREACHABLE if no member of this scope responds. */
 export async function createPeerClient(options: PeerClientOptions): Promise<PeerClient> {
   const { log } = options
   warnOfUnknownFields('createPeerClient()', findUnknownFields(options, optionFields), log)

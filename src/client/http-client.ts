@@ -31,7 +31,7 @@ const forgetStatusMs = 2000
 
 export interface HttpClient extends PeerClient, HttpOnlyCalls {
   /** Resolves when a node has accepted the client's credentials and has started. */
-  reach(options: ReadOptions): Promise<void>
+  reach(options: ReadOptions, onRetry: (error: GlynError) => void): Promise<void>
 }
 
 /** Asks for the caller's permissions, because a refused request for the status would be a warning in the audit log. */
@@ -98,9 +98,9 @@ export function createHttpClient(target: HttpTarget, options: ControlOptions = {
         hooks,
       ),
     ),
-    async reach(options) {
+    async reach(options, onRetry) {
       try {
-        await retryRead(systemClock, options, withPermittedStatus(node).status, hooks)
+        await retryRead(systemClock, options, withPermittedStatus(node).status, { ...hooks, onRetry })
       } catch (error) {
         // Only a node that has started can know a token with limited permissions.
         if (!hasCode(error, 'FORBIDDEN')) throw error

@@ -1,8 +1,11 @@
+import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import { connect } from '../../src/client/connect.ts'
 import { createNode } from '../../src/node/create-node.ts'
+import { systemClock } from '../../src/platform/system-clock.ts'
 import { balance, bankAccount } from '../support/bank.ts'
 import { closedPort } from '../support/closed-port.ts'
 import { directoryOf } from '../support/directory-of.ts'
@@ -15,17 +18,47 @@ t.setTimeout(300_000)
 t.test('connect fails at its deadline when no node is there', async t => {
   const folder = directoryOf(t)
   const short = { timeoutMs: 2000 }
-  // The retries end at the deadline, but the last attempt must get to finish. Timeouts are whole numbers, and backoffs are not.
-  await withPostponedTimers(Number.isInteger, async () => {
-    await t.rejects(connect(join(folder, 'control.sock'), short), { code: 'NODE_NOT_RUNNING' })
-    await t.rejects(connect(`http://127.0.0.1:${await closedPort()}`, short), { code: 'NODE_NOT_RUNNING' })
-  })
-  const member = `/ip4/127.0.0.1/tcp/${await closedPort()}`
+  // At least the first attempt must get to finish.
   await withPostponedTimers(
-    delayMs => delayMs > short.timeoutMs,
-    () => t.rejects(connect(member, short), { code: 'PEER_UNREACHABLE' }),
+    delayMs => delayMs >= short.timeoutMs,
+    async () => {
+      await t.rejects(connect(join(folder, 'control.sock'), short), { code: 'NODE_NOT_RUNNING' })
+      await t.rejects(connect(`http://127.0.0.1:${await closedPort()}`, short), { code: 'NODE_NOT_RUNNING' })
+      await t.rejects(connect(`/ip4/127.0.0.1/tcp/${await closedPort()}`, short), {
+        code: 'PEER_UNREACHABLE',
+      })
+    },
   )
 })
+
+for (const [scheme, failures, code] of [
+  ['', 1, 'PEER_UNREACHABLE'],
+  ['http://', 1, 'UNAVAILABLE'],
+  ['', 0, 'TIMEOUT'],
+  ['http://', 0, 'TIMEOUT'],
+])
+  t.test(`a deadline during attempt ${failures + 1} at ${scheme}host:port gives ${code}`, async t => {
+    const timeoutMs = 600_000
+    const timers = t.capture(systemClock, 'after', systemClock.after)
+    const sockets = []
+    const server = createServer(socket =>
+      socket.once('data', () => {
+        if (sockets.push(socket) <= failures) socket.destroy()
+        else
+          timers()
+            .find(({ args }) => args[0] > timeoutMs)
+            .args[1]()
+      }),
+    )
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const caller = new AbortController()
+    const target = `${scheme}127.0.0.1:${server.address().port}`
+    await t.rejects(connect(target, { timeoutMs, signal: caller.signal }), { code })
+    t.equal(sockets.length, failures + 1)
+    caller.abort()
+    server.close()
+    for (const socket of sockets) socket.destroy()
+  })
 
 t.test('a deadline is kept when nobody is there any more, the search for a leader included', async t => {
   const node = await createNode({

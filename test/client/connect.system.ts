@@ -13,6 +13,7 @@ import { directoryOf } from '../support/directory-of.ts'
 import { eventually } from '../support/eventually.ts'
 import { gather } from '../support/gather.ts'
 import { connected, deposit, open, rates, startNode } from './bank-node.ts'
+import { connectOnce } from './postponed-timers.ts'
 
 t.setTimeout(300_000)
 
@@ -161,8 +162,9 @@ t.test('through each kind of target the same things are done', async t => {
       message: 'the option token applies only to an address that begins with http',
     })
     await t.rejects(connect(server.url ?? '', { scope: 'other' }), { code: 'INVALID_ARGUMENT' })
-    await t.rejects(connect(node.addresses()[0] ?? '', { scope: 'other', timeoutMs: 1000 }), {
-      code: /^(CLUSTER_MISMATCH|PEER_UNREACHABLE)$/,
+    await t.rejects(connectOnce(node.addresses()[0] ?? '', { scope: 'other' }), {
+      code: 'PEER_UNREACHABLE',
+      message: /not a glyn-node of scope other/,
     })
   })
 })
@@ -202,7 +204,7 @@ t.test('of several addresses one is enough, and a program may start while nobody
     await createControlServer({ node, tcp, log: silentLog }),
   ]
   t.teardown(() => second.close())
-  await t.rejects(connect(new URL(second.url ?? '').host, { timeoutMs: 3000 }), {
+  await t.rejects(connectOnce(new URL(second.url ?? '').host), {
     code: 'PEER_UNREACHABLE',
     message: /not a cluster member\. If this is the HTTP port of a node, start the address with http:/,
   })

@@ -1,4 +1,5 @@
 // A client gives up with TIMEOUT shortly after a call's deadline. On a busy machine, that can precede the error under test.
+import { type ConnectOptions, connect } from '../../src/client/connect.ts'
 import { systemClock } from '../../src/platform/system-clock.ts'
 
 /** Runs the action. The chosen timers that `systemClock` starts meanwhile last a minute longer. */
@@ -14,3 +15,10 @@ export async function withPostponedTimers<Result>(
     systemClock.after = after
   }
 }
+
+/** Makes one attempt to reach a member. The timeout allows no retry, and the deadline 200 ms after it is postponed. */
+export const connectOnce = (member: string, options: ConnectOptions = {}) =>
+  withPostponedTimers(
+    delayMs => delayMs === 201,
+    () => connect(member, { ...options, timeoutMs: 1 }),
+  )
