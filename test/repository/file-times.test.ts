@@ -20,14 +20,16 @@ t.test('the table has the totals, and then the files with the most CPU time', as
   ])
 })
 
-t.test('the CPU time of a child process counts', { skip: process.platform !== 'linux' }, async t => {
+t.test('the CPU time of a child process counts once', { skip: process.platform !== 'linux' }, async t => {
   const records = join(t.testdir(), 'records')
   recordTime(records, 'before')
   execFileSync(process.execPath, ['--eval', 'while (process.cpuUsage().user < 100_000);'])
+  recordTime(records, 'during')
   recordTime(records, 'after')
-  const [before, after] = readFileSync(records, 'utf8')
+  const [, during, after] = readFileSync(records, 'utf8')
     .trim()
     .split('\n')
     .map(line => JSON.parse(line))
-  t.ok(after.childSeconds - before.childSeconds >= 0.05)
+  t.ok(during.childSeconds >= 0.05)
+  t.equal(after.childSeconds, 0)
 })

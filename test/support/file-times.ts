@@ -1,4 +1,4 @@
-// Records the CPU time and the waiting time of each test process, and turns the records into a table.
+// Records the CPU time and the waiting time of each test file, and turns the records into a table.
 import { appendFileSync, readFileSync } from 'node:fs'
 
 interface FileTime {
@@ -12,14 +12,20 @@ interface FileTime {
 /** Linux reports times in this unit on every architecture that Node.js supports. */
 const ticksPerSecond = 100
 
-/** Appends the times of this process so far to the file `records`. */
+/** The times of this process at its last record, for each file of records. */
+const recorded = new Map<string, { wall: number; own: number; children: number }>()
+
+/** Appends the time that this process has used since its last record to the file `records`. */
 export function recordTime(records: string, file: string): void {
   const { user, system } = process.cpuUsage()
+  const used = { wall: process.uptime(), own: (user + system) / 1e6, children: readChildSeconds() }
+  const before = recorded.get(records) ?? { wall: 0, own: 0, children: 0 }
+  recorded.set(records, used)
   const time: FileTime = {
     file,
-    wallSeconds: process.uptime(),
-    ownSeconds: (user + system) / 1e6,
-    childSeconds: readChildSeconds(),
+    wallSeconds: used.wall - before.wall,
+    ownSeconds: used.own - before.own,
+    childSeconds: used.children - before.children,
   }
   appendFileSync(records, `${JSON.stringify(time)}\n`)
 }

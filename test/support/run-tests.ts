@@ -96,8 +96,13 @@ function writeEntries(chosen: readonly string[]): string[] {
   const entries = [...shared].map(([name, group], index) => {
     // tap starts files in alphabetical order.
     const entry = `${folder}/${index + 1}-${name}.mjs`
-    const program = `import { runInThisProcess } from '../../test/support/shared-process.ts'\n`
-    writeFileSync(join(checkout, entry), `${program}runInThisProcess(${JSON.stringify(group)})\n`)
+    const program = [
+      "import { recordTime } from '../../test/support/file-times.ts'",
+      "import { runInThisProcess } from '../../test/support/shared-process.ts'",
+      `const record = (file, subtest) => subtest.on('end', () => recordTime(${JSON.stringify(timeRecords)}, file))`,
+      `runInThisProcess(${JSON.stringify(group)}, record)`,
+    ]
+    writeFileSync(join(checkout, entry), `${program.join('\n')}\n`)
     return entry
   })
   return [...entries, ...alone]

@@ -11,18 +11,14 @@ const ownProcess = /^\/\/ Runs in its own process: /m
 
 /**
  * The folders whose files share a process. The first match counts. Each process spends seconds on loading and compiling
- * the source, so there are few. They start in this order, the slowest first, so that no core is idle at the end.
+ * the source, so there are few. All run at once. Those that often wait have less work, so that no core is idle at the end.
  */
 const groups: Readonly<Record<string, readonly string[]>> = {
-  backups: ['features/archive', 'features/backup', 'features/export', 'features/recovery'],
-  features: ['features'],
-  storage: ['aggregates', 'properties', 'raft', 'replication', 'store'],
-  readers: ['diagnosis', 'plugin', 'pubsub', 'readers'],
-  interfaces: ['client', 'server'],
-  cluster: ['cluster', 'mesh', 'node', 'registry'],
-  cli: ['cli'],
+  storage: ['aggregates', 'features/archive', 'properties', 'raft', 'replication', 'store'],
+  features: ['features', 'testing'],
+  readers: ['diagnosis', 'log-engine', 'plugin', 'pubsub', 'readers', 'sim'],
+  interfaces: ['cli', 'client', 'server'],
   others: [],
-  simulator: ['sim', 'testing'],
 }
 
 /** Returns paths relative to the checkout, sorted. */

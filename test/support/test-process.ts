@@ -1,14 +1,15 @@
 // Imported first in every test process (see run-tests.ts). It halves the time that the process needs to start.
 import { registerHooks } from 'node:module'
 import { relative } from 'node:path'
-import { isMainThread } from 'node:worker_threads'
+import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads'
 import { recordTime } from './file-times.ts'
 import { useQuickSource } from './quick-source.ts'
 
 // The tap runner also imports this file, and passes the option on to its children.
 if (process.env['TAP_CHILD_ID'] !== undefined) {
-  // `npm test` shows that threads also start from `src`, as they do in a checkout.
-  useQuickSource({ hasBuiltThreads: process.env['SUITE_UNDER_TEST'] === 'system' })
+  // A `.test.ts` file with a process of its own starts its threads from `src`, as a checkout does. Threads inherit the choice.
+  if (isMainThread) setEnvironmentData('hasBuiltThreads', process.argv[1]?.endsWith('.test.ts') !== true)
+  useQuickSource({ hasBuiltThreads: getEnvironmentData('hasBuiltThreads') === true })
   omitProcessInfo()
   // tap enables source maps, but stripping types keeps all positions.
   process.setSourceMapsEnabled(false)
