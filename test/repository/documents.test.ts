@@ -54,15 +54,22 @@ const isListed = (path: string): boolean =>
 const isPacked = (path: string): boolean => path === 'README.md' || (!isListed(`!${path}`) && isListed(path))
 
 t.test('links between documents lead to a page that is there, and to a heading of it', async t => {
+  const broken: string[] = []
+  let links = 0
   for (const document of documents) {
     for (const [, target = '', anchor] of read(document).matchAll(/\]\(([^)#\s]*)(?:#([^)\s]*))?\)/g)) {
       if (/^[a-z]+:/.test(target)) continue
       const page = target === '' ? document : join(dirname(document), target)
-      t.ok(existsSync(join(root, page)), `${document}: ${target}`)
-      if (isPacked(document)) t.ok(isPacked(page), `${document}: ${target} is in the package, too`)
-      if (anchor !== undefined) t.ok(anchorsOf(page).includes(anchor), `${document}: ${target}#${anchor}`)
+      links += 1
+      if (!existsSync(join(root, page))) broken.push(`${document}: ${target} does not exist`)
+      else if (isPacked(document) && !isPacked(page))
+        broken.push(`${document}: ${target} is not in the package`)
+      else if (anchor !== undefined && !anchorsOf(page).includes(anchor))
+        broken.push(`${document}: ${target} has no heading #${anchor}`)
     }
   }
+  t.ok(links > 0)
+  t.strictSame(broken, [])
 })
 
 t.test('the part of an example that a document shows is in that example', t => {

@@ -405,10 +405,11 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
     aggregates({ type, after, limit, commitIndexOf }) {
       const committed = commitIndexOf ?? (partition => partitions.get(partition)?.hardState.commit ?? 0)
       const listed = []
-      for (const stream of [...streams.values()].sort(byTypeAndId)) {
+      const wanted = [...streams.values()]
+        .filter(({ key }) => type === undefined || key.type === type)
+        .filter(({ key }) => after === undefined || byKey(key, after) > 0)
+      for (const stream of wanted.sort(byTypeAndId)) {
         if (listed.length >= limit) break
-        if (type !== undefined && stream.key.type !== type) continue
-        if (after !== undefined && byKey(stream.key, after) <= 0) continue
         const sequence = stream.events.findLastIndex(
           location => location !== undefined && location.index <= committed(location.partition),
         )

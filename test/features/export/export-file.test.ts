@@ -52,8 +52,10 @@ for (const format of exportFormats) {
       blocks.flatMap(({ commands }) => commands.flat()),
       events,
     )
-    for (const { commands } of blocks)
-      for (const command of commands) t.equal(new Set(command.map(({ commandId }) => commandId)).size, 1)
+    const mixed = blocks
+      .flatMap(({ commands }) => commands)
+      .filter(command => new Set(command.map(({ commandId }) => commandId)).size !== 1)
+    t.strictSame(mixed, [], 'the events of each command have one command id')
     t.equal(
       blocks.reduce((sum, { commands }) => sum + commands.length, 0),
       1800,

@@ -53,10 +53,16 @@ function transitionsOf(all) {
   return transitions
 }
 
+const transitions = fc
+  .sample(fc.array(inputs, { minLength: 40, maxLength: 120 }), { seed, numRuns: 500 })
+  .flatMap(transitionsOf)
+
+/** A failure shows the first transition that contradicts the claim. */
 const holds = (t: Test, claim): void =>
-  check(
-    t,
-    fc.property(fc.array(inputs, { minLength: 40, maxLength: 120 }), all => transitionsOf(all).every(claim)),
+  void t.strictSame(
+    transitions.find(transition => !claim(transition)),
+    undefined,
+    `seed ${seed}`,
   )
 
 t.test('a transition does not change the state that it starts from', async t =>
