@@ -15,7 +15,7 @@ const ownProcess = /^\/\/ Runs in its own process: /m
  */
 const groups: Readonly<Record<string, readonly string[]>> = {
   storage: ['aggregates', 'features/archive', 'properties', 'raft', 'replication', 'store'],
-  features: ['features', 'testing'],
+  features: ['features'],
   readers: ['diagnosis', 'log-engine', 'plugin', 'pubsub', 'readers', 'sim'],
   interfaces: ['cli', 'client', 'server'],
   others: [],
