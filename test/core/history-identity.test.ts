@@ -83,6 +83,6 @@ t.test(
         return isSame === (lossOf(reader.identity, `1:${read[0]},2:${read[1]}`, cluster.identity) === null)
       },
     )
-    t.doesNotThrow(() => fc.assert(property, { seed, numRuns: 2000 }))
+    await t.resolves(fc.assert(property, { seed, numRuns: 2000 }))
   },
 )

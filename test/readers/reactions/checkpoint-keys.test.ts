@@ -9,6 +9,7 @@ import {
   parseCheckpointKey,
   readerOfKey,
 } from '../../../src/readers/reactions/checkpoint-keys.ts'
+import { seed } from '../../support/seed.ts'
 
 const mail = 'handler/mail'
 
@@ -147,7 +148,7 @@ const anyKey: fc.Arbitrary<CheckpointKey> = fc.oneof(
 t.test('parsing a formatted key returns the key', async t => {
   const survives = (key: CheckpointKey): void =>
     deepStrictEqual(parseCheckpointKey(formatCheckpointKey(key)), structuredClone(key))
-  t.doesNotThrow(() => fc.assert(fc.property(anyKey, survives), { numRuns: 500 }))
+  await t.resolves(fc.assert(fc.property(anyKey, survives), { seed, numRuns: 500 }))
 })
 
 t.test('formatting a parsed string returns the string, whether or not the key is known', async t => {
@@ -155,5 +156,5 @@ t.test('formatting a parsed string returns the string, whether or not the key is
     .tuple(anyKey.map(formatCheckpointKey), fc.nat(), fc.nat(2), fc.constantFrom('', ...'0/@#," x'))
     .map(([text, at, removed, added]) => [...text].toSpliced(at % (text.length + 1), removed, added).join(''))
   const survives = (text: string): boolean => formatCheckpointKey(parseCheckpointKey(text)) === text
-  t.doesNotThrow(() => fc.assert(fc.property(fc.oneof(damaged, fc.string()), survives), { numRuns: 1000 }))
+  await t.resolves(fc.assert(fc.property(fc.oneof(damaged, fc.string()), survives), { seed, numRuns: 1000 }))
 })

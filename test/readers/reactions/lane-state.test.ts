@@ -8,8 +8,7 @@ import { decideAfterFailure } from '../../../src/readers/reactions/failure-polic
 import { newLane, nextLaneState, waitOf } from '../../../src/readers/reactions/lane-state.ts'
 import { seed } from '../../support/seed.ts'
 
-const check = (t: Test, property): void =>
-  void t.doesNotThrow(() => fc.assert(property, { seed, numRuns: 500 }))
+const check = (t: Test, property) => t.resolves(fc.assert(property, { seed, numRuns: 500 }))
 
 const error = { message: 'down', stack: null, time: '2026-01-01T00:00:00.000Z' }
 const indexes = fc.integer({ min: 1, max: 4 })
@@ -53,9 +52,8 @@ function transitionsOf(all) {
   return transitions
 }
 
-const transitions = fc
-  .sample(fc.array(inputs, { minLength: 40, maxLength: 120 }), { seed, numRuns: 500 })
-  .flatMap(transitionsOf)
+const sequences = await fc.sample(fc.array(inputs, { minLength: 40, maxLength: 120 }), { seed, numRuns: 500 })
+const transitions = sequences.flatMap(transitionsOf)
 
 /** A failure shows the first transition that contradicts the claim. */
 const holds = (t: Test, claim): void =>
