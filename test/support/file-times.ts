@@ -61,3 +61,9 @@ export function formatTimes(records: string): string {
     ...rows.map(row => format(row.file, column => row[column].toFixed(1))),
   ].join('')
 }
+
+/** Returns the CPU seconds of each test file in a table from `formatTimes`. The programs of shared processes are omitted. */
+export function parseTimes(table: string): [file: string, cpuSeconds: number][] {
+  const rows = table.matchAll(/^ *(\d+\.\d)(?: +\d+\.\d){3} {2}(test[/\\].+)$/gm)
+  return [...rows].map(([, cpu, file = '']) => [file.replaceAll('\\', '/'), Number(cpu)])
+}

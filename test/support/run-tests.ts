@@ -8,12 +8,15 @@ import { buildQuickPackage } from './build-package.ts'
 import { bundlePackages } from './bundle-packages.ts'
 import { formatTimes } from './file-times.ts'
 import { bundles } from './quick-source.ts'
+import { filesOfShard, parseShard } from './shards.ts'
 import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.ts'
 
 const shell = process.platform === 'win32'
-const [suite, ...args] = process.argv.slice(2)
+const suite = process.argv[2]
+const { shard, others: args } = parseShard(process.argv.slice(3))
 const flags = args.filter(arg => arg.startsWith('-') && arg !== '--alone')
-const files = chooseFiles(args.filter(arg => !arg.startsWith('-')))
+const chosenFiles = chooseFiles(args.filter(arg => !arg.startsWith('-')))
+const files = shard === undefined ? chosenFiles : filesOfShard(chosenFiles, shard)
 
 // tap generates its Test class from the plugins in .taprc, but too late for the run that notices a difference. We leave out
 // @tapjs/typescript, because Node strips types itself, and @tapjs/mock, whose hooks slow down every import.
