@@ -55,7 +55,10 @@ export const addTargetOptions = (command: Command): Command =>
 /** Adds `--peer` and the options for joining the mesh, for commands that any member can serve. */
 export const addPeerOptions = (command: Command): Command =>
   addConnectionOptions(command, [
-    new Option('--peer <address>', 'connect to the cluster through this member, such as node-1:4001'),
+    new Option(
+      '--peer <address>',
+      'connect to the cluster through this member, such as node-1:4001 or wss://example.org/glyn',
+    ),
     new Option('--scope <scope>', 'with --peer: the scope of the cluster (default: default)'),
     new Option('--secret-file <file>', 'with --peer: the file with the cluster secret'),
   ])

@@ -87,7 +87,7 @@ export interface Client
 /**
  * Connects to a cluster, and resolves when a node has responded. `target` is one of:
  *
- * - A member: `node-1:4001` or a multiaddr. Commands go straight to leaders, with failover to other members.
+ * - A member: `node-1:4001`, a WebSocket URL or a multiaddr. Commands go straight to leaders, with failover.
  * - An HTTP API: `https://…`, with `token`.
  * - A socket: `data/control.sock`, or its data directory.
  * - A list of members or HTTP addresses. The client fails over between them, and sends commands to the leader among
@@ -214,7 +214,8 @@ async function kindOfAll(targets: readonly unknown[]): Promise<Kind> {
 
 async function kindOf(target: unknown): Promise<Kind> {
   if (typeof target === 'string' && target !== '') {
-    if (multiaddrPattern.test(target) || hostPattern.test(target)) return await checkMember(target)
+    if (multiaddrPattern.test(target) || hostPattern.test(target) || /^wss?:\/\//i.test(target))
+      return await checkMember(target)
     if (/^https?:\/\/./i.test(target)) return { type: 'url' }
     const path = resolve(target)
     const found = await stat(path).catch(() => null)
@@ -227,7 +228,7 @@ async function kindOf(target: unknown): Promise<Kind> {
   const shown = showValue(target, 200)
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `target is ${shown}; allowed: a member (node-1:4001, or a multiaddr), an address (http://… or https://…), or a socket (data/control.sock, or the data directory)`,
+    `target is ${shown}; allowed: a member (node-1:4001, wss://…, or a multiaddr), an address (http://… or https://…), or a socket (data/control.sock, or the data directory)`,
   )
 }
 

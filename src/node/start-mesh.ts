@@ -3,11 +3,20 @@
 import { rememberedListen, rememberListen } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
-import { createLibp2pMesh } from '../mesh/libp2p/libp2p-mesh.ts'
-import { isLoopbackAddress, parseListenAddress, toMultiaddr } from '../mesh/listen-address.ts'
+import { createLibp2pMesh, type Libp2pMeshInit } from '../mesh/libp2p/libp2p-mesh.ts'
+import {
+  isLoopbackAddress,
+  isWebSocketAddress,
+  parseListenAddress,
+  parseWebSocketAddress,
+  toMultiaddr,
+} from '../mesh/listen-address.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
+
+const createSecret =
+  'Create a secret with "glyn-node keygen swarm.key", copy the file to every node and start each with --secret-file swarm.key'
 
 export async function startMesh(init: {
   readonly options: CompleteNodeOptions
@@ -44,6 +53,7 @@ async function listenOn(listen: readonly string[], init: Parameters<typeof start
     ...(options.announce === undefined ? {} : { announce: options.announce.map(toMultiaddr) }),
     ...(options.secret === undefined ? {} : { secret: options.secret }),
     ...(options.nextSecret === undefined ? {} : { nextSecret: options.nextSecret }),
+    provideCertificate: await certificateFor(listen, options),
     mdns: options.mdns,
     clock,
     log: options.log,
@@ -58,6 +68,30 @@ async function listenOn(listen: readonly string[], init: Parameters<typeof start
   return mesh
 }
 
+/** Reads the certificate if a listen address needs one. Throws INVALID_CONFIGURATION if it is missing or invalid. */
+async function certificateFor(
+  listen: readonly string[],
+  { listenTls: files, log }: CompleteNodeOptions,
+): Promise<Libp2pMeshInit['provideCertificate']> {
+  const secure = listen
+    .filter(isWebSocketAddress)
+    .map(parseWebSocketAddress)
+    .find(({ url }) => url.protocol === 'wss:')
+  if (secure === undefined) return undefined
+  if (files === undefined)
+    throw new GlynError(
+      'INVALID_CONFIGURATION',
+      `listening on ${secure.url} needs a certificate: pass --http-cert and --http-key (listenTls in a program). ` +
+        'Behind a proxy that ends TLS, listen on ws:// and announce the wss:// address',
+    )
+  const { readTlsFiles, watchTlsFiles } = await import('../server/tls-files.ts')
+  const first = await readTlsFiles(files)
+  return server => {
+    server.setSecureContext(first)
+    return watchTlsFiles(server, { files, first, log }).stop
+  }
+}
+
 /** Guarantee G7: without a secret, anyone who can reach the port could join, publish and read. */
 function checkListenIsSecure({ listen, secret, nextSecret }: CompleteNodeOptions): void {
   if (secret === undefined && nextSecret !== undefined)
@@ -66,13 +100,19 @@ function checkListenIsSecure({ listen, secret, nextSecret }: CompleteNodeOptions
       'a next secret is set without a current secret; also pass --secret-file',
     )
   if (secret !== undefined) return
+  const webSocket = listen.find(isWebSocketAddress)
+  if (webSocket !== undefined)
+    throw new GlynError(
+      'INSECURE_LISTEN',
+      `listen is ${parseWebSocketAddress(webSocket).url}, and there is no cluster secret. A WebSocket listener needs one even on loopback, ` +
+        `because a proxy or a web page can reach it. ${createSecret}`,
+    )
   const open = listen.filter(address => !isLoopbackAddress(address))
   if (open.length === 0) return
   throw new GlynError(
     'INSECURE_LISTEN',
     `listen is ${open.join(', ')}, which other machines can reach, and there is no cluster secret, so anyone could join and read. ` +
-      'Create a secret with "glyn-node keygen swarm.key", copy the file to every node and start each with --secret-file swarm.key; ' +
-      'or listen on loopback: 127.0.0.1:4001',
+      `${createSecret}; or listen on loopback: 127.0.0.1:4001`,
   )
 }
 
@@ -86,7 +126,8 @@ function withPorts(
 ): readonly string[] | undefined {
   const [only] = requested
   const port = /\/tcp\/(\d+)/.exec(addresses[0] ?? '')?.[1]
-  if (requested.length !== 1 || only === undefined || port === undefined || !/\/tcp\/0$/.test(only))
+  const anyPort = /\/tcp\/0(?=\/|$)/
+  if (requested.length !== 1 || only === undefined || port === undefined || !anyPort.test(only))
     return undefined
-  return [only.replace(/\/tcp\/0$/, `/tcp/${port}`)]
+  return [only.replace(anyPort, `/tcp/${port}`)]
 }

@@ -32,6 +32,7 @@ const timing: OptionNames<NonNullable<NodeOptions['timing']>> = {
 const nodeOptions: AnyFieldNames = {
   ...Object.fromEntries(optionRows.map(([name]) => [name, true] as const)),
   http: { ...httpOptions, tls: tlsFiles },
+  listenTls: { cert: true, key: true },
   timing,
 }
 

@@ -37,13 +37,18 @@ export interface NodeOptions {
    * reloaded. If omitted, the node keeps its original code and logs which files have changed.
    */
   readonly reload?: boolean
-  /** Where to listen, as `host:port` or multiaddrs. Addresses beyond loopback throw INSECURE_LISTEN unless `secret` is set. */
+  /**
+   * Where to listen, as `host:port`, `ws://` or `wss://` URLs, or multiaddrs. WebSocket addresses and those beyond
+   * loopback throw INSECURE_LISTEN unless `secret` is set.
+   */
   readonly listen?: readonly string[]
+  /** The PEM files for a `wss://` address in `listen`. They are read again when they change. */
+  readonly listenTls?: Pick<TlsFiles, 'cert' | 'key'>
   /** The addresses to advertise instead of the listen addresses, in the same forms. */
   readonly announce?: readonly string[]
   /**
-   * The addresses of members to join through: `node-1:4001`, or multiaddrs with or without `/p2p/…`. A name may resolve
-   * to several hosts. If empty, the node forms a cluster or rejoins its own.
+   * The addresses of members to join through: `node-1:4001`, WebSocket URLs, or multiaddrs with or without `/p2p/…`. A
+   * name may resolve to several hosts. If empty, the node forms a cluster or rejoins its own.
    */
   readonly bootstrap?: readonly string[]
   /**

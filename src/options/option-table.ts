@@ -165,25 +165,27 @@ export const optionTable = {
       group: 'Everyday',
       flag: [
         '--listen <address>',
-        'listen for other nodes on this host:port or multiaddr, such as 0.0.0.0:4001; repeatable',
+        'listen for other nodes on this host:port, ws:// or wss:// URL, or multiaddr, such as 0.0.0.0:4001; repeatable',
       ],
       value: ({ tcpAddress }) => ({
         schema: tcpAddress.array().min(1),
-        allowed: 'host:port, such as 127.0.0.1:4001, or a multiaddr with /tcp/',
+        allowed: 'host:port, such as 127.0.0.1:4001, a ws:// or wss:// URL, or a multiaddr with /tcp/',
         isList: true,
       }),
     },
   },
+  listenTls: {},
   announce: {
     setting: {
       group: 'Network',
       flag: [
         '--announce <address>',
-        'a host:port or multiaddr to advertise instead of the listen addresses; repeatable',
+        'a host:port, ws:// or wss:// URL, or multiaddr to advertise instead of the listen addresses; repeatable',
       ],
       value: ({ tcpAddress }) => ({
         schema: tcpAddress.array().default([]),
-        allowed: 'host:port, such as node-1.example.org:4001, or a multiaddr with /tcp/',
+        allowed:
+          'host:port, such as node-1.example.org:4001, a ws:// or wss:// URL, or a multiaddr with /tcp/',
         isList: true,
       }),
     },
@@ -194,7 +196,7 @@ export const optionTable = {
       group: 'Everyday',
       flag: [
         '--bootstrap <address>',
-        'join through this member, such as node-1:4001; a name may resolve to several hosts; repeatable',
+        'join through this member, such as node-1:4001 or wss://example.org/glyn; a name may resolve to several hosts; repeatable',
       ],
       value: ({ contactAddress: { schema, allowed } }) => ({ schema: schema.array(), allowed, isList: true }),
     },
@@ -370,7 +372,7 @@ export const optionTable = {
         group: 'HTTP API',
         flag: [
           '--http-cert <file>',
-          'the PEM certificate that enables TLS for --http; reloaded when it changes',
+          'the PEM certificate that enables TLS for --http, and for a wss:// address in --listen; reloaded when it changes',
         ],
         value: ({ file }) => file('a PEM certificate file'),
       },

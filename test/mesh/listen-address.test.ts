@@ -42,7 +42,8 @@ t.test('an address is read, or refused by name', async t => {
     ['/ip4/127.0.0.1', /its transport is missing/],
     ['/ip4/127.0.0.1/udp/1', /its transport is udp/],
     ['/ip4/127.0.0.1/udp/1/quic-v1', /its transport is udp/],
-    ['/ip4/127.0.0.1/tcp/1/ws', /the port is followed by \/ws/],
+    ['/ip4/127.0.0.1/tcp/1/tls', /the port is followed by \/tls/],
+    ['/ip4/127.0.0.1/tcp/1/http-path/a', /the port is followed by \/http-path/],
     ['/ip4/999.0.0.1/tcp/1', /allowed: host:port, \/ip4/],
     ['/unix/tmp', /does not start with a host/],
   ]
@@ -60,6 +61,13 @@ t.test('others are looked for at a host and a port, or at a multiaddr', async t 
     [`/ip4/10.0.0.1/tcp/4001${peer}`, `/ip4/10.0.0.1/tcp/4001${peer}`],
     [`/ip6zone/eth0/ip6/fe80::1/tcp/4001${peer}`, `/ip6zone/eth0/ip6/fe80::1/tcp/4001${peer}`],
     ['/dnsaddr/nodes.example', '/dnsaddr/nodes.example'],
+    ['ws://10.0.0.1', '/ip4/10.0.0.1/tcp/80/ws'],
+    ['ws://[fd77::1]:4001/', '/ip6/fd77::1/tcp/4001/ws'],
+    ['WSS://Example.org/glyn/n1', '/dns/example.org/tcp/443/tls/ws/http-path/glyn%2Fn1'],
+    [
+      `/dns4/example.org/tcp/443/wss/http-path/glyn${peer}`,
+      `/dns4/example.org/tcp/443/wss/http-path/glyn${peer}`,
+    ],
   ]
   for (const [text, address] of cases) t.equal(parseContactAddress(text), address)
   for (const text of [
@@ -69,6 +77,10 @@ t.test('others are looked for at a host and a port, or at a multiaddr', async t 
     'node-1:0',
     '999.0.0.1:1',
     'a b:1',
+    'ws://',
+    'ws://node-1:0',
+    'wss://node-1/glyn?token=1',
+    'wss://ann:password@node-1',
     '::1:4001',
     '',
   ])

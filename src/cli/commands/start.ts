@@ -185,6 +185,7 @@ async function runNode(
           ...(run.isDev ? { reload: true } : {}),
           ...(secret === undefined ? {} : { secret }),
           ...(nextSecret === undefined ? {} : { nextSecret }),
+          ...(tls === undefined ? {} : { listenTls: { cert: tls.cert, key: tls.key } }),
           ownProcess: true,
           ...ofServer,
           log,

@@ -6,7 +6,7 @@ import { multiaddr } from '@multiformats/multiaddr'
 import type { Clock, Random } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { type Log, silentLog } from '../../core/log.ts'
-import { parseListenAddress } from '../listen-address.ts'
+import { isWebSocketAddress, parseListenAddress } from '../listen-address.ts'
 import type { Channel, Mesh, PeerAddress } from '../mesh.ts'
 import { createRecordRulesTable } from '../record-rules-table.ts'
 import { checkFrameSize } from '../size-checks.ts'
@@ -20,12 +20,13 @@ import { putWithoutSearch } from './patches/dht.ts'
 import { preparePatches } from './patches/prepare-patches.ts'
 import { createReachCheck } from './reach-check.ts'
 import { parseSwarmKey } from './swarm-key.ts'
+import type { WebSocketsInit } from './websocket/transport.ts'
 
 export interface Libp2pMeshInit {
   /** A key from `loadOrCreateIdentity` or `createEphemeralIdentity`. */
   readonly privateKey: PrivateKey
   readonly scope: string
-  /** TCP multiaddrs to listen on, such as `/ip4/127.0.0.1/tcp/0`. Clients ignore them. */
+  /** Multiaddrs to listen on, such as `/ip4/127.0.0.1/tcp/0`. Clients ignore them. */
   readonly listen: readonly string[]
   /** Multiaddrs to announce instead of the listen addresses. */
   readonly announce?: readonly string[]
@@ -33,6 +34,8 @@ export interface Libp2pMeshInit {
   readonly secret?: Uint8Array
   /** The secret that will replace `secret`. This node can also dial nodes that have only the new one. */
   readonly nextSecret?: Uint8Array
+  /** Needed to listen on a wss:// address. */
+  readonly provideCertificate?: WebSocketsInit['provideCertificate']
   /** Discovers peers on the local network. Off by default. */
   readonly mdns?: boolean
   /** Distinguishes clusters on one local network. Defaults to `_glyn._udp.local`. */
@@ -83,6 +86,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       ...(init.secret === undefined ? [] : [parseSwarmKey(init.secret, 'the secret')]),
       ...(init.nextSecret === undefined ? [] : [parseSwarmKey(init.nextSecret, 'the next secret')]),
     ],
+    webSockets: { log, hasSecret: init.secret !== undefined, provideCertificate: init.provideCertificate },
     mdnsServiceTag: init.mdns === true ? (init.mdnsServiceTag ?? '_glyn._udp.local') : undefined,
     gater: gate.gater,
     validators: records.validators,
@@ -274,7 +278,8 @@ const familyOf: Readonly<Record<string, 0 | 4 | 6>> = { dns: 0, dns4: 4, dns6: 6
 async function resolveHosts(address: string): Promise<readonly string[]> {
   const [host, ...rest] = multiaddr(address).getComponents()
   const family = familyOf[host?.name ?? '']
-  if (family === undefined || host?.value === undefined) return [address]
+  // The certificate and the proxy of a WebSocket need the name.
+  if (family === undefined || host?.value === undefined || isWebSocketAddress(address)) return [address]
   try {
     const hosts = await lookup(host.value, { all: true, family })
     const tail = rest.map(({ name, value }) => `/${name}/${value}`).join('')

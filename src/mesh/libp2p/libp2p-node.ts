@@ -23,6 +23,7 @@ import { directStreams } from './patches/streams.ts'
 import { tcpInWholeWrites } from './patches/tcp.ts'
 import { steadyTimeouts } from './patches/timeouts.ts'
 import { patchedYamux } from './patches/yamux.ts'
+import { type WebSocketsInit, webSockets } from './websocket/transport.ts'
 
 export interface MeshServices extends ServiceMap {
   readonly identify: Identify
@@ -41,6 +42,7 @@ export interface Libp2pNodeInit {
   readonly announce: readonly string[]
   /** The pre-shared keys, or none. Outbound connections try all of them, and inbound connections use the first. */
   readonly secrets: readonly Uint8Array[]
+  readonly webSockets: WebSocketsInit
   readonly mdnsServiceTag: string | undefined
   readonly gater: ConnectionGater
   readonly validators: NonNullable<KadDHTInit['validators']>
@@ -62,7 +64,7 @@ export async function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode
     start: false,
     privateKey,
     addresses: { listen: mode === 'client' ? [] : [...listen], announce: [...announce] },
-    transports: [tcpInWholeWrites()],
+    transports: [tcpInWholeWrites(), webSockets(init.webSockets)],
     connectionEncrypters: [patchedNoise()],
     streamMuxers: [
       // A paused stream must be able to buffer everything that the peer may still send.
@@ -138,7 +140,11 @@ export async function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode
 
 /** Internals of a libp2p node: all its listen addresses, whether or not other peers have confirmed them. */
 interface AddressManager {
-  getAddressesWithMetadata(): readonly { readonly multiaddr: Multiaddr; readonly verified: boolean }[]
+  getAddressesWithMetadata(): readonly {
+    readonly multiaddr: Multiaddr
+    readonly verified: boolean
+    readonly type: string
+  }[]
   confirmObservedAddr(address: Multiaddr): void
 }
 
@@ -158,8 +164,9 @@ export function reachableAddresses(node: Libp2pNode): readonly string[] {
     components.addressManager,
     { getAddressesWithMetadata: 'function', confirmObservedAddr: 'function' },
   )
-  for (const { multiaddr, verified } of addressManager.getAddressesWithMetadata())
-    if (!verified) addressManager.confirmObservedAddr(multiaddr)
+  // An observed address is one that a peer has dialled, such as that of a load balancer. It may lead to another node.
+  for (const { multiaddr, verified, type } of addressManager.getAddressesWithMetadata())
+    if (!verified && type !== 'observed') addressManager.confirmObservedAddr(multiaddr)
   return node.getMultiaddrs().map(String)
 }
 
