@@ -112,7 +112,8 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     action: 'Stop that process, or choose another `--data-dir`.',
   },
   INSECURE_LISTEN: {
-    meaning: 'The node would listen beyond loopback without a cluster secret or an HTTP access token.',
+    meaning:
+      'The node would listen beyond loopback, or for WebSockets, without a cluster secret or an HTTP access token.',
     action: 'Set `--secret-file` or `--http-token-file`, or listen on loopback.',
     see: '[Security](../operate/security.md)',
   },

@@ -7,12 +7,16 @@ import type { ComponentLogger, Upgrader } from '@libp2p/interface'
 import { getThinWaistAddresses, ipPortToMultiaddr } from '@libp2p/utils'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import * as ws from 'ws'
+import type { Cancel } from '../../../core/clock.ts'
+import type { Log } from '../../../core/log.ts'
 import { parseListenAddress, parseWebSocketAddress } from '../../listen-address.ts'
 import { socketOptions, WebSocketConnection } from './connection.ts'
-import type { WebSocketsInit } from './transport.ts'
 
 /** A socket that stays silent for this long before its handshake is closed. */
 const handshakeMsMax = 10_000
+
+/** Gives the server of a wss:// listener its certificate, and renews it until cancelled. */
+export type ProvideCertificate = (server: https.Server) => Cancel
 
 export interface WebSocketServer {
   addresses(): Multiaddr[]
@@ -21,7 +25,12 @@ export interface WebSocketServer {
 
 export async function listen(
   address: Multiaddr,
-  init: WebSocketsInit & { readonly upgrader: Upgrader; readonly logger: ComponentLogger },
+  init: {
+    readonly log: Log
+    readonly provideCertificate: ProvideCertificate | undefined
+    readonly upgrader: Upgrader
+    readonly logger: ComponentLogger
+  },
 ): Promise<WebSocketServer> {
   const { host, port } = parseListenAddress(address.toString())
   const { url } = parseWebSocketAddress(address.toString())

@@ -2,7 +2,6 @@
 //
 // It speaks the protocol of `@libp2p/websockets`. That package accepts no path, cannot check the Origin header, never
 // pauses reading, and does not report why a handshake failed.
-import type { Server } from 'node:https'
 import {
   type ComponentLogger,
   type Listener,
@@ -12,16 +11,14 @@ import {
   transportSymbol,
 } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
-import type { Cancel } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'
 import { isWebSocketAddress } from '../../listen-address.ts'
-import type { WebSocketServer } from './listen.ts'
+import type { ProvideCertificate, WebSocketServer } from './listen.ts'
 
 export interface WebSocketsInit {
   readonly log: Log
   readonly hasSecret: boolean
-  /** Gives the server of a wss:// listener its certificate, and renews it until cancelled. */
-  readonly provideCertificate: ((server: Server) => Cancel) | undefined
+  readonly provideCertificate: ProvideCertificate | undefined
 }
 
 export function webSockets(
