@@ -12,6 +12,8 @@ export interface CallOptions {
   /** The deadline of a call to another member. The handler on this node is called directly, and must bound its own work. */
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
+  /** As in {@link Rpc.request}. `onLeader` ignores it. */
+  readonly isTransfer?: boolean
 }
 
 /**
@@ -109,10 +111,14 @@ function serveMethod<Input, Output>(
     return codec.encode(await (partitionOf === undefined ? run() : leaderWait.run(partitionOf(input), run)))
   })
 
-  async function on(peerId: string, input: Input, { timeoutMs, signal }: CallOptions): Promise<Output> {
+  async function on(
+    peerId: string,
+    input: Input,
+    { timeoutMs, signal, isTransfer = false }: CallOptions,
+  ): Promise<Output> {
     if (peerId === self) return await handle(input, self)
     const body = input === undefined ? new Uint8Array() : encodeJson(input)
-    const deadline = signal === undefined ? { timeoutMs } : { timeoutMs, signal }
+    const deadline = signal === undefined ? { timeoutMs, isTransfer } : { timeoutMs, isTransfer, signal }
     return codec.decode(await rpc.request(peerId, method, body, deadline))
   }
 

@@ -1,10 +1,18 @@
 // Implements RPC over one channel: request ids, deadlines, serialized errors, and limits on requests in flight.
 import type { Cancel } from '../core/clock.ts'
-import { type ErrorBody, fromErrorBody, GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
+import {
+  type ErrorBody,
+  fromErrorBody,
+  GlynError,
+  hasCode,
+  isGlynError,
+  toErrorBody,
+} from '../core/errors.ts'
 import { silentLog } from '../core/log.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import type { RequestOptions, Rpc, RpcHandler, RpcInit } from './rpc.ts'
 import { decodeRpcFrame, encodeAnswer, encodeFailure, encodeRequest, type RpcFrame } from './rpc-frame.ts'
+import { createTransferWatch } from './transfer-watch.ts'
 import { unsupportedMethod, withoutMethodList } from './unsupported-method.ts'
 
 /** The default limit of outgoing requests in flight. It equals a few seconds of full load. */
@@ -19,6 +27,10 @@ const partBytes = 1024 * 1024
 const partRetryMs = 20
 /** The minimum interval between deadline checks, and so the most that a timeout can be late. */
 const sweepMsMin = 5
+/** The body of a probe is a number in decimal. See `transfer-watch.ts`. */
+const probeMethod = 'rpc.probe'
+/** A probe waits behind all the answers that the peer has queued. */
+const probeTimeoutMs = 600_000
 
 /**
  * Derives the first request id from the wall time. A peer may still be working on a request from before a restart, and
@@ -30,7 +42,9 @@ interface Pending {
   readonly peerId: string
   readonly method: string
   readonly timeoutMs: number
+  /** Infinity for a transfer, which has `unwatch` instead. */
   readonly deadlineMs: number
+  readonly unwatch: Cancel | undefined
   readonly resolve: (body: Uint8Array) => void
   readonly reject: (error: GlynError) => void
   readonly forget: (() => void) | undefined
@@ -49,11 +63,27 @@ export function createRpc(init: RpcInit): Rpc {
   let sweepAtMs = Number.POSITIVE_INFINITY
   let cancelSweep: Cancel | undefined
 
+  const transfers = createTransferWatch({
+    mesh,
+    clock,
+    probe: (peerId, bytesPerSecond) =>
+      request(peerId, probeMethod, Buffer.from(String(bytesPerSecond)), { timeoutMs: probeTimeoutMs }).then(
+        () => true,
+        // Releases up to 0.7.0 refuse the method.
+        (error: unknown) => hasCode(error, 'INVALID_ARGUMENT'),
+      ),
+  })
+  handlers.set(probeMethod, (from, body) => {
+    transfers.probed(from, Number(Buffer.from(body).toString()))
+    return new Uint8Array()
+  })
+
   const settle = (id: number): Pending | undefined => {
     const request = pending.get(id)
     if (request === undefined) return undefined
     pending.delete(id)
     request.forget?.()
+    request.unwatch?.()
     return request
   }
   const failWhere = (
@@ -66,11 +96,7 @@ export function createRpc(init: RpcInit): Rpc {
   const sweep = (): void => {
     sweepAtMs = Number.POSITIVE_INFINITY
     const nowMs = clock.now()
-    failWhere(
-      request => request.deadlineMs <= nowMs,
-      ({ method, peerId, timeoutMs }) =>
-        new GlynError('TIMEOUT', `${method}: ${peerId} did not answer within ${timeoutMs} ms`),
-    )
+    failWhere(request => request.deadlineMs <= nowMs, unanswered)
     let nextMs = Number.POSITIVE_INFINITY
     for (const { deadlineMs } of pending.values()) nextMs = Math.min(nextMs, deadlineMs)
     if (nextMs !== Number.POSITIVE_INFINITY) sweepAt(Math.max(nextMs, nowMs + sweepMsMin))
@@ -84,7 +110,7 @@ export function createRpc(init: RpcInit): Rpc {
 
   const request = (peerId: string, method: string, body: Uint8Array, options: RequestOptions) =>
     new Promise<Uint8Array>((resolve, reject) => {
-      const { timeoutMs, signal } = options
+      const { timeoutMs, signal, isTransfer = false } = options
       if (!(timeoutMs > 0)) {
         throw new GlynError('NON_POSITIVE_ARGUMENT', `${method}: timeoutMs is ${timeoutMs}; allowed: above 0`)
       }
@@ -110,8 +136,24 @@ export function createRpc(init: RpcInit): Rpc {
         signal.addEventListener('abort', abort, { once: true })
         forget = () => signal.removeEventListener('abort', abort)
       }
-      const deadlineMs = clock.now() + timeoutMs
-      pending.set(id, { peerId, method, timeoutMs, deadlineMs, resolve, reject, forget, parts: [], rest: 0 })
+      const unwatch = isTransfer
+        ? transfers.watch(peerId, timeoutMs, () =>
+            settle(id)?.reject(unanswered({ method, peerId, timeoutMs })),
+          )
+        : undefined
+      const deadlineMs = isTransfer ? Number.POSITIVE_INFINITY : clock.now() + timeoutMs
+      pending.set(id, {
+        peerId,
+        method,
+        timeoutMs,
+        deadlineMs,
+        unwatch,
+        resolve,
+        reject,
+        forget,
+        parts: [],
+        rest: 0,
+      })
       sweepAt(deadlineMs)
     })
 
@@ -238,11 +280,14 @@ export function createRpc(init: RpcInit): Rpc {
     if (asked?.peerId === from) receiveAnswer(asked, frame)
   })
   mesh.onPeerChange((peerId, connected) => {
-    if (!connected) failWhere(one => one.peerId === peerId, outcomeUnknown('the connection broke'))
+    if (connected) return
+    failWhere(one => one.peerId === peerId, outcomeUnknown('the connection broke'))
+    transfers.forget(peerId)
   })
 
   return {
     request,
+    slowLinks: transfers,
     serve: (method, handler) => {
       if (handlers.has(method)) {
         throw new GlynError('INVALID_ARGUMENT', `rpc method ${JSON.stringify(method)} already has a handler`)
@@ -252,6 +297,7 @@ export function createRpc(init: RpcInit): Rpc {
     close: () => {
       closed = true
       cancelSweep?.()
+      transfers.close()
       failWhere(() => true, outcomeUnknown('this node is stopping'))
     },
   }
@@ -259,6 +305,13 @@ export function createRpc(init: RpcInit): Rpc {
 
 const unreachable = (method: string, peerId: string): GlynError =>
   new GlynError('PEER_UNREACHABLE', `${method}: ${peerId} is not connected`)
+
+const unanswered = ({
+  method,
+  peerId,
+  timeoutMs,
+}: Pick<Pending, 'method' | 'peerId' | 'timeoutMs'>): GlynError =>
+  new GlynError('TIMEOUT', `${method}: ${peerId} did not answer within ${timeoutMs} ms`)
 
 const abandoned = (method: string, peerId: string): GlynError =>
   new GlynError('TIMEOUT', `${method}: the caller gave up waiting for ${peerId}`)

@@ -72,7 +72,8 @@ export function createDetours(init: {
 
   /** Probes the peer until it answers. The request may just have been slow, so any answer clears the suspicion. */
   function suspect(peerId: string): void {
-    if (suspected.has(peerId) || isClosed) return
+    // On a slow link, the answer waits behind other data.
+    if (suspected.has(peerId) || isClosed || rpc.slowLinks.of(peerId) !== undefined) return
     suspected.add(peerId)
     init.onChange(peerId)
     void probeUntilAnswered(peerId).then(() => {
@@ -147,6 +148,7 @@ export function createDetours(init: {
 
   return {
     isResponsive,
+    slowLinks: rpc.slowLinks,
     request: (peerId, method, body, options) =>
       isResponsive(peerId)
         ? send(peerId, method, body, options)

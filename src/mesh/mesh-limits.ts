@@ -7,6 +7,8 @@ export const meshLimits = {
   queueBytesMax: 16 * 1024 * 1024,
   /** The maximum size of a message on a topic. Signed gossip is for hints, and bulk data uses channels. */
   gossipBytesMax: 1024 * 1024,
+  /** While this much gossip waits for a peer, it misses further messages. */
+  gossipQueueBytesMax: 4 * 1024 * 1024,
   /** The maximum size of a record. */
   recordBytesMax: 64 * 1024,
 } as const

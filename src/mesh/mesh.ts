@@ -72,6 +72,8 @@ export interface Mesh {
   send(peerId: string, channel: Channel, frame: Uint8Array): boolean
   /** Returns the size of the frames that wait in the queue to this peer. */
   queuedBytes(peerId: string, channel: Channel): number
+  /** Counts the bytes that have arrived from a connected peer on any stream, including those of incomplete frames. */
+  receivedBytes(peerId: string): number
   /** Disconnects the peer and drops its queues. The peer may connect again. */
   hangUp(peerId: string, reason: string): void
   /** Sets the only handler of a channel. Frames from one peer on one channel arrive in order. */

@@ -4,10 +4,16 @@ import type { Log } from '../core/log.ts'
 import type { StallDetector } from '../core/stall-detector.ts'
 import type { ClientQueues } from './client-queues.ts'
 import type { Mesh } from './mesh.ts'
+import type { SlowLinks } from './transfer-watch.ts'
 
 export interface RequestOptions {
   readonly timeoutMs: number
   readonly signal?: AbortSignal
+  /**
+   * Marks a transfer in the background. `timeoutMs` then limits the peer's work and any pause in the arriving data, but
+   * not the time on the link. A caller with a deadline passes it as `signal`.
+   */
+  readonly isTransfer?: boolean
 }
 
 export type RpcHandler = (from: string, body: Uint8Array) => Promise<Uint8Array> | Uint8Array
@@ -22,6 +28,7 @@ export interface Rpc {
    */
   request(peerId: string, method: string, body: Uint8Array, options: RequestOptions): Promise<Uint8Array>
   serve(method: string, handler: RpcHandler): void
+  readonly slowLinks: SlowLinks
   close(): void
 }
 

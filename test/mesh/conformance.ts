@@ -89,6 +89,17 @@ export function meshConformance(t: Test, harness: MeshHarness): void {
     }
   })
 
+  t.test('the bytes that arrive from a peer are counted', async t => {
+    const frames: Uint8Array[] = []
+    const [a, b] = await pair(t, mesh => mesh.handle('bulk', (_, frame) => frames.push(frame)))
+    a.send(b.peerId, 'bulk', new Uint8Array(500_000))
+    await until('the frame has arrived', () => frames.length === 1)
+    t.ok(b.receivedBytes(a.peerId) >= 500_000)
+    t.ok(a.receivedBytes(b.peerId) < 100_000, 'the other direction has its own count')
+    await a.stop()
+    await until('the count is forgotten', () => b.receivedBytes(a.peerId) === 0)
+  })
+
   t.test('a member that comes back is connected again', async t => {
     const [a, b] = await pair(t)
     await b.stop()

@@ -2,6 +2,7 @@ import type { Stream } from '@libp2p/interface'
 import t from 'tap'
 import type { Libp2pMesh } from '../../src/mesh/libp2p/libp2p-mesh.ts'
 import { meshNames } from '../../src/mesh/mesh.ts'
+import { meshLimits } from '../../src/mesh/mesh-limits.ts'
 import { introduce, scope, startCluster, startMesh, untilConnected } from './libp2p-cluster.ts'
 import { until } from './real-clock.ts'
 
@@ -48,6 +49,26 @@ t.test('a gossip stream that died under a living connection is opened again, in 
   await untilHeardFrom(b, [a], heard)
   t.equal(a.counters().hangUps + b.counters().hangUps, 0, 'without a disconnect')
   t.notOk(heard.some(one => one.text === 'lost'))
+})
+
+t.test('a listener that does not read misses messages, and gets later ones on the same stream', async t => {
+  const heard: Heard[] = []
+  const [a, b] = (await startCluster(t, 2, {}, listen(heard))) as [Libp2pMesh, Libp2pMesh]
+  await untilHeardFrom(a, [b], heard)
+  const stream = gossipStream(a, b)
+  const unread = b.libp2p.services.pubsub.streamsInbound.get(a.peerId).rawStream
+  unread.pause()
+  const bytes = 100_000
+  let skipped = 0
+  for (let count = 0; count < 80; count += 1)
+    if ((await a.publish('money', Buffer.alloc(bytes))).recipients === 0) skipped += 1
+  t.ok(skipped > 25, `${skipped} messages were not queued`)
+  t.ok(stream.writeBufferLength < meshLimits.gossipQueueBytesMax + 2 * bytes)
+  unread.resume()
+  await until('the backlog is sent', () => stream.writeBufferLength === 0)
+  await a.publish('money', Buffer.from('later'))
+  await until('a later message arrives', () => heard.some(({ text }) => text === 'later'))
+  t.equal(gossipStream(a, b), stream)
 })
 
 t.test('sixteen nodes on one address around a hub all hear each other', async t => {
@@ -119,10 +140,10 @@ t.test('a message of the largest size and several at once pass', async t => {
   const [a, b] = (await startCluster(t, 2, {}, listen(heard))) as [Libp2pMesh, Libp2pMesh]
   await untilHeardFrom(a, [b], heard)
   const large = new Uint8Array(1024 * 1024)
-  const results = await Promise.all(Array.from({ length: 8 }, () => a.publish('money', large)))
+  const results = await Promise.all(Array.from({ length: 4 }, () => a.publish('money', large)))
   t.ok(results.every(({ recipients }) => recipients === 1))
   const largeOnes = (): number => heard.filter(one => one.text.length === large.length).length
-  await until('all are there', () => largeOnes() === 8)
+  await until('all are there', () => largeOnes() === 4)
   await t.rejects(a.publish('money', new Uint8Array(5 * 1024 * 1024)), { code: 'MESSAGE_TOO_LARGE' })
 })
 

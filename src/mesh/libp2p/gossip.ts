@@ -5,6 +5,7 @@ import { peerIdFromString } from '@libp2p/peer-id'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import { type Mesh, meshNames, type TopicHandler } from '../mesh.ts'
+import { meshLimits } from '../mesh-limits.ts'
 import { checkGossipSize } from '../size-checks.ts'
 import type { Libp2pNode } from './libp2p-node.ts'
 import { internalsOf } from './patches/internals.ts'
@@ -36,6 +37,8 @@ interface Internals {
   readonly streamsOutbound: Map<string, { readonly rawStream: Stream }>
   onPeerConnected(peerId: PeerId, connection: Connection): void
   onPeerDisconnected(peerId: PeerId): void
+  sendRpc(peerId: string, rpc: { readonly subscriptions: readonly unknown[] }): boolean
+  sendRpcInBatch(peerIds: Set<string>, rpc: unknown): void
 }
 
 /**
@@ -59,7 +62,10 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
     streamsOutbound: 'object',
     onPeerConnected: 'function',
     onPeerDisconnected: 'function',
+    sendRpc: 'function',
+    sendRpcInBatch: 'function',
   })
+  skipSlowPeers(internals)
   const { streamsInbound, streamsOutbound } = internals
   let isStarted = false
 
@@ -109,6 +115,22 @@ export function createGossip({ libp2p, scope, mode, isAllowed }: GossipInit): Go
       streamsInbound.get(peerId)?.rawStream.status === 'open' &&
       streamsOutbound.get(peerId)?.rawStream.status === 'open' &&
       pubsub.getSubscribers(alive).some(subscriber => subscriber.toString() === peerId),
+  }
+}
+
+/**
+ * Drops gossip for a peer while too much waits for it. gossipsub ignores backpressure, and its `maxOutboundBufferSize`
+ * resets the stream, which ends gossip with that peer. Subscriptions always pass, because they are never repeated.
+ */
+function skipSlowPeers(internals: Internals): void {
+  const { sendRpc, sendRpcInBatch } = internals
+  const hasRoom = (peerId: string): boolean =>
+    (internals.streamsOutbound.get(peerId)?.rawStream.writeBufferLength ?? 0) < meshLimits.gossipQueueBytesMax
+  internals.sendRpc = (peerId, rpc) =>
+    (hasRoom(peerId) || rpc.subscriptions.length > 0) && sendRpc.call(internals, peerId, rpc)
+  internals.sendRpcInBatch = (peerIds, rpc) => {
+    for (const peerId of peerIds) if (!hasRoom(peerId)) peerIds.delete(peerId)
+    sendRpcInBatch.call(internals, peerIds, rpc)
   }
 }
 

@@ -19,6 +19,7 @@ import { createMemberDialer, type RedialInit, withPeerId } from './member-dialer
 import { putWithoutSearch } from './patches/dht.ts'
 import { preparePatches } from './patches/prepare-patches.ts'
 import { createReachCheck } from './reach-check.ts'
+import { countReceivedBytes } from './received-bytes.ts'
 import { parseSwarmKey } from './swarm-key.ts'
 import type { WebSocketsInit } from './websocket/transport.ts'
 
@@ -237,6 +238,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     },
 
     queuedBytes: (peer, channel) => links.queuedBytes(peer, channel),
+    receivedBytes: countReceivedBytes(libp2p),
     hangUp,
     send: (peer, channel, frame) => {
       checkFrameSize(channel, frame)

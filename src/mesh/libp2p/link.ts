@@ -238,7 +238,8 @@ function decodeHello(bytes: Uint8Array): Hello {
 // The outbound half of a channel to one peer: a queue, and a stream that is reopened for as long as there is a
 // connection.
 
-const openTimeoutMs = 5000
+/** On a slow link, the handshake waits behind the data of the other streams. A dead connection is closed sooner. */
+const openTimeoutMs = 30_000
 const reopenMs = 100
 
 interface OutboundChannel {

@@ -38,6 +38,8 @@ export interface MemoryNetwork {
   mute(from: string, to: string): void
   /** Undoes `cut` and `mute` between the two peers, in both directions. */
   heal(a: string, b: string): void
+  /** Limits the bandwidth of one direction. Infinity lifts the limit. */
+  limit(from: string, to: string, bytesPerSecond: number): void
   /** Stops a mesh like a killed process: its peers see the connections break, and it does nothing more. */
   crash(peerId: string): void
   setFate(fate: (transfer: Transfer) => Fate): void
@@ -49,6 +51,7 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
   const running = new Map<string, MemoryNode>()
   const cuts = new Set<string>()
   const muted = new Set<string>()
+  const limits = new Map<string, number>()
   let created = 0
 
   const view: NetworkView = {
@@ -63,6 +66,7 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
       const decided = fate(transfer)
       return decided === 'lost' ? undefined : decided
     },
+    bytesPerSecond: (from, to) => limits.get(directionOf(from, to)) ?? Number.POSITIVE_INFINITY,
     later: (delayMs, action) => (delayMs > 0 ? clock.after(delayMs, action) : clock.soon(action)),
     secretOf: peerId => `the key of ${peerId}`,
     join: node => {
@@ -96,6 +100,7 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
       muted.delete(directionOf(a, b))
       muted.delete(directionOf(b, a))
     },
+    limit: (from, to, bytesPerSecond) => void limits.set(directionOf(from, to), bytesPerSecond),
     crash: peerId => running.get(peerId)?.halt(),
     setFate: next => {
       fate = next

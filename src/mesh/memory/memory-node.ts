@@ -6,6 +6,7 @@ import type { Channel, Mesh, PeerAddress, TopicHandler } from '../mesh.ts'
 import { meshLimits } from '../mesh-limits.ts'
 import { createRecordRulesTable, type RecordRulesTable } from '../record-rules-table.ts'
 import { checkFrameSize, checkGossipSize, checkRecordSize } from '../size-checks.ts'
+import { withBandwidth } from './bandwidth.ts'
 import type { GossipMessage, MemoryConnection, MemoryNode, NetworkView } from './network-view.ts'
 
 interface MemoryNodeInit {
@@ -47,7 +48,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     if (node === undefined || node.mode === 'client' || network.isCut(peerId, target)) return 'no response'
     if (node.scope !== scope) return `the peer belongs to scope ${JSON.stringify(node.scope)}`
     if (!isAllowed(target) || !node.admits(peerId)) return 'one of the peers does not allow the other'
-    const connection = createMemoryConnection(network)
+    const connection = withBandwidth(createMemoryConnection(network), network)
     self.take(target, connection)
     node.take(peerId, connection)
     return undefined
@@ -173,6 +174,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
       return true
     },
     queuedBytes: (to, channel) => connections.get(to)?.waitingBytes(peerId, channel) ?? 0,
+    receivedBytes: from => connections.get(from)?.receivedBytes(from) ?? 0,
     hangUp: peer => self.disconnect(peer),
     handle: (channel, handler) => {
       if (channels.has(channel)) {
@@ -266,7 +268,7 @@ interface Lane {
   isArmed: boolean
 }
 
-function createMemoryConnection(network: NetworkView): MemoryConnection {
+function createMemoryConnection(network: NetworkView): Omit<MemoryConnection, 'receivedBytes'> {
   const { clock } = network
   const lanes = new Map<string, Lane>()
   let open = true

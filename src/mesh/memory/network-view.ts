@@ -41,6 +41,7 @@ export interface MemoryConnection {
   isOpen(): boolean
   /** The bytes in flight in one direction of one channel. */
   waitingBytes(from: string, channel: string): number
+  receivedBytes(from: string): number
   /** Calls `arrive` when the transfer arrives, after all earlier ones on its lane. A lost transfer never arrives. */
   carry(transfer: Transfer, arrive: () => void): void
   /** Closes the connection, and loses everything in flight. */
@@ -65,6 +66,8 @@ export interface NetworkView {
   isCut(a: string, b: string): boolean
   /** Returns the delay in milliseconds, or undefined if the transfer is lost. */
   delayOf(transfer: Transfer): number | undefined
+  /** Infinity if the direction has no limit. */
+  bytesPerSecond(from: string, to: string): number
   /** Runs the action after the delay, or in the next turn if the delay is zero. */
   later(delayMs: number, action: () => void): Cancel
   /** Returns the peer's signing secret. The network itself acts as the authority for it. */

@@ -155,6 +155,12 @@ function endWhenSilent(connection: MessageStream, muxer: StreamMuxer, checkInter
     idleChecks = 0
     onData(data)
   }
+  // noise holds back up to 64 KiB until its message is complete, which can take longer than the checks on a slow link.
+  const encrypted: unknown = Reflect.get(connection, 'stream')
+  if (encrypted instanceof EventTarget)
+    encrypted.addEventListener('message', () => {
+      idleChecks = 0
+    })
   const timer = setInterval(() => {
     idleChecks += 1
     // Only incoming data matters here, and a closed connection is reported elsewhere.
