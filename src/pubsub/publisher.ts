@@ -23,8 +23,9 @@ const knownGapMs = 500
 const publishingMs = 1000
 /**
  * A token bucket for entries: the most bytes per message, and the refill rate, which covers a few hundred small events.
+ * A full bucket holds an event of 256 KiB with its names and metadata, as the manual promises.
  */
-const budgetBytesMax = 48 * 1024
+const budgetBytesMax = (256 + 16) * 1024
 const budgetBytesPerSecond = 64 * 1024
 /** With less budget than this, no entry is read to check whether it fits. */
 const entryBytesMin = 1024

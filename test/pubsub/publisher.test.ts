@@ -11,7 +11,7 @@ import type { Entry } from '../../src/raft/entry.ts'
 import { createManualClock, type ManualClock } from '../mesh/manual-clock.ts'
 import { entryAt } from './entries.ts'
 
-const gossipBytesMax = 64 * 1024
+const gossipBytesMax = 280 * 1024
 
 interface Setting {
   readonly clock: ManualClock
@@ -205,6 +205,22 @@ t.test(
   },
 )
 
+t.test('an event of 256 KiB is published while the budget is otherwise unused', async t => {
+  const withMetadata = 256 * 1024 + 4000
+  const { clock, publisher, heard } = await setting({
+    entryOf: index => entryAt(index, [1, 4, 5].includes(index) ? 100 : withMetadata),
+  })
+  for (const [at, waitMs] of [200, 200, 200, 5000, 200, 200].entries()) {
+    publisher.committed(1, { from: at + 1, to: at + 1, term: 1 })
+    await clock.advance(waitMs)
+  }
+  t.same(
+    heard.map(({ message }) => indexesOf(message)),
+    ['1:1', '1:2', '', '1:4', '1:5', '1:6'],
+    'a second one must wait for the budget, but small events still pass',
+  )
+})
+
 t.test('one entry larger than a message is told by its head', async t => {
   const { clock, publisher, heard } = await setting({ entryOf: index => entryAt(index, 900_000) })
   await clock.advance(1000)
@@ -333,12 +349,14 @@ t.test('a commit is published once, with the latest term, and no timer follows i
 })
 
 t.test('a spent budget causes no reads, and refills with time', async t => {
-  const { clock, publisher, heard, reads } = await setting({ entryOf: index => entryAt(index, 48_500) })
+  const { clock, publisher, heard, reads } = await setting({
+    entryOf: index => entryAt(index, index === 1 ? 278_000 : 48_500),
+  })
   for (const [at, waitMs] of [100, 1000, 100].entries()) {
     for (const partition of [1, 2]) publisher.committed(partition, { from: at + 1, to: at + 1, term: 1 })
     await clock.advance(waitMs)
   }
-  t.same([heard.map(({ message }) => indexesOf(message)), reads()], [['1:1', '', '1:3'], 4])
+  t.same([heard.map(({ message }) => indexesOf(message)), reads()], [['1:1', '', '1:3'], 5])
 })
 
 t.test('a message to queries does not wait for the longer interval of commits', async t => {
