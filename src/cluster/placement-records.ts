@@ -1,4 +1,5 @@
-// Announces the partitions that this node leads in the DHT, and validates the records of other nodes.
+// Announces the partitions that this node leads in the DHT, and learns other leaders from the records that it stores.
+// It never searches the DHT, because a replica's redirect arrives sooner.
 
 import type { Clock } from '../core/clock.ts'
 import { limits } from '../core/limits.ts'
@@ -6,6 +7,7 @@ import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
 import type { Mesh, RecordRules } from '../mesh/mesh.ts'
 import { type Announcer, createAnnouncer } from '../registry/announcer.ts'
+import type { LeaderTable } from '../registry/leader-table.ts'
 import { type PlacementRecord, placementRecordRules } from '../registry/placement-record.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { ClusterLookup } from './cluster-lookup.ts'
@@ -15,6 +17,8 @@ export interface PlacementRecords {
   readonly announcer: Announcer
   /** The validation rules for records that other nodes ask this node to store. */
   readonly rules: RecordRules
+  /** Call this when the controller's state has changed. */
+  stateChanged(): void
 }
 
 export function createPlacementRecords(init: {
@@ -23,12 +27,23 @@ export function createPlacementRecords(init: {
   readonly log: Log
   readonly scope: string
   readonly engine: Pick<PartitionEngine, 'status'>
+  readonly table: Pick<LeaderTable, 'learnRecord'>
   readonly lookup: Pick<ClusterLookup, 'isMember'>
   readonly clusterId: () => string
   readonly state: () => ClusterState
   readonly dataPartitions: () => readonly number[]
 }): PlacementRecords {
   const { mesh, clock, log, scope, clusterId, state } = init
+
+  const groupedTypes = (): readonly string[] =>
+    Object.entries(state().settings?.groupedTypes ?? {}).flatMap(([type, isGrouped]) =>
+      isGrouped ? [type] : [],
+    )
+  /** Grouped types are only ever added, so their number reveals a change. */
+  let groupedCount = 0
+
+  const isOfMember = (record: PlacementRecord): boolean =>
+    record.clusterId === clusterId() && init.lookup.isMember(record.leader)
 
   function recordOf(partition: number): PlacementRecord | undefined {
     const status = init.engine.status(partition)
@@ -42,28 +57,41 @@ export function createPlacementRecords(init: {
       addresses: mesh.addresses(),
       replicas: [...voters, ...learners].map(peerIdOf),
       issuedAtMs: clock.wallTime(),
+      partitions: init.dataPartitions().length,
+      groupedTypes: groupedTypes(),
     }
   }
 
+  const announcer = createAnnouncer({
+    mesh,
+    clock,
+    log,
+    scope,
+    partitions: init.dataPartitions,
+    holders: () => mesh.connectedPeers().filter(init.lookup.isMember),
+    recordOf,
+  })
+
   return {
-    announcer: createAnnouncer({
-      mesh,
-      clock,
-      log,
-      scope,
-      partitions: init.dataPartitions,
-      holders: () => mesh.connectedPeers().filter(init.lookup.isMember),
-      recordOf,
-    }),
+    announcer,
+    stateChanged() {
+      announcer.holdersChanged()
+      const count = groupedTypes().length
+      if (count !== groupedCount) announcer.announceAll()
+      groupedCount = count
+    },
     rules: placementRecordRules({
       scope,
       mesh,
       partitionsMax: limits.partitionsMax,
       // A joining node does not know its cluster or the members yet.
-      mayLead: ({ leader, clusterId: theirs }) =>
-        clusterId() === '' ||
-        state().nodes.size === 0 ||
-        (theirs === clusterId() && init.lookup.isMember(leader)),
+      mayLead: record => clusterId() === '' || state().nodes.size === 0 || isOfMember(record),
+      onRecord(record) {
+        const { partition, leader, term } = record
+        // This node's own record outlives its replica.
+        const isTrusted = (): boolean => leader !== mesh.peerId && isOfMember(record)
+        init.table.learnRecord(partition, { leader, term, isTrusted })
+      },
     }),
   }
 }

@@ -28,7 +28,8 @@ export function assembleNode(init: NodePartsInit): NodeParts {
   const { feed, sharedFeed, host, reactions } = events
   const common = { ...init, ...kernel, ...events }
 
-  const { announcer, rules: recordRules } = createPlacementRecords(common)
+  const placementRecords = createPlacementRecords(common)
+  const { announcer, rules: recordRules } = placementRecords
   const cluster = assembleCluster({
     ...common,
     loadedCode() {
@@ -58,7 +59,7 @@ export function assembleNode(init: NodePartsInit): NodeParts {
     sharedFeed === undefined
       ? createEventOrder({ ...common, controller, host: () => host, headOf })
       : undefined
-  controller.onChange(announcer.holdersChanged)
+  controller.onChange(placementRecords.stateChanged)
   const listenerOf = createGroupListeners({ ...common, controller, announcer })
   serveCommands(common)
   const logCopy = createLogCopy(common)

@@ -32,6 +32,8 @@ export interface AnnouncerInit {
 export interface Announcer {
   /** Call this when the partition has a new leader here, or new replicas. */
   announce(partition: number): void
+  /** Call this when something has changed that all records contain. */
+  announceAll(): void
   /** Call this when the set of connected members may have changed. */
   holdersChanged(): void
   start(): void
@@ -119,6 +121,7 @@ export function createAnnouncer(init: AnnouncerInit): Announcer {
       waiting.add(partition)
       schedule(settleMs)
     },
+    announceAll,
     holdersChanged,
     start() {
       mesh.onPeerChange(holdersChanged)

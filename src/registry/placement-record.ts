@@ -1,5 +1,6 @@
 // The DHT record of a partition: its leader and that leader's addresses, signed by the leader (see
-// placement-record.proto). It is only a hint with a term, and the partition's log is authoritative.
+// proto/registry/placement-record.proto). It is only a hint with a term, and the partition's log is authoritative.
+// Other programs may read it, so the format is public and may only be extended.
 import { type PbfReader, PbfWriter } from 'pbf'
 import { GlynError } from '../core/errors.ts'
 import { type Mesh, meshNames, type RecordRules } from '../mesh/mesh.ts'
@@ -17,6 +18,9 @@ export interface PlacementRecord {
   readonly replicas: readonly string[]
   /** The leader's wall time in milliseconds since 1970 UTC. It orders the records of one term and gives their age. */
   readonly issuedAtMs: number
+  /** With these two, other programs can compute the partition of an aggregate. Releases before 0.8.0 leave them empty. */
+  readonly partitions: number
+  readonly groupedTypes: readonly string[]
 }
 
 export const placementKey = (scope: string, partition: number): string =>
@@ -60,8 +64,14 @@ export function placementRecordRules(init: {
   readonly partitionsMax: number
   /** Returns false for a peer that cannot be a leader. A signature proves the author, but not its authority. */
   readonly mayLead?: (record: PlacementRecord) => boolean
+  /** Receives each verified record that supersedes the stored one. */
+  readonly onRecord?: (record: PlacementRecord) => void
 }): RecordRules {
-  const held = new Map<string, Pick<PlacementRecord, 'term' | 'issuedAtMs'>>()
+  const { mayLead = () => true } = init
+  const held = new Map<string, PlacementRecord>()
+  /** A stored record may have lost its authority, and must then not keep out others, whatever its term. */
+  const isBetter = (a: PlacementRecord, b: PlacementRecord): boolean =>
+    mayLead(a) === mayLead(b) ? isNewer(a, b) : mayLead(a)
   return {
     prefix: meshNames.record(init.scope, ''),
     async validate(key, value) {
@@ -72,25 +82,27 @@ export function placementRecordRules(init: {
           `record ${key}: there are at most ${init.partitionsMax} partitions`,
         )
       }
-      if (init.mayLead?.(record) === false) {
+      if (!mayLead(record)) {
         const whose = `${record.leader} of cluster ${record.clusterId}`
         throw new GlynError('INVALID_ARGUMENT', `record ${key}: ${whose} is not a member of this cluster`)
       }
       const known = held.get(key)
-      if (known !== undefined && isNewer(known, record)) {
+      if (known !== undefined && isBetter(known, record)) {
         throw new GlynError(
           'INVALID_ARGUMENT',
           `record ${key}: term ${record.term} is older than the one held, ${known.term}`,
         )
       }
-      held.set(key, { term: record.term, issuedAtMs: record.issuedAtMs })
+      if (known !== undefined && !isBetter(record, known)) return
+      held.set(key, record)
+      init.onRecord?.(record)
     },
     select(_key, values) {
       const records = values.map(value => decodeContent(split(value).content))
       let best = 0
       records.forEach((record, index) => {
         const champion = records[best]
-        if (champion !== undefined && isNewer(record, champion)) best = index
+        if (champion !== undefined && isBetter(record, champion)) best = index
       })
       return best
     },
@@ -119,6 +131,8 @@ function encodeContent(record: PlacementRecord): Uint8Array {
   for (const address of record.addresses) writer.writeStringField(5, address)
   for (const replica of record.replicas) writer.writeStringField(6, replica)
   writer.writeVarintField(7, record.issuedAtMs)
+  writer.writeVarintField(8, record.partitions)
+  for (const type of record.groupedTypes) writer.writeStringField(9, type)
   return writer.finish()
 }
 
@@ -135,6 +149,8 @@ function readContent(reader: PbfReader): PlacementRecord {
     addresses: [] as string[],
     replicas: [] as string[],
     issuedAtMs: 0,
+    partitions: 0,
+    groupedTypes: [] as string[],
   }
   return reader.readFields((tag, result: typeof record) => {
     if (tag === 1) result.clusterId = reader.readString()
@@ -144,5 +160,7 @@ function readContent(reader: PbfReader): PlacementRecord {
     else if (tag === 5) result.addresses.push(reader.readString())
     else if (tag === 6) result.replicas.push(reader.readString())
     else if (tag === 7) result.issuedAtMs = reader.readVarint()
+    else if (tag === 8) result.partitions = reader.readVarint()
+    else if (tag === 9) result.groupedTypes.push(reader.readString())
   }, record)
 }

@@ -151,11 +151,11 @@ t.test('the packed tarball works in an empty directory', async t => {
     t.match(await bundle('all.mjs', { format: 'esm' }), /mark the package as external in your bundler/)
   })
 
-  await t.test('the schemas of what travels on the topic are found by name', async t => {
+  await t.test('the schemas of the topic and the registry are found by name', async t => {
     const script =
-      "import { readFileSync } from 'node:fs'; for (const name of ['pubsub/topic-message', 'store/record']) console.log(/package (.*);/.exec(readFileSync(new URL(import.meta.resolve('glyn-node/proto/' + name + '.proto')), 'utf8'))[1])"
+      "import { readFileSync } from 'node:fs'; for (const name of ['pubsub/topic-message', 'store/record', 'registry/placement-record']) console.log(/package (.*);/.exec(readFileSync(new URL(import.meta.resolve('glyn-node/proto/' + name + '.proto')), 'utf8'))[1])"
     const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', script], { cwd: home })
-    t.equal(stdout, 'glyn.pubsub\nglyn.store\n')
+    t.equal(stdout, 'glyn.pubsub\nglyn.store\nglyn.registry\n')
   })
 
   await t.test('the simulator comes with it', async t => {

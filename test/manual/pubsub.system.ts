@@ -1,4 +1,4 @@
-// The messages and programs of docs/connect/subscriptions.md, and the listener of proto/README.md, on one node.
+// The messages and programs of docs/connect/subscriptions.md, and the libp2p peers of docs/connect/registry-and-topic.md, on one node.
 import { mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -6,7 +6,7 @@ import { eventually } from '../support/eventually.ts'
 import { checkout } from '../support/test-files.ts'
 import { clientOf } from './support/client.ts'
 import { check, follow } from './support/follow.ts'
-import { blockWith, stepsIn, stepsOf } from './support/page.ts'
+import { blockWith, stepsOf } from './support/page.ts'
 import { createProject } from './support/project.ts'
 import { quotedIn } from './support/prose.ts'
 
@@ -28,7 +28,9 @@ t.test(page, async t => {
   const project = await createProject(t)
   project.copy('config')
   project.copy('examples/queries/exchange-rates.ts', 'config/queries/exchange-rates.ts')
-  const node = await project.start('npx glyn-node start --topic bank_events --name a')
+  await project.start(
+    'npx glyn-node start --topic bank_events --name a --listen 127.0.0.1:4001 --http 127.0.0.1:8080',
+  )
   const client = clientOf(t, project)
   const deposit = (amount: number) =>
     client.execute('bank_account', 'acc-1', { type: 'DepositMoney', data: { amount } })
@@ -89,28 +91,43 @@ t.test(page, async t => {
     await t.resolves(events.waitFor('bank_account/acc-1 4 CustomerDepositedCash'))
   })
 
-  await t.test('the listener of proto/README.md prints events', async t => {
+  await t.test('docs/connect/registry-and-topic.md', async t => {
+    const page = 'docs/connect/registry-and-topic.md'
     // These links stand for the two packages that the reader installs in addition.
     const modules = join(project.folder, 'listener/node_modules')
     mkdirSync(join(modules, '@libp2p'), { recursive: true })
     symlinkSync(join(checkout, 'node_modules/protobufjs'), join(modules, 'protobufjs'))
     symlinkSync('../../../node_modules/@chainsafe/libp2p-gossipsub', join(modules, '@libp2p/gossipsub'))
-    await project.succeed('cp node_modules/glyn-node/examples/topic/listen.js listener && cd listener')
-    project.replace('/ip4/127.0.0.1/tcp/4001/p2p/12D3Koo…', await node.ready())
-    await follow(t, project, stepsIn([blockWith('proto/README.md', 'node listen.js')]), {
-      'listen.js': { background: true },
-    })
+    await project.succeed('cp node_modules/glyn-node/examples/topic/*.js listener && cd listener')
+    await follow(t, project, stepsOf(page), { 'listen.js': { background: true } })
+
     const listener = project.job('listen.js')
-    const line = /^\d+:\d+ bank_account\/acc-1 \d+ CustomerDepositedCash \{"amount":7,"balance":\d+\}$/m
-    // The listener misses the events from before it has joined the topic.
-    await eventually(
-      async () => {
-        await deposit(7)
-        return line.test(listener.stdout()) || !listener.isRunning()
-      },
-      project.logs,
-      120_000,
+    const until = (text: string, act = async () => {}) =>
+      eventually(
+        async () => {
+          await act()
+          return listener.stdout().includes(text) || !listener.isRunning()
+        },
+        project.logs,
+        120_000,
+      )
+    // The listener misses the messages from before it has joined the topic.
+    await until('(topic)', () => deposit(7))
+    // The metadata makes this entry too large for the topic, and no later entry reveals the gap.
+    const metadata = { padding: 'x'.repeat(300_000) }
+    await client.execute('bank_account', 'acc-1', { type: 'DepositMoney', data: { amount: 8 } }, { metadata })
+    await until('"amount":8,')
+    await deposit(9)
+    await until('"amount":9,')
+    t.match(
+      listener.output(),
+      /"amount":8,"balance":\d+\} \(http\)\n.+"amount":9,"balance":\d+\} \(topic\)\n$/,
     )
-    t.match(listener.output(), line)
+    const sequences = [...listener.stdout().matchAll(/acc-1 (\d+) /g)].map(([, sequence]) => Number(sequence))
+    t.same(
+      sequences,
+      sequences.map((_, offset) => sequences[0] + offset),
+      'each event is printed once, in order',
+    )
   })
 })

@@ -288,6 +288,8 @@ const placement = fc.record({
   addresses: few(name),
   replicas: few(name),
   issuedAtMs: count,
+  partitions: count,
+  groupedTypes: few(name),
 })
 
 property(

@@ -37,6 +37,8 @@ t.test('a record is later than the one before, also when the clock was set back'
       addresses: [],
       replicas: ['a'],
       issuedAtMs: wallTimeMs,
+      partitions: 1,
+      groupedTypes: [],
     }),
   })
   t.teardown(() => announcer.stop())
@@ -80,6 +82,8 @@ t.test('everything is announced again when a member comes, and not for clients',
             addresses: [],
             replicas: ['a'],
             issuedAtMs: 1,
+            partitions: 2,
+            groupedTypes: [],
           },
   })
   announcer.start()

@@ -65,3 +65,59 @@ t.test('a leader that did not answer is forgotten, another is not', async t => {
   table.learn(1, { leader: 'b', term: 4 })
   t.equal(table.leaderOf(1).leader, 'b', 'it may be named again in its term')
 })
+
+const record = (leader: string, term: number, isTrusted = () => true) => ({ leader, term, isTrusted })
+
+t.test('a record counts only without a replica, and only if it adds to what peers have reported', async t => {
+  const rows = [
+    ['nothing else is known', undefined, undefined, 'r'],
+    ['a peer reported an older term', undefined, { leader: 'b', term: 4 }, 'r'],
+    ['a peer reported the same term', undefined, { leader: 'b', term: 5 }, 'b'],
+    ['the leader of that term was forgotten', undefined, { leader: null, term: 5 }, 'r'],
+    ['the leader of a later term was forgotten', undefined, { leader: null, term: 6 }, null],
+    ['a local replica waits for an election', { leader: null, term: 4 }, undefined, null],
+  ]
+  for (const [what, here, there, leader] of rows) {
+    const { table, told } = tableWith(here)
+    if (there !== undefined) table.learn(1, there)
+    told.length = 0
+    table.learnRecord(1, record('r', 5))
+    t.same([table.leaderOf(1).leader, told], [leader, leader === 'r' ? [1] : []], what)
+  }
+})
+
+t.test('a redirect overrides a record of any term, also one that repeats an earlier redirect', async t => {
+  const { table, told } = tableWith()
+  for (const term of [90, 91]) {
+    table.learnRecord(1, record('r', term))
+    table.learn(1, { leader: 'b', term: 2 })
+    t.same(table.leaderOf(1), { leader: 'b', term: 2 })
+  }
+  t.equal(told.length, 4)
+})
+
+t.test('a forgotten record does not bring back the hint that it superseded', async t => {
+  const { table } = tableWith()
+  table.learn(1, { leader: 'b', term: 2 })
+  table.learnRecord(1, record('r', 3))
+  table.forget(1, 'b')
+  t.equal(table.leaderOf(1).leader, 'r')
+  table.learn(1, { leader: 'b', term: 2 })
+  table.learnRecord(1, record('r', 3))
+  table.forget(1, 'r')
+  t.same(table.leaderOf(1), { leader: null, term: 2 })
+})
+
+t.test('a record is checked at each use', async t => {
+  const { table } = tableWith()
+  let isMember = false
+  table.learnRecord(
+    1,
+    record('r', 3, () => isMember),
+  )
+  const leaders = [false, true, false].map(now => {
+    isMember = now
+    return table.leaderOf(1).leader
+  })
+  t.same(leaders, [null, 'r', null])
+})

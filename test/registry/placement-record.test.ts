@@ -12,6 +12,7 @@ import {
   sealPlacementRecord,
 } from '../../src/registry/placement-record.ts'
 import { realClock } from '../mesh/real-clock.ts'
+import { loadSchema } from '../support/load-schema.ts'
 
 async function twoMeshes(): Promise<{ a: Mesh; b: Mesh }> {
   const network = createMemoryNetwork({ clock: realClock })
@@ -28,6 +29,8 @@ const recordOf = (more: Partial<PlacementRecord> = {}): PlacementRecord => ({
   addresses: ['/memory/a'],
   replicas: ['a', 'b', 'c'],
   issuedAtMs: 1_700_000_000_000,
+  partitions: 32,
+  groupedTypes: ['seat'],
   ...more,
 })
 const key = placementKey('bank', 7)
@@ -173,4 +176,34 @@ t.test('fields of a newer version are passed over', async t => {
   writer.writeBytesField(51, new Uint8Array(3))
   const record = await openPlacementRecord(key, writer.finish(), { scope: 'bank', mesh: b })
   t.same([record.leader, record.term, record.partition], ['a', 3, 7])
+})
+
+t.test('the public schema describes every field of a record', async t => {
+  const { a } = await twoMeshes()
+  const schema = await loadSchema('registry/placement-record.proto')
+  const { content } = schema.lookupType('SignedPlacement').decode(await sealPlacementRecord(recordOf(), a))
+  const Placement = schema.lookupType('Placement')
+  t.same(Placement.toObject(Placement.decode(content), { longs: Number }), recordOf())
+})
+
+t.test('a stored record that has lost its authority gives way to one with an older term', async t => {
+  const { a, b } = await twoMeshes()
+  let members = ['a', 'b']
+  const reported: string[] = []
+  const rules = placementRecordRules({
+    scope: 'bank',
+    mesh: b,
+    partitionsMax: 32,
+    mayLead: ({ leader }) => members.includes(leader),
+    onRecord: ({ leader }) => reported.push(leader),
+  })
+  const ofA = await sealPlacementRecord(recordOf({ term: 90 }), a)
+  const ofB = await sealPlacementRecord(recordOf({ term: 3, leader: 'b' }), b)
+  await rules.validate(key, ofA)
+  await t.rejects(rules.validate(key, ofB))
+  members = ['b']
+  await rules.validate(key, ofB)
+  t.equal(rules.select(key, [ofA, ofB]), 1)
+  await rules.validate(key, ofB)
+  t.same(reported, ['a', 'b'], 'a record that arrives again is reported once')
 })
