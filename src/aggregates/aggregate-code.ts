@@ -36,6 +36,8 @@ export interface AggregateBindings {
   keys(): Iterable<string>
   /** Returns one line for each file that could not be loaded. */
   problems?(): readonly string[]
+  /** Returns advice for a missing type that another member may have. */
+  explainMissing?(type: string): string | undefined
 }
 
 /** Throws UNKNOWN_AGGREGATE_TYPE, which lists the user-defined types and the files that could not be loaded. */
@@ -45,9 +47,10 @@ export function findBinding(aggregates: AggregateBindings, type: string): Aggreg
   const allowed = [...aggregates.keys()].filter(known => !isSystemType(known)).sort()
   const list = allowed.length === 0 ? 'none is loaded' : allowed.join(', ')
   const problems = (aggregates.problems?.() ?? []).map(problem => `; not loaded: ${problem}`).join('')
+  const advice = aggregates.explainMissing?.(type)
   throw new GlynError(
     'UNKNOWN_AGGREGATE_TYPE',
-    `no aggregate type ${JSON.stringify(type)}; allowed: ${list}${problems}`,
+    `no aggregate type ${JSON.stringify(type)}; allowed: ${list}${problems}${advice === undefined ? '' : `; ${advice}`}`,
     {
       details: { allowed },
     },

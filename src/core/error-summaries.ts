@@ -26,7 +26,8 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
   },
   UNKNOWN_AGGREGATE_TYPE: {
     meaning: 'The node has not loaded an aggregate of this type.',
-    action: 'Check the spelling, and deploy the aggregate to every node.',
+    action:
+      'Check the spelling, and deploy the aggregate to every node. Services with different aggregates need separate clusters.',
     see: '[Deploying new code](../operate/deploying.md)',
   },
   UNKNOWN_COMMAND: {

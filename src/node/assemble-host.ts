@@ -9,11 +9,18 @@ import { type ClaimsInit, claimAggregate } from '../aggregates/claims.ts'
 import type { Quarantine } from '../aggregates/quarantine.ts'
 import { createRaftJournal } from '../aggregates/raft-journal.ts'
 import { createSharedJournal } from '../aggregates/shared-journal.ts'
-import { levelForRemovals, levelForSealedRejections } from '../cluster/cluster-state.ts'
+import { findNearest } from '../api/suggest.ts'
+import {
+  type ClusterState,
+  levelForRemovals,
+  levelForSealedRejections,
+  members,
+} from '../cluster/cluster-state.ts'
 import type { Clock } from '../core/clock.ts'
 import type { AggregateKey } from '../core/command.ts'
 import { cutsAggregate } from '../core/event-order.ts'
 import type { Log } from '../core/log.ts'
+import { isSystemType } from '../core/system-types.ts'
 import { checkPartitions } from '../core/token.ts'
 import { secretAggregate } from '../features/claims/index.ts'
 import type { EventOrder } from '../features/ordering/index.ts'
@@ -68,6 +75,8 @@ export function assembleHost(init: {
   readonly quarantine: Quarantine
   /** See `AggregateHostInit`. */
   readonly recordGrouped: (type: string) => Promise<void> | undefined
+  readonly self: string
+  readonly state: () => ClusterState
   /** The cluster's feature level. */
   readonly level: () => number
   readonly reactions: Pick<Reactions, 'aggregates'>
@@ -85,6 +94,17 @@ export function assembleHost(init: {
     if (definition !== undefined) own.set(type, { definition, definitionId: ownCode })
     return own.get(type)
   }
+  /** A typo gets a suggestion instead. */
+  const explainMissing = (type: string): string | undefined => {
+    const state = init.state()
+    const isAlone = !members(state).some(({ peerId }) => peerId !== init.self)
+    if (isAlone || isSystemType(type) || findNearest(type, [...init.aggregates.keys()]) !== null)
+      return undefined
+    return (
+      `that is the code of node ${state.nodes.get(init.self)?.name ?? init.self}. Any member may lead any aggregate, so all need the same aggregates. ` +
+      'Deploy this one to every member, or run services with different aggregates as separate clusters (see examples/services)'
+    )
+  }
   const hosting = {
     statusOf: engine.status,
     clock,
@@ -96,6 +116,7 @@ export function assembleHost(init: {
         init.aggregates.has(type) || init.reactions.aggregates.has(type) || activityOf(type) !== undefined,
       keys: () => [...init.aggregates.keys(), ...init.reactions.aggregates.keys()],
       problems: init.aggregateProblems ?? (() => []),
+      explainMissing,
     },
     quarantine,
     recordGrouped: init.recordGrouped,

@@ -32,6 +32,12 @@ t.test('examples/orders/README.md', async t => {
   await check(t, project, instance, { output: /^glyn.process.fulfilment\/o-3/ })
 })
 
+t.test('examples/services/README.md', async t => {
+  const project = await createProject(t)
+  project.copy('examples/services')
+  await follow(t, project, stepsOf('examples/services/README.md'), { 'worker.ts': { background: true } })
+})
+
 t.test('docs/build/activities.md, on the shop', async t => {
   const page = 'docs/build/activities.md'
   const project = await createProject(t)

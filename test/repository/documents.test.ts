@@ -20,6 +20,7 @@ const documents = [
   join('bench', 'README.md'),
   join('examples', 'README.md'),
   join('examples', 'orders', 'README.md'),
+  join('examples', 'services', 'README.md'),
   join('examples', 'shop', 'README.md'),
   join('examples', 'subscriptions', 'README.md'),
   join('proto', 'README.md'),
