@@ -28,15 +28,16 @@ t.test('values reach JSON without loss, and duplicate columns are numbered', asy
   )
 })
 
-t.test('parameters keep their types, and a boolean becomes a number', async t => {
+t.test('parameters keep their types, and a boolean becomes an integer', async t => {
   for (const [value, literal] of [
     [7, '7'],
     [1.5, '1.5'],
     ['7', `'7'`],
     [null, 'NULL'],
+    [true, '1'],
+    [false, '0'],
   ])
     t.strictSame(select('select quote(:value) literal', { parameters: { value } }).rows, [{ literal }])
-  t.strictSame(select('select :a a, :b b', { parameters: { a: true, b: false } }).rows, [{ a: 1, b: 0 }])
 })
 
 t.test('a result is truncated only if a row is left out', async t => {

@@ -73,12 +73,11 @@ function distinct(names: readonly string[]): readonly string[] {
   })
 }
 
+/** better-sqlite3 binds every number as a real, and only a bigint as an integer. */
 const bind = (value: SqlParameter): string | number | bigint | null =>
-  typeof value === 'boolean'
-    ? Number(value)
-    : typeof value === 'number' && Number.isSafeInteger(value)
-      ? BigInt(value)
-      : value
+  typeof value === 'boolean' || (typeof value === 'number' && Number.isSafeInteger(value))
+    ? BigInt(value)
+    : value
 
 function show(value: unknown): SqlValue {
   if (typeof value === 'bigint') {
