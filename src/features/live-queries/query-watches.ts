@@ -34,12 +34,14 @@ interface Run {
   /** The revision of the read model just before the last run. */
   revision: symbol | undefined
   startedMs: number
+  /** The newest watcher accepts only a run that starts at this time or later. */
+  wantedSinceMs: number
 }
 
 export class QueryWatches {
   readonly #init: QueryWatchesInit
   readonly #runs = new Map<string, Run>()
-  /** The runs without a result. */
+  /** The runs without a result, or with one that is too old for a new watcher. */
   readonly #fresh = new Set<Run>()
   /** The other runs, the least recently run first. Those that are due are therefore always at the front. */
   readonly #queue = new Set<Run>()
@@ -65,6 +67,12 @@ export class QueryWatches {
     const key = JSON.stringify([question, parameters])
     const run = this.#runs.get(key) ?? this.#createRun({ key, question, parameters })
     run.watchers.add(watcher)
+    run.wantedSinceMs = watcher.wantedSinceMs
+    if (run.result !== undefined && run.startedMs < run.wantedSinceMs) {
+      this.#queue.delete(run)
+      this.#fresh.add(run)
+      this.wake()
+    }
     // An outdated result could be older than an answer that the caller has already seen.
     if (run.result !== undefined && run.revision === revision) watcher.offer(run.result)
     return () => {
@@ -98,6 +106,7 @@ export class QueryWatches {
       hash: '',
       revision: undefined,
       startedMs: 0,
+      wantedSinceMs: 0,
     }
     this.#runs.set(run.key, run)
     this.#fresh.add(run)
@@ -176,7 +185,7 @@ export class QueryWatches {
       if (run === undefined || this.#runs.get(run.key) !== run) continue
       run.revision = revision
       run.startedMs = startedMs
-      this.#settle(run, result, { positions, token })
+      this.#settle(run, result, { positions, token, startedMs })
     }
     return reply.tookMs * (1 / watchLimits.threadShare - 1)
   }
@@ -211,9 +220,10 @@ export class QueryWatches {
     }
     kept.characters += json.length - before.length
     run.hash = result?.hash ?? run.hash
-    run.result = { json, positions: at.positions, token: at.token }
+    run.result = { json, positions: at.positions, token: at.token, startedMs: at.startedMs }
     this.#unlist(run)
-    this.#queue.add(run)
+    if (run.startedMs < run.wantedSinceMs) this.#fresh.add(run)
+    else this.#queue.add(run)
     for (const watcher of run.watchers) watcher.offer(run.result)
   }
 

@@ -9,6 +9,8 @@ export const watchLimits = {
   keptCharactersMax: 256 * 1024 ** 2,
   /** The minimum interval between two runs of one watched question. */
   intervalMs: 100,
+  /** A new watch shares the result of an identical one only if its run started at most this long ago. */
+  firstAnswerAgeMsMax: 1000,
   /** The minimum interval between two updates of a watch that only move its token. */
   tokenIntervalMs: 1000,
   /** The largest share of the time of a query's thread that its watches use. */

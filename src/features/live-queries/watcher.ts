@@ -7,10 +7,14 @@ import { watchLimits } from './watch-limits.ts'
 
 export interface RunResult extends TimedAnswer {
   readonly positions: Positions
+  /** The answer was computed at this time or later. */
+  readonly startedMs: number
 }
 
 export class Watcher {
   readonly mailbox = new LatestAnswer()
+  /** An answer may depend on the clock, so a run that started earlier is too old, even if no event has arrived. */
+  readonly wantedSinceMs: number
   readonly #clock: Clock
   readonly #after: Positions
   readonly #tokenAlarm: Alarm
@@ -21,6 +25,7 @@ export class Watcher {
 
   /** The reader gets no result that is older than `after`. */
   constructor(clock: Clock, after: Positions) {
+    this.wantedSinceMs = clock.now() - watchLimits.firstAnswerAgeMsMax
     this.#clock = clock
     this.#after = after
     this.#tokenAlarm = new Alarm(clock, () => this.#deliverToken())
@@ -41,7 +46,7 @@ export class Watcher {
   }
 
   offer(result: RunResult): void {
-    if (this.#hasFailed) return
+    if (this.#hasFailed || result.startedMs < this.wantedSinceMs) return
     this.#result = result
     const { newest } = this.mailbox
     if (newest === undefined && this.missingPosition() !== undefined) return

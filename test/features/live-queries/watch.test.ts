@@ -249,3 +249,46 @@ t.test('the test cluster runs its clock until a watch has its update', async t =
   const late = reader(node.watch('totals', 'of', { id: 'c-1' }, { after: '1:999' }))
   await t.rejects(late(), { code: 'QUERY_LAGGING' })
 })
+
+/** Its answer is the time at which it began. */
+const clockQuery = (runs: number[], takesMs: number) => (world: World) => ({
+  ...totals(),
+  answer: {
+    async now() {
+      const nowMs = world.clock.now()
+      runs.push(nowMs)
+      await world.advance(takesMs)
+      return nowMs
+    },
+  },
+})
+
+t.test('new watches get an answer that is at most a second old, and share its run', t => {
+  const runs: number[] = []
+  return withNode(t, clockQuery(runs, 0), async (node, world) => {
+    const open = () => record(node.watch('totals', 'now', {}))
+    await world.advance(5000)
+    const first = open()
+    await world.advance(900)
+    const soon = open()
+    await world.advance(200)
+    t.same([runs.length, soon.answers], [1, runs], 'a recent answer is shared')
+    const late = Array.from({ length: 1000 }, open)
+    await world.advance(5000)
+    t.equal(runs.length, 2)
+    t.same(new Set(late.flatMap(({ answers }) => answers)), new Set([runs[1]]))
+    t.same(first.answers, runs, 'the open watch gets the newer answer too')
+  })
+})
+
+t.test('a new watch does not take the result of a slow run that began long before it', t => {
+  const runs: number[] = []
+  return withNode(t, clockQuery(runs, 2000), async (node, world) => {
+    await world.advance(5000)
+    const first = record(node.watch('totals', 'now', {}))
+    await world.advance(1500)
+    const late = record(node.watch('totals', 'now', {}))
+    await world.advance(9000)
+    t.same([runs.length, first.answers, late.answers], [2, runs, [runs[1]]])
+  })
+})
