@@ -9,8 +9,6 @@ import type { ReadModel } from './read-model.ts'
 /**
  * Returns the answer as JSON. Throws INVALID_ARGUMENT with `details.issues` if the parameters do not match the schema,
  * and FORBIDDEN if they lack the values that a user's grant fixes. Rethrows errors of the answer function.
- * The read-only guard covers only the synchronous part of that function,
- * since SQLite calls need no awaiting.
  */
 export async function answerQuestion(
   { query, model }: { readonly query: NormalQuery; model(): ReadModel | undefined },

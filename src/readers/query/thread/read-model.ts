@@ -16,6 +16,7 @@ import {
 } from './building-mark.ts'
 import { cachePrepare } from './cached-prepare.ts'
 import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
+import { guardAnswers } from './read-only.ts'
 import { Scrubber } from './scrub/scrubber.ts'
 
 export interface ReadModel {
@@ -49,7 +50,7 @@ export interface ReadModel {
     releaseGroup(): void
     rollbackGroup(): void
   }
-  /** Runs an action that must not write. If it writes, its changes are rolled back and this throws. */
+  /** Runs an action that must not write. If it writes, also after an `await`, its changes are rolled back and it fails. */
   readOnly<Result>(action: () => Result): Result
   close(): void
 }
@@ -237,11 +238,15 @@ function prepare(
     const scrubber = new Scrubber(db)
     let mark = readMark(db)
     let restoreSettings: (() => void) | undefined
+    const begin = statement(db, 'begin immediate')
     const rollBack = statement(db, 'rollback')
     const rollBackToGroup = statement(db, 'rollback to glyn_group')
     const releaseGroup = statement(db, 'release glyn_group')
     const transaction = {
-      begin: statement(db, 'begin immediate'),
+      begin() {
+        drainIterators()
+        begin()
+      },
       commit: statement(db, 'commit'),
       rollback() {
         try {
@@ -259,7 +264,7 @@ function prepare(
         releaseGroup()
       },
     }
-    const readOnly = prepareReadOnly(db)
+    const { readOnly, drainIterators } = guardAnswers(db)
     cachePrepare(db)
     return {
       db,
@@ -325,25 +330,6 @@ function writeSelection(db: Database, { selection }: ReadModelIdentity): void {
 function statement(db: Database, source: string): () => void {
   const prepared = db.prepare(source)
   return () => void prepared.run()
-}
-
-/** This avoids `pragma query_only`, which makes SQLite recompile every statement. */
-function prepareReadOnly(db: Database): ReadModel['readOnly'] {
-  const begin = statement(db, 'begin')
-  const rollback = statement(db, 'rollback')
-  const changes = db.prepare<unknown[], number>('select total_changes()').pluck()
-  return action => {
-    begin()
-    try {
-      const before = changes.get()
-      const result = action()
-      if (db.open && changes.get() !== before)
-        throw new Error('it wrote to the read model; an answer must only read')
-      return result
-    } finally {
-      if (db.open && db.inTransaction) rollback()
-    }
-  }
 }
 
 export function removeFiles(path: string): void {
