@@ -8,6 +8,7 @@ import { memberStatuses, partitionConditions } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { formatAbsence, formatPartitions } from './format.ts'
 import { disconnectDetectionMs } from './partitions.ts'
+import { noteWebSocketsOfOlderReleases } from './websockets.ts'
 
 function checkThisNode(sources: StatusSources): Finding[] {
   const { self, failure, refusal, noContact } = sources
@@ -277,5 +278,5 @@ export const releasesCheck: HealthCheck<StatusSources> = {
   kind: 'upgrade',
   severity: 'critical',
   reportedWithinMs: healthCheckIntervalMs,
-  find: checkMemberReleases,
+  find: sources => [...checkMemberReleases(sources), ...noteWebSocketsOfOlderReleases(sources)],
 }
