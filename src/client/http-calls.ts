@@ -6,6 +6,7 @@ import { toKeyPair } from '../api/key-pair.ts'
 import { GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
+import { guardPaths } from './decoding-proxy.ts'
 import {
   type Endpoint,
   isStream,
@@ -226,7 +227,7 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     }
   }
 
-  return {
+  const calls: HttpCalls = {
     get name() {
       return current().name
     },
@@ -299,6 +300,7 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
       await Promise.all([opened?.pool, ...retired].map(one => one?.destroy()))
     },
   }
+  return target.socketPath === undefined ? guardPaths(calls, new Set()) : calls
 }
 
 /** Resolves the socket for each connection, because on some systems it changes when the node restarts. */

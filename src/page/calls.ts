@@ -1,6 +1,7 @@
 // Calls to the node that serves this page. They carry the access token and a deadline, and polling pauses while the tab
 // is hidden.
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
+import { explainProbe, isAmbiguousPath, probePath } from '../client/decoding-proxy.ts'
 
 const answerMsMax = 10_000
 const tokenName = 'glyn-token'
@@ -34,6 +35,7 @@ export interface CallOptions {
 /** Throws CallError. UNAUTHORIZED also opens the token form. See {@link onLocked}. */
 export async function send(path: string, options: CallOptions = {}): Promise<Response> {
   const { method = 'GET', json, signal, timeoutMs, alsoFine = [] } = options
+  if (isAmbiguousPath(`/${path}`) && `/${path}` !== probePath) await refuseDecodingProxy(signal)
   const known = token.get()
   const signals = [signal, timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs)]
   const response = await fetch(path, {
@@ -56,6 +58,16 @@ export async function send(path: string, options: CallOptions = {}): Promise<Res
   if (error === undefined) throw new CallError(null, `a proxy responded with HTTP ${response.status}`)
   if (error.code === 'UNAUTHORIZED') dispatchEvent(new Event('locked'))
   throw new CallError(error.code, error.message)
+}
+
+async function refuseDecodingProxy(signal: AbortSignal | undefined): Promise<void> {
+  await send(probePath.slice(1), { timeoutMs: answerMsMax, ...(signal && { signal }) }).catch(
+    (error: unknown) => {
+      const text = explainProbe(error, location.origin)
+      if (text !== undefined) throw new CallError('INVALID_CONFIGURATION', text)
+      if (!(error instanceof CallError && error.code === 'INVALID_ARGUMENT')) throw error
+    },
+  )
 }
 
 /** The JSON answer. Throws CallError. */

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import type { Server } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
-import fastify, { type FastifyInstance, type FastifyReply } from 'fastify'
+import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import { parseJson } from '../api/command-request.ts'
 import { bindSocket } from '../api/control-socket.ts'
 import { decodeText } from '../api/decode-text.ts'
@@ -50,8 +50,10 @@ import { addOpenApiRoute } from './openapi-route.ts'
 import { endHook, whenReady } from './pending.ts'
 import { addProgressRoutes } from './progress-routes.ts'
 import { watchForProxy } from './proxy-watch.ts'
+import { callOf } from './request-route.ts'
 import { createRequestTurns } from './request-turns.ts'
 import type { ServerContext } from './server-context.ts'
+import { isSplitPath, splitPathAdvice } from './split-path.ts'
 import { createTickets } from './tickets.ts'
 import { readTlsFiles, type TlsFiles, type TlsWatch, watchTlsFiles } from './tls-files.ts'
 import { createServerUsers, type UsersMode } from './users/server-users.ts'
@@ -306,16 +308,15 @@ function createApp(
     if (status === 401) reply.header('www-authenticate', 'Bearer realm="glyn-node"')
     return reply.code(status).send({ error: context.errorBodyFor(request, known) })
   })
-  app.setNotFoundHandler((request, reply) => {
-    const text = `there is no ${request.method} ${request.url.split('?')[0]}; GET /openapi.json lists the routes`
-    return reply.code(404).send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })
-  })
+  app.setNotFoundHandler(answerNoRoute)
   /** Connections that were opened after shutdown began. */
   const late = new WeakSet<Socket>()
   const remember = (socket: Socket): void => void (context.closing.aborted && late.add(socket))
   app.server.on('connection', remember).on('secureConnection', remember)
   app.addHook('onRequest', (request, reply, done) => {
     if (applyCors(request, reply, access)) return
+    // This comes before the access check, which would only tell a ticket's holder that the route is forbidden.
+    if (request.is404 && isSplitPath(callOf(request))) return answerNoRoute(request, reply)
     if (context.closing.aborted) {
       // Close the connection, or the client would send its next call here too. One last call is accepted on an existing
       // connection, because a client behind a load balancer could not know about the shutdown.
@@ -371,6 +372,12 @@ function createApp(
   addCallRoutes(app, context)
   addClusterRoutes(app, context)
   return app
+}
+
+function answerNoRoute(request: FastifyRequest, reply: FastifyReply): void {
+  const call = callOf(request)
+  const text = `there is no ${call}; GET /openapi.json lists the routes${isSplitPath(call) ? `. ${splitPathAdvice}` : ''}`
+  void reply.code(404).send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })
 }
 
 function retryAfterOf({ details }: GlynError): string {

@@ -27,6 +27,9 @@ export function routeOf(request: RoutedRequest): RequestRoute {
   return request[routeField]
 }
 
+/** Returns `METHOD /path` as it arrived, without the query. */
+export const callOf = ({ method, url }: FastifyRequest): string => `${method} ${url.split('?')[0]}`
+
 /** Returns the operation of the request's route, or undefined if no route matched. */
 export function operationOf(request: FastifyRequest): Operation | undefined {
   const { url, key, operation } = routeOf(request)

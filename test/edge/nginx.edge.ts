@@ -8,6 +8,7 @@ import { readLineGroups } from '../../src/api/read-lines.ts'
 import { run as runCommand } from '../../src/cli/main.ts'
 import { connect } from '../../src/client/connect.ts'
 import { type ControlClient, createControlClient } from '../../src/client/control-client.ts'
+import { createClient } from '../../src/client/fetch/index.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { createWorkplace, run } from '../e2e/real-node.ts'
@@ -177,6 +178,34 @@ t.test('what nginx ends in good order although it was cut is seen as cut', async
   })
 })
 
+const open = { type: 'OpenAccount', data: {} }
+const oddIds = ['acme/17', 'acme/events', 'acme/', '/acme', 'x/../acme', 'https://example.org/a b?c#d%2F']
+
+t.test('behind a prefix that decodes %2F, no client reaches another aggregate', async t => {
+  const url = `${await startNginx(t, port)}/glyn`
+  const client = await connect(url, { batch: false })
+  t.teardown(() => client.close())
+  await client.execute('bank_account', 'acme', open)
+  await client.execute('bank_account', 'a b?c#d%2F', open)
+  t.match(
+    await client.loadAggregate('bank_account', 'a b?c#d%2F'),
+    { sequence: 1 },
+    'other characters survive',
+  )
+  const message = /proxy.* deploy\/nginx\.conf/
+  for (const one of [client, createClient({ url })])
+    for (const id of oddIds) {
+      await t.rejects(one.loadAggregate('bank_account', id), { message }, id)
+      await t.rejects(one.loadEvents('bank_account', id), { message }, id)
+      await t.rejects(
+        one.execute('bank_account', id, { type: 'DepositMoney', data: { amount: 1 } }),
+        { message },
+        id,
+      )
+    }
+  t.match(await client.loadAggregate('bank_account', 'acme'), { sequence: 1 })
+})
+
 t.test('with the configuration of the manual', async t => {
   const { url, certificate } = await startDocumentedNginx(t, port)
   const dispatcher = new Agent({ connect: { ca: certificate } })
@@ -189,11 +218,21 @@ t.test('with the configuration of the manual', async t => {
     t.match(await run(['state', 'bank_account', 'long', '--url', url]), { code: 0, stderr: '' })
   })
 
+  t.test('every id survives the prefix', async t => {
+    const client = await connect(`${url}/glyn`, { tls: { ca: certificate }, batch: false })
+    t.teardown(() => client.close())
+    for (const id of oddIds) {
+      await client.execute('bank_account', id, open)
+      t.match(await client.loadAggregate('bank_account', id), { aggregate: { id }, sequence: 1 }, id)
+      t.equal((await client.loadEvents('bank_account', id, { fromSequence: 2 })).length, 0)
+    }
+  })
+
   t.test('answers of a batch come while it is still sent', async t => {
     const body = new PassThrough()
-    const open = bankCommand('slowly', 'OpenAccount')
+    const first = bankCommand('slowly', 'OpenAccount')
     const deposit = bankCommand('slowly', 'DepositMoney', { data: { amount: 1 } })
-    body.write(open)
+    body.write(first)
     const headers = { 'content-type': 'application/x-ndjson' }
     const signal = AbortSignal.timeout(soonMs)
     const answer = await request(`${url}/v1/batch`, { method: 'POST', headers, body, dispatcher, signal })

@@ -12,13 +12,14 @@ import { root } from '../support/snippets.ts'
 /** nginx needs no longer to listen; a machine that is busy may. */
 const startMsMax = 30_000
 
-/** With its defaults: only the address to pass to. Returns its own. */
+/** With its defaults: only the address to pass to. It removes the prefix /glyn in the usual way. Returns its own address. */
 export async function startNginx(t: Test, upstream: number): Promise<string> {
   const port = await freePort()
   await run(
     t,
     port,
-    `server { listen 127.0.0.1:${port}; location / { proxy_pass http://127.0.0.1:${upstream}; } }`,
+    `server { listen 127.0.0.1:${port}; location / { proxy_pass http://127.0.0.1:${upstream}; }
+      location /glyn/ { proxy_pass http://127.0.0.1:${upstream}/; } }`,
   )
   return `http://127.0.0.1:${port}`
 }
@@ -48,7 +49,7 @@ export async function startDocumentedNginx(
   }
   const server = Object.entries(replaced).reduce((before, [there, here]) => {
     if (!before.includes(there)) throw new Error(`deploy/nginx.conf has no ${there}`)
-    return before.replace(there, here)
+    return before.replaceAll(there, here)
   }, text)
   await run(t, port, server)
   return { url: `https://localhost:${port}`, certificate: readFileSync(certificate, 'utf8') }

@@ -16,6 +16,7 @@ export interface Credential {
   get(signal: AbortSignal): Promise<string> | string | undefined
   /** Makes the next request get a new ticket or JWT. An access token cannot be renewed. */
   discard?(): void
+  readonly isTicket?: true
 }
 
 /** Calls the application's function `ticket` or `jwt`. Its failure becomes an error that is retried. */
@@ -51,6 +52,7 @@ export function createTicketCredentials(getTicket: GetTicket): (scope: TicketSco
         tickets.set(key, ticket)
         return ticket
       },
+      isTicket: true,
       discard: () => void tickets.delete(key),
     }
   }

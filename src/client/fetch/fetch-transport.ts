@@ -1,6 +1,7 @@
 // HTTP calls with `fetch`. Every call has a deadline, and every connection failure becomes a GlynError.
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
+import { guardPaths } from '../decoding-proxy.ts'
 import type { HttpCall, HttpTransport } from '../http-calls.ts'
 import {
   type Endpoint,
@@ -119,53 +120,58 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
   const readAnswer = async (endpoint: Endpoint, response: Response): Promise<unknown> =>
     parseAnswer(await overNetwork(endpoint, response.text()), response.status, endpoint.name)
 
+  const transportWith = (credential: Credential): HttpTransport => ({
+    get name() {
+      return current().name
+    },
+    explain: error => error,
+    isClosed: () => false,
+    call(call, alsoFine = []) {
+      const endpoint = current()
+      return step(endpoint, call, async signal => {
+        const response = await send(endpoint, credential, call, signal)
+        const answer = await readAnswer(endpoint, response)
+        if (response.ok || alsoFine.includes(response.status)) return answer
+        throw toCallError(answer, response.status, endpoint.name)
+      })
+    },
+    stream(call) {
+      const endpoint = current()
+      const { silenceMsMax, beginMsMax = silenceMsMax, signal } = call
+      async function* read(reader: ReadableStreamDefaultReader<Uint8Array>): AsyncGenerator<Uint8Array> {
+        // This closes the connection. It fails only for a connection whose failure has been reported.
+        const cancel = (): void => void reader.cancel().catch(() => {})
+        signal.addEventListener('abort', cancel)
+        try {
+          for (;;) {
+            const { value } = await step(endpoint, { timeoutMs: silenceMsMax, signal }, () =>
+              overNetwork(endpoint, reader.read()),
+            )
+            if (value === undefined) return
+            yield value
+          }
+        } finally {
+          signal.removeEventListener('abort', cancel)
+          cancel()
+        }
+      }
+      return step(endpoint, { timeoutMs: beginMsMax, signal }, async deadline => {
+        const response = await send(endpoint, credential, call, deadline)
+        const { status, headers, body } = response
+        if (body === null || !isStream(status, String(headers.get('content-type'))))
+          throw toCallError(await readAnswer(endpoint, response), status, endpoint.name)
+        return Object.assign(read(body.getReader()), preferencesOf(headers.get('preference-applied')))
+      })
+    },
+  })
+
+  const intact = new Set<string>()
   return {
     count: endpoints.length,
     name: () => current().name,
     failOver,
-    with: credential => ({
-      get name() {
-        return current().name
-      },
-      explain: error => error,
-      isClosed: () => false,
-      call(call, alsoFine = []) {
-        const endpoint = current()
-        return step(endpoint, call, async signal => {
-          const response = await send(endpoint, credential, call, signal)
-          const answer = await readAnswer(endpoint, response)
-          if (response.ok || alsoFine.includes(response.status)) return answer
-          throw toCallError(answer, response.status, endpoint.name)
-        })
-      },
-      stream(call) {
-        const endpoint = current()
-        const { silenceMsMax, beginMsMax = silenceMsMax, signal } = call
-        async function* read(reader: ReadableStreamDefaultReader<Uint8Array>): AsyncGenerator<Uint8Array> {
-          // This closes the connection. It fails only for a connection whose failure has been reported.
-          const cancel = (): void => void reader.cancel().catch(() => {})
-          signal.addEventListener('abort', cancel)
-          try {
-            for (;;) {
-              const { value } = await step(endpoint, { timeoutMs: silenceMsMax, signal }, () =>
-                overNetwork(endpoint, reader.read()),
-              )
-              if (value === undefined) return
-              yield value
-            }
-          } finally {
-            signal.removeEventListener('abort', cancel)
-            cancel()
-          }
-        }
-        return step(endpoint, { timeoutMs: beginMsMax, signal }, async deadline => {
-          const response = await send(endpoint, credential, call, deadline)
-          const { status, headers, body } = response
-          if (body === null || !isStream(status, String(headers.get('content-type'))))
-            throw toCallError(await readAnswer(endpoint, response), status, endpoint.name)
-          return Object.assign(read(body.getReader()), preferencesOf(headers.get('preference-applied')))
-        })
-      },
-    }),
+    // A ticket cannot probe, and the node refuses it for another aggregate.
+    with: credential =>
+      credential.isTicket ? transportWith(credential) : guardPaths(transportWith(credential), intact),
   }
 }

@@ -20,7 +20,7 @@ export type GetOptionalJwt = (
 /** The issuer and subject of a user. It is null while no user is signed in, and undefined while that is not known. */
 type User = string | null | undefined
 
-export interface UserCredential extends Required<Credential> {
+export interface UserCredential extends Required<Omit<Credential, 'isTicket'>> {
   user(): User
   /** True if its user is known, and is still the client's user. */
   isCurrent(): boolean

@@ -4,7 +4,8 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import { operations } from '../../api/operations.ts'
 import { signInRoute } from '../../api/user-operations.ts'
 import { GlynError } from '../../core/errors.ts'
-import { routeOf } from '../request-route.ts'
+import { callOf, routeOf } from '../request-route.ts'
+import { isSplitPath, patternOf } from '../split-path.ts'
 import type { ServerUsers } from '../users/server-users.ts'
 import { isLikeJwt } from '../users/user-requests.ts'
 import {
@@ -21,10 +22,7 @@ const preflightHeaders = {
     'authorization, baggage, content-type, glyn-after, glyn-failover, glyn-partial, if-match, if-none-match, last-event-id, prefer, sentry-trace, traceparent, tracestate, x-request-id',
 }
 
-/** A preflight request has no route of its own, so its method and path are compared with a pattern. */
-const patternOf = (routes: readonly string[]): RegExp =>
-  new RegExp(`^(?:${routes.map(route => route.replaceAll(/:\w+/g, '[^/]+')).join('|')})$`)
-
+// A preflight request has no route of its own, so its method and path are compared with a pattern.
 const ticketPattern = patternOf(ticketRoutes)
 const userPattern = patternOf([
   ...Object.keys(operations).filter(route => operations[route]?.isForUsers === true),
@@ -55,15 +53,17 @@ export function applyCors(
     request.method === 'OPTIONS' && method !== undefined
       ? `${method} ${request.url.split('?')[0]}`
       : undefined
+  // A page must be able to read why its path has no route.
+  const isSplit = request.is404 && isSplitPath(preflight ?? callOf(request))
   const isForTicket =
     preflight === undefined
-      ? ticketRouteOf(request) !== undefined && restrictedTicketOf(request) !== undefined
-      : ticketPattern.test(preflight)
+      ? (isSplit || ticketRouteOf(request) !== undefined) && restrictedTicketOf(request) !== undefined
+      : isSplit || ticketPattern.test(preflight)
   const isForUser =
     users !== undefined &&
     (preflight === undefined
       ? isLikeJwt(bearerOf(request)) || routeOf(request).url === signInRoute
-      : userPattern.test(preflight))
+      : isSplit || userPattern.test(preflight))
   const isListed =
     (isForTicket && ticketOrigins.includes(origin)) || (isForUser && users.allowsOrigin(origin))
   // A starting node does not know the origins yet. It refuses every JWT with 503, and any page may read that.

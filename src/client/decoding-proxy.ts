@@ -1,0 +1,52 @@
+// Detects a proxy that decodes %2F, before it can turn a path into that of another aggregate. A decoded path that
+// matches no route is explained by the node (`server/split-path.ts`). This file also runs in browsers.
+import { GlynError, hasCode, messageOf } from '../core/errors.ts'
+import type { HttpTransport } from './http-calls.ts'
+
+/** Matches a name with an empty or a dot segment, which a proxy removes, and one that ends like another route. */
+const ambiguous =
+  /^[^?]*((\/|%2F)\.\.?(\/|%2F|\?|$)|(\/|%2F)%2F|%2F(\/|(events|snapshot|stats)?(\?|$))|\/queries\/[^?]*%2F)/
+
+/** Whether the path may match another route, or name another aggregate, once a proxy has decoded it. */
+export const isAmbiguousPath = (path: string): boolean => ambiguous.test(path)
+
+/** Both forms of this path are routes that pages may call. The node refuses the parameter, and names the route. */
+export const probePath = '/v1/aggregates/probe/probe%2Fevents?probe'
+
+/** Returns an error message if the refusal of {@link probePath} shows that the path was decoded. */
+export const explainProbe = (refusal: unknown, name: string): string | undefined =>
+  messageOf(refusal).includes(':id/events ')
+    ? `a proxy at ${name} decodes %2F, so this id would reach another aggregate. Pass on the path unchanged, as deploy/nginx.conf does`
+    : undefined
+
+/** Makes the transport probe each address before its first ambiguous path. `intact` has the addresses that passed. */
+export function guardPaths<Transport extends HttpTransport>(
+  transport: Transport,
+  intact: Set<string>,
+): Transport {
+  const { call, stream } = transport
+  async function probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const { name } = transport
+    if (intact.has(name)) return
+    try {
+      await call({ method: 'GET', path: probePath, timeoutMs, signal })
+    } catch (error) {
+      const text = explainProbe(error, name)
+      if (text !== undefined) throw new GlynError('INVALID_CONFIGURATION', text)
+      // Release 0.1.0 ignores the parameter.
+      if (!hasCode(error, 'INVALID_ARGUMENT', 'UNKNOWN_AGGREGATE_TYPE')) throw error
+    }
+    intact.add(name)
+    // Another call may have failed over meanwhile.
+    await probe(timeoutMs, signal)
+  }
+  transport.call = (one, alsoFine) =>
+    isAmbiguousPath(one.path)
+      ? probe(one.timeoutMs, one.signal).then(() => call(one, alsoFine))
+      : call(one, alsoFine)
+  transport.stream = one =>
+    isAmbiguousPath(one.path)
+      ? probe(one.beginMsMax ?? one.silenceMsMax, one.signal).then(() => stream(one))
+      : stream(one)
+  return transport
+}
