@@ -65,7 +65,8 @@ interface Health {
 }
 
 export interface BatchSender {
-  send(request: BatchRequest, timeoutMs: number): Promise<Outcome>
+  /** Calls `onResend` before each attempt but the first. */
+  send(request: BatchRequest, timeoutMs: number, onResend?: () => void): Promise<Outcome>
   /** Sends commands of one aggregate, without retries. See `BatchConnection`. */
   sendInOrder(requests: readonly BatchRequest[], timeoutMs: number): readonly Promise<Outcome>[] | undefined
 }
@@ -106,11 +107,12 @@ export function createBatchSender(targets: readonly BatchTarget[]): BatchSender 
 
   const isHopeless = (): boolean => !hasReachedOne && performance.now() - startedAt > firstAnswerMsMax
 
-  async function send(request: BatchRequest, timeoutMs: number): Promise<Outcome> {
+  async function send(request: BatchRequest, timeoutMs: number, onResend?: () => void): Promise<Outcome> {
     let state: Health | null = null
     return await callRetrying(
       async attempt => {
         state = pick(state)
+        if (attempt.isRetry) onResend?.()
         const sent = attempt.isRetry ? { ...request, retry: true } : request
         try {
           const outcome = await state.target.send({

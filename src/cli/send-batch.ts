@@ -4,6 +4,7 @@ import { resolve } from 'node:path'
 import { SingleBar } from 'cli-progress'
 import { v7 as uuidv7 } from 'uuid'
 import { type BatchRequest, parseBatchRequest } from '../api/command-request.ts'
+import { aggregateName } from '../core/aggregate-name.ts'
 import type { Metadata } from '../core/command.ts'
 import { exitCodeOf, GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
@@ -20,6 +21,7 @@ import { parseCount, parseDuration, parseMetadata } from './parse-arguments.ts'
 import { type JsonItem, readJsonItems } from './read-json-items.ts'
 import { showText } from './show-value.ts'
 import { openControlClients, openPeer, type TargetFlags } from './target.ts'
+import { createUnexecutedLines } from './unexecuted-lines.ts'
 
 /** The options of `send-command`. */
 export interface SendFlags extends TargetFlags {
@@ -49,6 +51,7 @@ export async function sendBatch(io: Io, file: string, flags: SendFlags): Promise
   const source = file === '-' ? io.stdin : readFile(resolve(io.cwd, file), file)
   const targets = await openTargets(io, flags)
   const report = createReport(io, flags)
+  let conflicts = 0
   try {
     const end = await runBatch({
       source,
@@ -58,7 +61,15 @@ export async function sendBatch(io: Io, file: string, flags: SendFlags): Promise
       isRetry: flags.retry === true,
       metadata: flags.metadata && parseMetadata(flags.metadata),
       onResult: report.onResult,
+      async onConflict({ line, request }, earlierLine) {
+        conflicts += 1
+        if (conflicts > shownFailuresMax) return
+        const text = `line ${line} differs from line ${earlierLine}, which has already used the command id ${request.commandId} for ${aggregateName(request)}. At most one of them takes effect: give each its own id`
+        await writeLine(io.stderr, `warning: ${showText(text)}`)
+      },
     })
+    if (conflicts > shownFailuresMax)
+      await writeLine(io.stderr, `warning: ${conflicts - shownFailuresMax} more lines reuse a command id`)
     await report.onEnd(end)
     if (end.malformed !== null) throw end.malformed
     return exitCodeFor(end)
@@ -159,11 +170,15 @@ function createTextReport(io: Io): Report {
       if (shown > shownFailuresMax) {
         await writeLine(io.stderr, `and ${shown - shownFailuresMax} more; --json lists all of them`)
       }
-      const { accepted, rejected, failed, seconds } = summary
+      const { accepted, replayed, rejected, failed, seconds } = summary
       const pace = seconds > 0 ? `, ${Math.round((accepted + rejected) / seconds)} per second` : ''
+      const earlier =
+        replayed === 0
+          ? ''
+          : `; ${replayed} of the accepted were replayed from an earlier run with the same command ids, and not executed again`
       await writeLine(
         io.stdout,
-        `${accepted} accepted, ${rejected} rejected, ${failed} failed in ${seconds} s${pace}`,
+        `${accepted} accepted, ${rejected} rejected, ${failed} failed in ${seconds} s${pace}${earlier}`,
       )
     },
     close() {
@@ -184,6 +199,8 @@ const togetherMax = 128
 interface BatchLine {
   readonly line: number
   readonly request: BatchRequest & { readonly commandId: string }
+  /** False if this run has generated the command id. */
+  readonly hasOwnId: boolean
 }
 
 type BatchResult = {
@@ -193,6 +210,8 @@ type BatchResult = {
 
 interface BatchSummary {
   readonly accepted: number
+  /** The accepted commands that an earlier run had executed. Lines that this run had to resend are not counted. */
+  readonly replayed: number
   /** The number of commands that the domain rejected. */
   readonly rejected: number
   readonly failed: number
@@ -222,11 +241,14 @@ async function runBatch(options: {
   /** Default metadata for all lines. A line's own metadata takes precedence. */
   readonly metadata: Metadata | undefined
   readonly onResult: (result: BatchResult) => Promise<void>
+  /** Called for a line that has the aggregate and the command id of an earlier, different line. */
+  readonly onConflict: (line: BatchLine, earlierLine: number) => Promise<void>
   readonly signal?: AbortSignal
 }): Promise<BatchEnd> {
   const { sender, concurrency, timeoutMs, isRetry, metadata, onResult } = options
   const startedAt = performance.now()
-  const counts = { accepted: 0, rejected: 0, failed: 0 }
+  const counts = { accepted: 0, replayed: 0, rejected: 0, failed: 0 }
+  const unexecuted = createUnexecutedLines()
   const failures = new Map<string, GlynError>()
   /** Each aggregate's first line that failed with an unknown outcome. */
   const broken = new Map<string, { readonly line: number; readonly error: GlynError }>()
@@ -262,27 +284,32 @@ async function runBatch(options: {
     key: string,
     request: BatchRequest,
     answer: Promise<Outcome> | undefined,
-  ): Promise<Outcome> => {
+  ): Promise<{ readonly outcome: Outcome; readonly wasResent: boolean }> => {
     try {
-      if (answer !== undefined) return await answer
+      if (answer !== undefined) return { outcome: await answer, wasResent: false }
     } catch (error) {
       if (!isGlynError(error) || !error.retryable) throw error
     }
     const before = broken.get(key)
     if (before !== undefined) throw skippedError(before, { wasSent: answer !== undefined })
     const again = answer === undefined ? request : { ...request, retry: true }
-    return await sender.send(again, request.timeoutMs ?? timeoutMs)
+    let wasResent = answer !== undefined
+    const outcome = await sender.send(again, request.timeoutMs ?? timeoutMs, () => {
+      wasResent = true
+    })
+    return { outcome, wasResent }
   }
 
   const settle = async (
     key: string,
-    { line, request }: BatchLine,
+    { line, request, hasOwnId }: BatchLine,
     answer: Promise<Outcome> | undefined,
   ): Promise<void> => {
     const { commandId } = request
     try {
-      const outcome = await outcomeOf(key, request, answer)
+      const { outcome, wasResent } = await outcomeOf(key, request, answer)
       counts[outcome.type] += 1
+      if (unexecuted.isFromEarlierRun(outcome) && hasOwnId && !wasResent) counts.replayed += 1
       await onResult({ line, commandId, outcome })
     } catch (error) {
       if (!isGlynError(error)) throw error
@@ -298,9 +325,12 @@ async function runBatch(options: {
     for await (const item of readJsonItems(options.source)) {
       if (options.signal?.aborted === true) break
       const line = toRequest(item, isRetry)
-      const request = { ...line, ...(metadata && { metadata: { ...metadata, ...line.metadata } }) }
+      const { commandId = uuidv7() } = line
+      const request = { ...line, commandId, ...(metadata && { metadata: { ...metadata, ...line.metadata } }) }
       const key = `${request.type}\0${request.id}`
-      const read = { line: item.line, request }
+      const read = { line: item.line, request, hasOwnId: line.commandId !== undefined }
+      const earlierLine = read.hasOwnId ? unexecuted.findConflict(item.line, request) : undefined
+      if (earlierLine !== undefined) await options.onConflict(read, earlierLine)
       const queue = queues.get(key)
       if (queue === undefined) queues.set(key, [read])
       else queue.push(read)
@@ -315,11 +345,10 @@ async function runBatch(options: {
   return { summary: { ...counts, seconds }, failureCodes: [...failures.values()], malformed }
 }
 
-function toRequest({ where, parse }: JsonItem, isRetry: boolean): BatchRequest & { commandId: string } {
+function toRequest({ where, parse }: JsonItem, isRetry: boolean): BatchRequest {
   const request = parseBatchRequest(parse(), where)
-  const { commandId } = request
-  if (!isRetry) return { ...request, commandId: commandId ?? uuidv7() }
-  if (commandId !== undefined) return { ...request, commandId, retry: true }
+  if (!isRetry) return request
+  if (request.commandId !== undefined) return { ...request, retry: true }
   throw new GlynError(
     'INVALID_ARGUMENT',
     `${where}: commandId is missing; allowed with --retry: lines with the ids that they were sent with before`,

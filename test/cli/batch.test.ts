@@ -209,6 +209,47 @@ t.test('a file that is sent again with --retry is marked, line by line', async t
   t.match(mistake, { code: 2, err: /line 1: commandId is missing; allowed with --retry/ })
 })
 
+t.test('the summary counts the lines that an earlier run has executed', async t => {
+  const { batch, cwd, first } = await setUp(t)
+  const row = (number: number, by: number) => ({ ...add('a', { by }), commandId: `row-${number}` })
+  t.match(parse(await batch([row(1, 10), row(2, 20)])).at(-1), { summary: { accepted: 2, replayed: 0 } })
+  const corrected = [row(1, 100), row(2, 200), row(3, 300), row(3, 300)]
+  const ran = await batch(corrected)
+  t.match(parse(ran).at(-1), { summary: { accepted: 4, replayed: 2 } }, 'row 3 was executed by this run')
+  t.same([ran.code, ran.err], [0, ''])
+  const { out } = await runCli(cwd, ['send-command', '--batch', '-'], { stdin: JSON.stringify(corrected) })
+  t.match(out, /^4 accepted, 0 rejected, 0 failed in .*; 4 of the accepted were replayed from an earlier run/)
+  t.match(await first.loadAggregate('counter', 'a'), { state: { total: 330 } })
+})
+
+t.test('a line that this run had to resend does not count as replayed', async t => {
+  const { batch, first } = await setUp(t)
+  const { execute } = first
+  let attempts = 0
+  first.execute = async (...call) => {
+    const outcome = await execute(...call)
+    attempts += 1
+    if (attempts === 1) throw new GlynError('UNAVAILABLE', 'the answer was lost')
+    return outcome
+  }
+  const ran = await batch([{ ...add('a', { by: 1 }), commandId: 'one' }])
+  t.match(parse(ran), [{ replayed: true }, { summary: { accepted: 1, replayed: 0 } }])
+})
+
+t.test('different lines with one id for one aggregate get a warning', async t => {
+  const { batch } = await setUp(t)
+  const line = (id: string, by: number) => ({ ...add(id, { by }), commandId: 'monday' })
+  const others = Array.from({ length: 12 }, (_, number) => line('a', number + 2))
+  const ran = await batch([line('a', 1), line('b', 2), line('a', 1), ...others])
+  const warnings = ran.err.trim().split('\n')
+  t.match(
+    warnings[0],
+    'warning: line 4 differs from line 1, which has already used the command id monday for counter/a',
+  )
+  t.same(warnings.slice(10), ['warning: 2 more lines reuse a command id'])
+  t.match([ran.code, parse(ran).at(-1)], [0, { summary: { accepted: 15 } }])
+})
+
 t.test('a rejection by the domain exits 3, a name that is unknown 2, unavailability 4', async t => {
   const { batch, first } = await setUp(t)
   const rejected = await batch([add('a'), add('b', { by: 2000 })])
