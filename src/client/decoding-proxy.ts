@@ -1,7 +1,6 @@
 // Detects a proxy that decodes %2F, before it can turn a path into that of another aggregate. A decoded path that
 // matches no route is explained by the node (`server/split-path.ts`). This file also runs in browsers.
 import { GlynError, hasCode, messageOf } from '../core/errors.ts'
-import type { HttpTransport } from './http-calls.ts'
 
 /** Matches a name with an empty or a dot segment, which a proxy removes, and one that ends like another route. */
 const ambiguous =
@@ -19,11 +18,23 @@ export const explainProbe = (refusal: unknown, name: string): string | undefined
     ? `a proxy at ${name} decodes %2F, so this id would reach another aggregate. Pass on the path unchanged, as deploy/nginx.conf does`
     : undefined
 
+/** The part of `HttpTransport` that the guard uses. */
+interface Guarded {
+  readonly name: string
+  call(
+    call: { method: string; path: string; timeoutMs: number; signal?: AbortSignal | undefined },
+    alsoFine?: readonly number[],
+  ): Promise<unknown>
+  stream(call: {
+    path: string
+    silenceMsMax: number
+    beginMsMax?: number
+    signal: AbortSignal
+  }): Promise<unknown>
+}
+
 /** Makes the transport probe each address before its first ambiguous path. `intact` has the addresses that passed. */
-export function guardPaths<Transport extends HttpTransport>(
-  transport: Transport,
-  intact: Set<string>,
-): Transport {
+export function guardPaths<Transport extends Guarded>(transport: Transport, intact: Set<string>): Transport {
   const { call, stream } = transport
   async function probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     const { name } = transport
