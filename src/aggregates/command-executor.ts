@@ -42,7 +42,9 @@ import type { Leadership } from './leaderships.ts'
 import {
   acceptedWithoutEvents,
   aggregateEnded,
+  handedBack,
   hasCondition,
+  isHandedBack,
   orConflict,
   refusalOf,
   refuseOtherSequence,
@@ -116,6 +118,8 @@ export function createCommandExecutor(
     if (first.length > 0) return replayed(leadership, first, envelope)
     const kept = leadership.journal.keptOutcomeOf(actor, envelope)
     if (kept.length > 0) return replayed(leadership, kept, envelope)
+    // Every wait ends here, because the decision and its proposal are synchronous.
+    if (envelope.permittedUntilMs !== undefined && clock.now() > envelope.permittedUntilMs) throw handedBack()
     const timeMs = clock.wallTime()
     const decided = decideNow(leadership, actor, envelope, { taking: claimAttempt, others, timeMs })
     if (decided.type === 'missing')
@@ -385,7 +389,7 @@ export function createCommandExecutor(
       countTraffic(init.traffic, envelope, outcome)
       return outcome
     } catch (error) {
-      if (error instanceof NotNext) throw error
+      if (error instanceof NotNext || isHandedBack(error)) throw error
       refusals.note(envelope, { error })
       time('failed')
       // An accepted command keeps its outcome, even if its aggregate is now quarantined or the command would have to

@@ -291,3 +291,17 @@ export function fromKept(
   const { sequence } = event.data as { readonly sequence: number }
   return { ...acceptedWithoutEvents(envelope, { sequence, position, replicas }), replayed }
 }
+
+/** The leader's answer to a command whose permission was checked too long ago. Nothing is stored. */
+export const handedBack = (): GlynError =>
+  new GlynError(
+    'OVERLOADED',
+    "the leader could not decide the command while the check of the user's permission held",
+    {
+      details: { isHandedBack: true },
+    },
+  )
+
+export const isHandedBack = (error: unknown): boolean =>
+  hasCode(error, 'OVERLOADED') &&
+  (error.details as { readonly isHandedBack?: true } | undefined)?.isHandedBack === true

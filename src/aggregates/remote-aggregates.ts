@@ -1,5 +1,6 @@
 // Both sides of the RPC methods that a leader serves for aggregates. Nodes and clients use the same wire format.
 
+import type { Clock } from '../core/clock.ts'
 import {
   type AggregateKey,
   asRetry,
@@ -158,6 +159,15 @@ export function inPartition<Result>(
   })
 }
 
+/** Makes one attempt of a command by calling `send`. `isHere` is true if this node is the leader. */
+export type AroundAttempt = (
+  command: CommandEnvelope,
+  send: (command: CommandEnvelope) => Promise<Outcome>,
+  isHere: boolean,
+) => Promise<Outcome>
+
+const asItIs: AroundAttempt = (command, send) => send(command)
+
 /** Routes a command to the leader of its partition, local or remote. */
 export function sendCommand(
   parts: {
@@ -168,15 +178,21 @@ export function sendCommand(
   },
   command: CommandEnvelope,
   options: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
+  around = asItIs,
 ): Promise<Outcome> {
   return inPartition(parts.partitionOf(command.aggregate), partition =>
     parts.router.route({
       partition,
       ...options,
-      here: ({ isRetry }) => parts.host().execute(partition, asRetry(command, isRetry)),
+      here: ({ isRetry }) =>
+        around(asRetry(command, isRetry), one => parts.host().execute(partition, one), true),
       there: (peerId, { isRetry, timeoutMs }) =>
         command.behind === undefined
-          ? parts.remote.execute(peerId, partition, asRetry(command, isRetry), timeoutMs)
+          ? around(
+              asRetry(command, isRetry),
+              one => parts.remote.execute(peerId, partition, one, timeoutMs),
+              false,
+            )
           : Promise.reject(new NotNext()),
     }),
   )
@@ -185,6 +201,7 @@ export function sendCommand(
 export function serveAggregates(
   rpc: Rpc,
   init: {
+    readonly clock: Clock
     readonly host: AggregateHost
     readonly checkPartition: (partition: number, aggregate: AggregateKey) => void
     readonly leaderWait: LeaderWait
@@ -198,7 +215,12 @@ export function serveAggregates(
       const { partition, command } = decodeJson<{ partition: number; command: CommandEnvelope }>(body)
       if (!isMember(from)) refuseWhatNodesSend(command)
       checkPartition(partition, command.aggregate)
-      return encode(await leaderWait.run(partition, () => host.execute(partition, command)))
+      const { permittedForMs } = command
+      const timed =
+        permittedForMs === undefined
+          ? command
+          : { ...command, permittedUntilMs: init.clock.now() + permittedForMs }
+      return encode(await leaderWait.run(partition, () => host.execute(partition, timed)))
     })
   rpc.serve(loadMethod, async (_from, body) => {
     const { partition, aggregate } = decodeJson<{ partition: number; aggregate: AggregateKey }>(body)

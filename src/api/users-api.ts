@@ -48,6 +48,8 @@ export interface UserSession {
    * `current`, or UNAVAILABLE if that state cannot be loaded. With `isOptional`, a recent state is enough to leave one out.
    */
   rightsFor(call: UserCall, options?: { readonly isOptional: boolean }): Rights | Promise<Rights>
+  /** Returns how long a check of this call holds that has just succeeded. It is infinite if no aggregate's state grants the call. */
+  holdsMs(call: UserCall): number
   /** Runs `work` within `concurrentRequests`, and passes it the time that is left. Throws OVERLOADED. */
   inTurn<Result>(wait: TurnWait, work: (timeoutMs: number) => Promise<Result>): Promise<Result>
   /** Counts a request. Throws OVERLOADED with `details.retryAfterMs`. */
@@ -92,3 +94,14 @@ export const usersField = Symbol('users')
 /** Returns undefined if users are switched off. */
 export const usersOf = (node: object): SignedInUsers | undefined =>
   (node as { readonly [usersField]?: SignedInUsers })[usersField]
+
+/** A check that the user may send a command. */
+export interface Permit {
+  /** The command must be decided within this time, which may be infinite. */
+  readonly holdsMs: number
+  /** Checks again, and returns the new `holdsMs`. Rejects if the user may no longer send the command. */
+  renew(): Promise<number>
+}
+
+/** The option that passes the {@link Permit} together with `sentBy`. */
+export const permittedBy = Symbol('permit')

@@ -134,6 +134,10 @@ export interface CommandEnvelope extends CommandOptions {
   readonly metadata: Metadata
   /** Only members may send this field. */
   readonly user?: User
+  /** How long the check of the user's permission still held when the command was sent. Releases before 0.8.0 ignore it. */
+  readonly permittedForMs?: number
+  /** The end of that time on the leader's monotonic clock. This field never leaves the node. */
+  readonly permittedUntilMs?: number
   /**
    * Also stores a rejection or an outcome without events, so that every retry gets the same result. Automatically sent
    * commands need this, because deciding a retry again would amount to a second command.

@@ -107,8 +107,9 @@ export function assembleNode(init: NodePartsInit): NodeParts {
 }
 
 /** Answers the commands, reads and appends that other nodes and clients send to a leader. */
-function serveCommands(node: Kernel & EventParts & Pick<NodePartsInit, 'settings'>): void {
+function serveCommands(node: Kernel & EventParts & Pick<NodePartsInit, 'settings' | 'clock'>): void {
   const served = {
+    clock: node.clock,
     host: node.host,
     leaderWait: node.leaderWait,
     isMember: node.lookup.isMember,

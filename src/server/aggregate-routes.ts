@@ -112,17 +112,20 @@ export async function executeCommand(
     const { session } = caller
     const execute = async (sent: ExecuteOptions): Promise<Outcome> => {
       const input = [type, id, { type: command, data }, sent] as const
-      if (before !== undefined && session === undefined && target.executeNext !== undefined)
-        return await target.executeNext(before, ...input)
-      if (before !== undefined) await before.settled
-      // A member may have been removed while the command waited for its turn.
-      if (session !== undefined) await authorize(caller, 'execute', { type, id, command })
+      if (before === undefined || session !== undefined) return await target.execute(...input)
+      if (target.executeNext !== undefined) return await target.executeNext(before, ...input)
+      await before.settled
       return await target.execute(...input)
     }
     const all = traceparent === undefined ? metadata : { traceparent, ...metadata }
     const outcome = await (session === undefined
       ? execute({ ...options, metadata: signed(all, caller), signal })
-      : executeAsUser({ caller, session }, { ...options, metadata: metadata ?? {}, signal }, execute))
+      : executeAsUser(
+          { caller, session },
+          { type, id, command },
+          { ...options, metadata: metadata ?? {}, signal, before: before?.settled },
+          execute,
+        ))
     metrics.countCommand(outcome.type)
     return outcome
   } catch (error) {

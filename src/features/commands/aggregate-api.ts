@@ -7,6 +7,7 @@ import { callTimeoutMs } from '../../api/glyn-node.ts'
 import type { CommandUnderWay, ExecuteOptions, NodeApi } from '../../api/node-api.ts'
 import { withSuggestion } from '../../api/suggest.ts'
 import { toEnvelope } from '../../api/to-envelope.ts'
+import { type Permit, permittedBy } from '../../api/users-api.ts'
 import { levelForClaims } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import { claimCommand } from '../../core/claims.ts'
@@ -16,6 +17,7 @@ import { checkPartitions, formatToken, parseToken } from '../../core/token.ts'
 import { tracedCommand } from '../../platform/tracing.ts'
 import { createAppender } from './appender.ts'
 import { createLoadApi, type LoadNeeds } from './load-aggregate.ts'
+import { sendPermitted } from './send-permitted.ts'
 
 export type AggregateApi = Pick<NodeApi, 'execute' | 'append' | 'loadAggregate' | 'loadEvents'> &
   Required<Pick<NodeApi, 'executeNext'>>
@@ -46,7 +48,7 @@ export function createAggregateApi(needs: CommandsNeeds): AggregateApi {
     type: string,
     id: string,
     command: Command,
-    options: ExecuteOptions = {},
+    options: ExecuteOptions & { readonly [permittedBy]?: Permit } = {},
     before?: CommandUnderWay,
   ): Promise<Outcome> {
     const envelope = withCheckedAfter(
@@ -57,8 +59,12 @@ export function createAggregateApi(needs: CommandsNeeds): AggregateApi {
     if (command.type === claimCommand)
       await controller.requireLevel(levelForClaims, claimCommand, 'UNAVAILABLE')
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
+    const routing = { timeoutMs, signal: options.signal }
+    const permit = options[permittedBy]
     const send = (command: CommandEnvelope): Promise<Outcome> =>
-      sendCommand(sending, command, { timeoutMs, signal: options.signal })
+      permit === undefined
+        ? sendCommand(sending, command, routing)
+        : sendPermitted(clock, permit, around => sendCommand(sending, command, routing, around))
     const startedAt = clock.now()
     try {
       // This is the hot path, so avoid additional promises.

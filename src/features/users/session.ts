@@ -11,7 +11,7 @@ import type { CurrentRules, Rules } from './current-rules.ts'
 import type { UserRights } from './grants.ts'
 import { checkConditions } from './members/check-conditions.ts'
 import { candidatesFor } from './members/conditional-grants.ts'
-import type { TenantStates } from './members/tenant-states.ts'
+import { stateTimes, type TenantStates } from './members/tenant-states.ts'
 import type { UserQuotas } from './user-quotas.ts'
 import type { InTurn } from './user-turns.ts'
 import { expiredJwt, invalidJwt, type VerifiedJwt, type Verifier } from './verify-jwt.ts'
@@ -85,6 +85,15 @@ export class Session implements UserSession {
       onRead: () => this.charge('requests', 1),
       onConditionFailed: error => rules.reportFailure(error, this.subject),
     })
+  }
+
+  holdsMs(call: UserCall): number {
+    const { rights, conditional } = this.current()
+    if (coversCall(rights, call)) return Number.POSITIVE_INFINITY
+    const tenants = candidatesFor(conditional, call).flatMap(({ conditions }) => conditions)
+    const ageMs = Math.max(0, ...tenants.map(this.#parts.states.ageMsOf))
+    // An older state has granted the call only if its leader could not be reached.
+    return stateTimes.removalMs - Math.min(ageMs, stateTimes.recentMs)
   }
 
   inTurn<Result>(wait: TurnWait, work: (timeoutMs: number) => Promise<Result>): Promise<Result> {

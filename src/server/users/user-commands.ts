@@ -2,19 +2,22 @@
 
 import { createCommandId } from '../../api/command-id.ts'
 import type { ExecuteOptions } from '../../api/node-api.ts'
-import type { UserSession } from '../../api/users-api.ts'
+import { permittedBy, type UserSession } from '../../api/users-api.ts'
 import type { AggregateKey } from '../../core/command.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Outcome } from '../../core/outcome.ts'
-import { covers } from '../../core/rights.ts'
+import { type About, covers } from '../../core/rights.ts'
 import { callerName } from '../../core/system-types.ts'
 import { sentBy, userCommandIdBytesMax } from '../../core/user.ts'
 import type { Caller } from '../callers.ts'
+import { authorize } from './user-caller.ts'
 import { limitTimeout } from './user-requests.ts'
 
+/** Checks the permission, and lets the node check it again after each wait. `before` settles when the command may be sent. */
 export async function executeAsUser(
   { caller, session }: { readonly caller: Caller; readonly session: UserSession },
-  options: ExecuteOptions,
+  about: About,
+  { before, ...options }: ExecuteOptions & { readonly before?: Promise<unknown> | undefined },
   execute: (options: ExecuteOptions) => Promise<Outcome>,
 ): Promise<Outcome> {
   const { commandId = createCommandId() } = options
@@ -27,8 +30,16 @@ export async function executeAsUser(
     [sentBy]: session.current().user,
   }
   const wait = { timeoutMs: limitTimeout(session, options.timeoutMs), signal: options.signal }
+  const renew = async (): Promise<number> => {
+    await authorize(caller, 'execute', about)
+    return session.holdsMs({ verb: 'execute', about })
+  }
   try {
-    const outcome = await session.inTurn(wait, timeoutMs => execute({ ...scoped, timeoutMs }))
+    const outcome = await session.inTurn(wait, async timeoutMs => {
+      await before
+      const permitted = { ...scoped, timeoutMs, [permittedBy]: { holdsMs: await renew(), renew } }
+      return await execute(permitted)
+    })
     if (outcome.type === 'rejected') return { ...outcome, commandId }
     const events = (await mayReadEvents(session, outcome.aggregate)) ? outcome.events : []
     return { ...outcome, commandId, events: events.map(event => ({ ...event, commandId })) }

@@ -64,10 +64,11 @@ export function createTestUsers(driver: TimeDriver): TestUsers {
       execute: (target: AnyAggregate | string, id: string, command: Command, options: ExecuteOptions = {}) =>
         signedIn(async (node, caller, session) => {
           const type = typeOf(target)
-          await authorize(caller, 'execute', { type, id, command: command.type })
+          const about = { type, id, command: command.type }
+          await authorize(caller, 'execute', about)
           commands += 1
           const { commandId = `test-command-${commands}` } = options
-          return await executeAsUser({ caller, session }, { ...options, commandId }, scoped =>
+          return await executeAsUser({ caller, session }, about, { ...options, commandId }, scoped =>
             node.execute(type, id, command, scoped),
           )
         }),

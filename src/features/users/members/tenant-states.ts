@@ -8,6 +8,8 @@ import { deepFreeze } from '../../../core/deep-freeze.ts'
 import { sharingNext, within } from '../../../time/waiting.ts'
 
 export const stateTimes = {
+  /** The manual's promise: this long after a member's removal, no command of theirs is decided. */
+  removalMs: 2000,
   /** A state is used without confirmation for this long. With the interval of `guardStream`, it is under two seconds. */
   recentMs: 1250,
   /** How long a confirmation may take before calls continue with the cached state. */
@@ -56,6 +58,8 @@ interface Reads {
 export interface TenantStates {
   /** Returns the state if it was current less than `ageMsMax` ago. */
   cached(tenant: AggregateKey, ageMsMax: number): TenantState | undefined
+  /** Returns how long ago the state was known to be current, or infinity if it is not cached. */
+  ageMsOf(tenant: AggregateKey): number
   /** Tries to bring the cache up to date, for at most `patienceMs`. */
   confirm(tenant: AggregateKey): Promise<void>
   /** Returns a state that is at least as new as this call, or undefined if the aggregate has no events or has ended. */
@@ -136,6 +140,10 @@ export function createTenantStates(clock: Clock, source: TenantSource): TenantSt
     cached(tenant, ageMsMax) {
       const known = cache.get(keyOf(tenant))
       return known !== undefined && ageOf(known.confirmed) < ageMsMax ? known : undefined
+    },
+    ageMsOf(tenant) {
+      const known = cache.peek(keyOf(tenant))
+      return known === undefined ? Number.POSITIVE_INFINITY : ageOf(known.confirmed)
     },
     async confirm(tenant) {
       // A failure leaves the state unconfirmed. Callers get the error from `read` once the state is too old.
