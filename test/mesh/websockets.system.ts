@@ -174,7 +174,7 @@ t.test('a node does not adopt the address at which a peer has dialled it', async
   const mesh = await startMesh(t, { secret, listen })
   const before = mesh.addresses()
   const { multiaddr } = await import('@multiformats/multiaddr')
-  mesh.libp2p.components.addressManager.addObservedAddr(multiaddr(toMultiaddr('wss://balancer.example/glyn')))
+  mesh.libp2p.components.addressManager.addObservedAddr(multiaddr(toMultiaddr('wss://95.216.10.20/glyn')))
   t.same(mesh.addresses(), before)
 })
 
