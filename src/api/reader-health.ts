@@ -3,6 +3,7 @@
 import { counted } from '../core/counted.ts'
 import { formatDuration } from '../core/format.ts'
 import { archiveWaitAdvice, isArchiveWait } from '../core/history-offloaded.ts'
+import type { SlowLink } from '../mesh/transfer-watch.ts'
 import type { ClusterSources, Finding } from './health-check.ts'
 
 /** A replica or query is reported if it lags by more entries than this. */
@@ -37,3 +38,18 @@ export function archiveWaitOf(
 
 /** Part of each note about a read model that is being built. `status` recognizes those notes by it. */
 export const buildAdvice = '`glyn-node queries --watch` shows the progress'
+
+/** A link between this node and a member on which data queues up. */
+export interface SlowMemberLink extends SlowLink {
+  readonly peerId: string
+  /** The names of the nodes that send and receive the data. */
+  readonly from: string
+  readonly to: string
+}
+
+export function describeSlowLink({ from, to, bytesPerSecond }: SlowMemberLink): string {
+  return `the link from node ${from} to node ${to} is slow: data queues up at ${Number((bytesPerSecond / 125_000).toPrecision(2))} Mbit/s`
+}
+
+export const slowLinkAdvice =
+  'transfers continue at that speed; if the delay lasts, the link needs more bandwidth'

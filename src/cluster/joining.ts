@@ -64,7 +64,7 @@ export function createJoin(init: {
     let peerId = member
     for (let redirect = 0; ; redirect += 1) {
       try {
-        const options = { timeoutMs: joinAttemptMs, signal }
+        const options = { timeoutMs: joinAttemptMs, isTransfer: true, signal }
         return decodeJson<ClusterDescription>(await rpc.request(peerId, joinMethod, body, options))
       } catch (error) {
         const next = redirectOf(error)

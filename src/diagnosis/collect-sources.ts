@@ -21,6 +21,7 @@ import type { Erasure } from '../features/erasure/index.ts'
 import type { NodeQueries } from '../features/queries/index.ts'
 import { findRetentionBlockingQueries } from '../features/retention/index.ts'
 import type { StoreGate } from '../features/shared-store/index.ts'
+import type { SlowLinks } from '../mesh/transfer-watch.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import type { SharedFeed } from '../pubsub/shared-feed.ts'
@@ -56,6 +57,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly engineHealth: StatusSources['engineHealth']
   readonly erasure: Pick<Erasure, 'problem' | 'exposure'>
   readonly contacts: Contacts
+  readonly slowLinks: Pick<SlowLinks, 'of'>
   readonly memberContacts: Pick<MemberContacts, 'lostLinks'>
   readonly membership: Pick<
     Membership,
@@ -150,6 +152,7 @@ export function createSourceCollector(
     clockOffsetOf: peerId => needs.membership.clockOffsetOf(peerId),
     undialable: { here: needs.membership.undialable.here(), there: needs.membership.undialable.there() },
     lostLinks: needs.memberContacts.lostLinks(),
+    slowLinks: slowLinksOf(needs),
     silent: others?.silent ?? [],
     running: [{ peerId: self, name, ...ownWorkload(needs, ownReactions) }, ...(others?.reports ?? [])],
 
@@ -219,6 +222,17 @@ export function ownWorkload(
   const runs = isIncomplete ? null : all.map(({ kind, name, formerly = name }) => `${kind} ${formerly}`)
   return { runs, archive: archive(), code: ownCode(), copying: ownCopy() }
 }
+
+const slowLinksOf = ({ state, slowLinks, name: own }: SourceNeeds): StatusSources['slowLinks'] =>
+  [...state().nodes.values()].flatMap(({ peerId, name }) => {
+    const link = slowLinks.of(peerId)
+    if (link === undefined) return []
+    return {
+      ...link,
+      peerId,
+      ...(link.direction === 'from' ? { from: name, to: own } : { from: own, to: name }),
+    }
+  })
 
 function slowDiskOf({ slowDisks, clock }: SourceNeeds): StatusSources['slowDisk'] {
   const slow = slowDisks.here()

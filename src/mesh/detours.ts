@@ -73,7 +73,7 @@ export function createDetours(init: {
   /** Probes the peer until it answers. The request may just have been slow, so any answer clears the suspicion. */
   function suspect(peerId: string): void {
     // On a slow link, the answer waits behind other data.
-    if (suspected.has(peerId) || isClosed || rpc.slowLinks.of(peerId) !== undefined) return
+    if (suspected.has(peerId) || isClosed || rpc.slowLinks.isCongested(peerId)) return
     suspected.add(peerId)
     init.onChange(peerId)
     void probeUntilAnswered(peerId).then(() => {
@@ -93,6 +93,7 @@ export function createDetours(init: {
         },
       )
       await pause(clock, echoMs, answered.signal)
+      if (rpc.slowLinks.isCongested(peerId)) return
     }
   }
 

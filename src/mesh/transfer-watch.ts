@@ -17,6 +17,7 @@ const probeIntervalMs = 1000
 const slowPollsMin = 6
 /** How long a link counts as slow after the last evidence. */
 const slowMs = 15_000
+const congestedMs = 3 * probeIntervalMs
 
 /** A link on which data queues up. */
 export interface SlowLink {
@@ -28,7 +29,9 @@ export interface SlowLink {
 export interface SlowLinks {
   /** Undefined unless data has queued up on the link to this peer in the last seconds. */
   of(peerId: string): SlowLink | undefined
-  /** Measures the link for a second. Call it if messages are late while other data arrives. */
+  /** Whether data is queued and arriving right now, so that a late answer says nothing about the peer. */
+  isCongested(peerId: string): boolean
+  /** Measures the link for a few seconds. Call it if messages are late while other data arrives. */
   measure(peerId: string): void
 }
 
@@ -104,7 +107,7 @@ export function createTransferWatch(init: {
     }
     for (const { startedAt, timeoutMs, onTimeout } of link.transfers)
       if (now - Math.max(startedAt, link.movedAt) >= timeoutMs) onTimeout()
-    if (link.transfers.size === 0 && now >= link.measuresUntil) links.delete(peerId)
+    if (link.transfers.size + link.probes.size === 0 && now >= link.measuresUntil) links.delete(peerId)
     else link.cancelPoll = clock.after(pollMs, () => poll(peerId, link))
   }
 
@@ -116,6 +119,7 @@ export function createTransferWatch(init: {
     if (isSlow) {
       const bytesPerSecond = (1000 * (receivedBytes - oldest.receivedBytes)) / (now - oldest.sentAt)
       slowLinks.set(peerId, { direction: 'from', bytesPerSecond, atMs: now })
+      link.measuresUntil = now + congestedMs
     }
     const [first] = transfers
     const isWaiting = now < link.measuresUntil || now - (first?.startedAt ?? now) >= firstProbeMs
@@ -151,7 +155,7 @@ export function createTransferWatch(init: {
       return () => void transfers.delete(transfer)
     },
     measure(peerId) {
-      if (!isClosed) linkTo(peerId).measuresUntil = clock.now() + probeIntervalMs
+      if (!isClosed) linkTo(peerId).measuresUntil = clock.now() + congestedMs
     },
     probed(peerId, bytesPerSecond) {
       if (!(bytesPerSecond > 0)) return
@@ -163,6 +167,7 @@ export function createTransferWatch(init: {
       const slow = slowLinks.get(peerId)
       return slow !== undefined && clock.now() - slow.atMs <= slowMs ? slow : undefined
     },
+    isCongested: peerId => clock.now() - (slowLinks.get(peerId)?.atMs ?? -Infinity) <= congestedMs,
     forget,
     close() {
       isClosed = true

@@ -106,6 +106,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
   return {
     self,
     rpc,
+    slowLinks: rpc.slowLinks,
     members,
     memberContacts,
     contacts,

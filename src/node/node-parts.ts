@@ -34,6 +34,7 @@ import type { LogTiming } from '../log-engine/log-timing.ts'
 import type { Detours } from '../mesh/detours.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
+import type { SlowLinks } from '../mesh/transfer-watch.ts'
 import type { StartThread } from '../plugin/start-thread.ts'
 import type { assemblePubsub } from '../pubsub/assemble-pubsub.ts'
 import type { EventRouter } from '../pubsub/event-router.ts'
@@ -148,6 +149,7 @@ export interface Kernel
   readonly self: string
   /** The supplied RPC layer, extended to route around broken links. Features use `members` instead. */
   readonly rpc: Detours
+  readonly slowLinks: SlowLinks
   readonly members: MemberCalls
   readonly memberContacts: MemberContacts
   readonly contacts: Contacts

@@ -18,15 +18,14 @@ import type { Truncation } from '../store/shared-log.ts'
 import type { LocalStore } from '../store/store.ts'
 import type { ReadBudget } from '../time/read-budget.ts'
 import { oncePerTurn, sharingNext } from '../time/waiting.ts'
+import { createRemoteFetches, type FetchRequest, feedTransfer, fetchMethod } from './feed-fetches.ts'
 import { readEntriesFor } from './fetched-entries.ts'
 import { RecentEntries } from './recent-entries.ts'
-import { decodeEntries, encodeEntries, type TopicMessage } from './topic-message.ts'
+import { encodeEntries, type TopicMessage } from './topic-message.ts'
 
-const fetchMethod = 'feed.fetch'
 const headsMethod = 'feed.heads'
 /** The polling interval for heads, which detects a lost final gossip message. */
 const watchdogMs = 1000
-const fetchTimeoutMs = 5000
 /** How long a read waits for a lagging local replica before it asks another. */
 const catchUpMs = 500
 /** How long a read with `waitsForCopy` waits for a new local replica, and how long a copy counts as running. */
@@ -102,6 +101,8 @@ export interface Feed {
     readonly throughIndex: number
     readonly last?: EntryRef
   }>
+  /** Whether entries of the partition are being fetched from another node. That wait has its own timeout. */
+  isFetching?(partition: number): boolean
   /** Only on a shared store: fetches the current heads from the store. */
   refresh?(): Promise<ReadonlyMap<number, number>>
   /** Only on a shared store: reports that the store has lost entries. Returns an unsubscribe function. */
@@ -174,6 +175,7 @@ export function createFeed(init: FeedInit): Feed {
   /** The heads that were reported to readers. They never decrease, even while a new local replica is catching up. */
   const reportedHeads = new Map<number, number>()
   const recent = new RecentEntries()
+  const fetches = createRemoteFetches({ rpc, clock })
   const listeners = new Set<() => void>()
   const notifyListeners = oncePerTurn(clock, () => {
     for (const listener of [...listeners]) listener()
@@ -268,14 +270,12 @@ export function createFeed(init: FeedInit): Feed {
     if (cached.length > 0) return toPage(partition, cached, range)
     const { afterIndex, limit, filter, withOwn } = range
     const request: FetchRequest = { partition, afterIndex, limit, filter, withOwn }
-    const body = encodeJson(request)
     let last: unknown
     for (const peerId of init.replicasOf(partition)) {
       if (!init.isConnected(peerId)) continue
       signal.throwIfAborted()
       try {
-        const answer = await rpc.request(peerId, fetchMethod, body, { timeoutMs: fetchTimeoutMs, signal })
-        const { entries } = decodeEntries(answer)
+        const entries = await fetches.fetch(peerId, request, signal)
         if (entries.length > 0) return toPage(partition, entries, range)
       } catch (error) {
         last = error
@@ -357,7 +357,7 @@ export function createFeed(init: FeedInit): Feed {
 
   /** Never rejects. */
   function askForHeads(peer: string): Promise<void> {
-    return rpc.request(peer, headsMethod, new Uint8Array(), { timeoutMs: fetchTimeoutMs }).then(
+    return rpc.request(peer, headsMethod, new Uint8Array(), feedTransfer).then(
       answer => {
         for (const row of decodeJson<HeadRow[]>(answer)) {
           const [partition, index, leader, term] = row
@@ -392,6 +392,7 @@ export function createFeed(init: FeedInit): Feed {
       return () => listeners.delete(listener)
     },
     readableThrough: partition => local.get(partition) ?? 0,
+    isFetching: fetches.isFetching,
     async read(partition, range, { signal }) {
       if (range.afterIndex >= headOf(partition)) return { events: [], throughIndex: range.afterIndex }
       const isAvailableLocally = (): boolean => (local.get(partition) ?? 0) > range.afterIndex
@@ -443,17 +444,6 @@ type HeadRow = [partition: number, index: number, leader: string | null, term: n
 interface Page {
   readonly events: readonly StoredEvent[]
   readonly throughIndex: number
-}
-
-interface FetchRequest {
-  readonly partition: number
-  readonly afterIndex: number
-  /** The number of events that the reader uses. Members up to 0.5.0 neither send nor respect it. */
-  readonly limit?: number | undefined
-  /** Members of 0.1.0 ignore the filter and send everything. */
-  readonly filter?: SubscriptionFilter | undefined
-  /** Set only if the global order is enabled, which cannot be the case while a member runs 0.3.0. */
-  readonly withOwn?: boolean | undefined
 }
 
 /** Converts whole entries, up to about `limit` events. */

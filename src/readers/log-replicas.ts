@@ -118,7 +118,13 @@ export function createLogReplicas(needs: LogReplicasNeeds): LogReplicas {
     head: (partition, signal) =>
       head.onLeader(partition, { partition }, { timeoutMs: headTimeoutMs, signal }),
     read: async (peerId, partition, range, signal) =>
-      (await entries.on(peerId, { partition, ...range }, { timeoutMs: fetchTimeoutMs, signal })).entries,
+      (
+        await entries.on(
+          peerId,
+          { partition, ...range },
+          { timeoutMs: fetchTimeoutMs, isTransfer: true, signal },
+        )
+      ).entries,
     gaps(partition, afterIndex, signal) {
       const ask = async (peerId: string): Promise<Gap | null> => {
         if (peerId !== self && !needs.isConnected(peerId)) return null

@@ -18,7 +18,7 @@ const entriesMethod = 'raft.entries'
 const blocksBytes = 48 * 1024
 /** While either node decides commands, which wait for each chunk of entries, the chunks have this share of their size. */
 const smallShare = 3 / 16
-const timeoutMs = 2000
+const transfer = { timeoutMs: 2000, isTransfer: true }
 
 export interface HistoryRequest {
   readonly partition: number
@@ -103,9 +103,9 @@ export function createHistoryCalls(init: {
 
   return {
     blocks: async (peerId, request) =>
-      decodeBlocks(await rpc.request(peerId, blocksMethod, encodeJson(request), { timeoutMs })),
+      decodeBlocks(await rpc.request(peerId, blocksMethod, encodeJson(request), transfer)),
     async entries(peerId, request) {
-      const answer = await rpc.request(peerId, entriesMethod, encodeJson(request), { timeoutMs })
+      const answer = await rpc.request(peerId, entriesMethod, encodeJson(request), transfer)
       const chunk = readProtobuf('an answer with entries', answer, readAnswer)
       return { ...chunk, lastIndex: request.afterIndex + countSentEntries(chunk.sent) }
     },

@@ -34,6 +34,8 @@ export interface NodeHeartbeats {
   /** Removes a group that this node no longer hosts. */
   forget(group: RaftGroup): void
   received(id: ReplicaId, greeting: Greeting | undefined): void
+  /** Whether quiescent groups trust this node, and its next frame should have arrived. */
+  isOverdue(id: ReplicaId): boolean
   /** Must be called once per tick, before the groups tick. */
   tick(): void
 }
@@ -129,6 +131,7 @@ export function createNodeHeartbeats(init: {
     },
     follow,
     forget,
+    isOverdue: id => (others.get(id)?.silentTicks ?? 0) > (nextTicksOf.get(id) ?? watcherTicks),
     received(id, greeting) {
       const other = others.get(id)
       if (other !== undefined) {

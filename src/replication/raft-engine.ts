@@ -19,6 +19,7 @@ import { createBulkCopies } from './bulk-copies.ts'
 import { createCommitIndexNotifier } from './commit-notifier.ts'
 import type { CopyPace } from './copy-pace.ts'
 import { createDroppedLogs } from './dropped-logs.ts'
+import { createLateHeartbeats } from './late-heartbeats.ts'
 import { createNodeHeartbeats } from './node-heartbeats.ts'
 import { createPacedCopies } from './paced-copies.ts'
 import type { PartitionEngine } from './partition-engine.ts'
@@ -167,8 +168,10 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     storageId,
     clusterId,
     maySpeak: from => maySpeak(from) && staleDirectory.hasAgreed(from),
-    take({ messages, greeting }, from) {
+    take({ messages, greeting }, from, channel) {
       guard(() => {
+        if (channel === 'raft') lateHeartbeats.received(from, messages)
+        for (const message of messages) outbox.received(message)
         heartbeats.received(from, greeting)
         step(messages)
       })
@@ -191,6 +194,15 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
       scheduleTurn()
     },
     schedule,
+  })
+  const lateHeartbeats = createLateHeartbeats({
+    mesh,
+    groupOf: partition => awake.get(partition),
+    heartbeats,
+    repeat(peer, messages) {
+      init.rpc.slowLinks.measure(peer)
+      if (maySpeak(peer)) step(messages)
+    },
   })
   const disk = createRaftWrites<Writer>({
     store,
@@ -222,7 +234,12 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     peerId,
     groups: awake,
     writeMsAt: disk.waitedMs,
-    heartbeats,
+    heartbeats: {
+      tick() {
+        lateHeartbeats.tick()
+        heartbeats.tick()
+      },
+    },
     guard,
     schedule,
   })
@@ -367,6 +384,7 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
   }
 
   function disconnected(peer: string): void {
+    lateHeartbeats.forget(peer)
     for (const group of awake.values()) if (group.known.leader === peer) group.raft.leaderDisconnected()
   }
 

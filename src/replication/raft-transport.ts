@@ -4,7 +4,7 @@ import type { Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf, type ReplicaId, replicaId, storageIdOf } from '../core/replica-id.ts'
 import type { Channel, Mesh } from '../mesh/mesh.ts'
-import type { RaftMessage } from '../raft/message.ts'
+import type { Append, RaftMessage } from '../raft/message.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import type { Greeting } from './node-heartbeats.ts'
 import { decodeRaftFrame, encodeRaftFrame, type PartitionMessage, type RaftFrame } from './raft-frame.ts'
@@ -13,7 +13,7 @@ import { decodeRaftFrame, encodeRaftFrame, type PartitionMessage, type RaftFrame
 const loggedPeersMax = 1000
 /** Past this size the appends of a turn travel on the bulk channel, so that heartbeats do not queue behind them. */
 const bulkBytesMin = 32 * 1024
-/** How long a group's appends stay on the bulk channel after a large one. */
+/** A group's appends stay on the bulk channel for this long after a large one, and until that one is acknowledged. */
 const bulkMs = 1000
 /**
  * The maximum size of a frame. A follower's in-flight limit bounds the total, which is split into frames of this size.
@@ -32,12 +32,12 @@ export function createRaftInbox(init: {
   readonly storageId: string
   readonly clusterId: () => string
   readonly maySpeak: ((peerId: string) => boolean) | undefined
-  readonly take: (frame: RaftFrame, from: ReplicaId) => void
+  readonly take: (frame: RaftFrame, from: ReplicaId, channel: Channel) => void
 }): RaftInbox {
   const { mesh, clock, log, peerId, storageId, clusterId } = init
   const loggedPeers = new Set<string>()
 
-  function receive(fromPeer: string, bytes: Uint8Array): void {
+  function receive(channel: Channel, fromPeer: string, bytes: Uint8Array): void {
     if (init.maySpeak?.(fromPeer) === false) return
     let frame: RaftFrame
     try {
@@ -52,7 +52,7 @@ export function createRaftInbox(init: {
       if (clusterId() !== '') logUnknownPeer(fromPeer, frame)
       return
     }
-    init.take(frame, replicaId({ peerId: fromPeer, storageId: frame.fromStorage }))
+    init.take(frame, replicaId({ peerId: fromPeer, storageId: frame.fromStorage }), channel)
   }
 
   function logUnknownPeer(
@@ -69,8 +69,8 @@ export function createRaftInbox(init: {
 
   return {
     start() {
-      mesh.handle('raft', receive)
-      mesh.handle('bulk', receive)
+      for (const channel of ['raft', 'bulk'] as const)
+        mesh.handle(channel, (from, bytes) => receive(channel, from, bytes))
     },
   }
 }
@@ -83,6 +83,16 @@ export interface RaftOutbox {
   receivers(): readonly ReplicaId[]
   /** Sends the queued messages to the connected peers. */
   flush(): void
+  /** Must be called for each incoming message. */
+  received(message: PartitionMessage): void
+}
+
+/** The last large append of a group to one receiver. */
+interface LargeAppend extends Pick<Append, 'term' | 'previousIndex'> {
+  readonly lastIndex: number
+  readonly sentAt: number
+  /** `answered` means that the receiver has responded without accepting it, so the append may be lost. */
+  state: 'travelling' | 'answered' | 'accepted'
 }
 
 export function createRaftOutbox(init: {
@@ -95,8 +105,8 @@ export function createRaftOutbox(init: {
   /** This turn's messages by receiver. */
   let queues = new Map<ReplicaId, PartitionMessage[]>()
   let greetings: { readonly to: ReplicaId; readonly greeting: Greeting }[] = []
-  /** Until when appends use the bulk channel, by group and receiver. */
-  const bulkUntil = new Map<string, number>()
+  /** By group and receiver. An entry keeps the group's appends on the bulk channel. */
+  const largeAppends = new Map<string, LargeAppend>()
 
   function post(partition: number, messages: readonly RaftMessage[]): void {
     for (const message of messages) {
@@ -115,7 +125,11 @@ export function createRaftOutbox(init: {
       if (!mesh.isConnected(peerIdOf(to))) continue
       const light: PartitionMessage[] = []
       const heavy: PartitionMessage[] = []
-      for (const message of messages) (isBulk(to, message) ? heavy : light).push(message)
+      for (const message of messages) {
+        const forBulk = toBulk(message)
+        if (forBulk === undefined) light.push(message)
+        else heavy.push(forBulk)
+      }
       for (const piece of inPieces(light)) send(to, 'raft', piece)
       for (const piece of inPieces(heavy)) send(to, 'bulk', piece)
     }
@@ -128,20 +142,36 @@ export function createRaftOutbox(init: {
   }
 
   /**
-   * A group's appends stay on one channel. A small append that overtook a large one would be refused, and the whole
-   * window would be resent.
+   * Returns the message to send on the bulk channel, or undefined if it belongs on the other. A group's appends stay on
+   * one channel. A small append that overtook a large one would be refused, and the whole window would be resent.
    */
-  function isBulk(to: ReplicaId, message: PartitionMessage): boolean {
-    if (message.message.type !== 'append') return false
-    const route = `${message.partition} ${to}`
-    const isHeavy = entryBytes(message) > bulkBytesMin
-    if (isHeavy) bulkUntil.set(route, clock.now() + bulkMs)
-    else if (bulkUntil.size === 0) return false
-    const until = bulkUntil.get(route)
-    if (until === undefined) return false
-    if (until >= clock.now()) return true
-    bulkUntil.delete(route)
-    return false
+  function toBulk(posted: PartitionMessage): PartitionMessage | undefined {
+    const { partition, message } = posted
+    if (message.type !== 'append') return undefined
+    const isLarge = entryBytes(posted) > bulkBytesMin
+    if (!isLarge && largeAppends.size === 0) return undefined
+    const { to, term, previousIndex, entries } = message
+    const route = `${partition} ${to}`
+    const last = largeAppends.get(route)
+    if (isLarge) {
+      // Raft repeats a probe after every heartbeat response. An empty one that follows the first finds out as much.
+      if (last?.state === 'travelling' && last.term === term && last.previousIndex === previousIndex)
+        return { partition, message: { ...message, entries: [] } }
+      const lastIndex = previousIndex + entries.length
+      largeAppends.set(route, { term, previousIndex, lastIndex, sentAt: clock.now(), state: 'travelling' })
+      return posted
+    }
+    if (last?.term === term && (last.state !== 'accepted' || clock.now() - last.sentAt <= bulkMs))
+      return posted
+    largeAppends.delete(route)
+    return undefined
+  }
+
+  function received({ partition, message }: PartitionMessage): void {
+    if (message.type !== 'append-response' || largeAppends.size === 0) return
+    const last = largeAppends.get(`${partition} ${message.from}`)
+    if (last?.term !== message.term || last.state === 'accepted' || message.index < last.previousIndex) return
+    last.state = message.accepted && message.index >= last.lastIndex ? 'accepted' : 'answered'
   }
 
   function send(
@@ -166,6 +196,7 @@ export function createRaftOutbox(init: {
     greet: (to, greeting) => void greetings.push({ to, greeting }),
     receivers: () => [...queues.keys()],
     flush,
+    received,
   }
 }
 

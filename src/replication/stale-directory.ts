@@ -121,7 +121,7 @@ export function createStaleDirectoryWatch(init: {
 
   async function askOnce(peerId: string, number: number): Promise<void> {
     try {
-      await rpc.request(peerId, method, encode(number), { timeoutMs: askTimeoutMs })
+      await rpc.request(peerId, method, encode(number), { timeoutMs: askTimeoutMs, isTransfer: true })
     } catch (error) {
       if (!hasCode(error, 'INVALID_ARGUMENT')) throw error
       if (number === refusedNumber) throw staleDirectoryError(mesh.peerId, init.isLedWithout(mesh.peerId))

@@ -109,6 +109,11 @@ export interface SimulateOptions {
    */
   readonly slowDisk?: boolean
   /**
+   * During the fault phase, the links of one node or of all nodes carry at most this much in each direction. 1 Mbit/s is
+   * 125,000. Defaults to no limit.
+   */
+  readonly bytesPerSecond?: number
+  /**
    * Takes backups during the fault phase, and restores the last one that ends at a restore point into a new cluster.
    * All checks must hold there too, including your invariants, although the backup may contain only some of the
    * commands that a client sent in sequence. If omitted, the seed decides.
@@ -334,7 +339,7 @@ function checkOptions(options: SimulateOptions): void {
     throw new GlynError('INVALID_ARGUMENT', `simulate: ${name} is ${String(value)}; allowed: ${allowed}`)
   }
   if (!Number.isSafeInteger(options.seed)) refuse('seed', options.seed, 'a whole number')
-  for (const name of ['nodes', 'partitions', 'replicas', 'clients'] as const) {
+  for (const name of ['nodes', 'partitions', 'replicas', 'clients', 'bytesPerSecond'] as const) {
     const value = options[name]
     if (value !== undefined && !(Number.isSafeInteger(value) && value > 0))
       refuse(name, value, 'a whole number above 0')
@@ -437,6 +442,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
       options.aggregates === undefined &&
       (options.ends ?? (hasOnlySeed(options) && dice.apart('what goes').chance(0.1))),
     consumers: options.consumers ?? (hasOnlySeed(options) && dice.apart('consumers').chance(0.25)),
+    ...(options.bytesPerSecond === undefined ? {} : { bytesPerSecond: options.bytesPerSecond }),
     reloads: options.reloads ?? false,
     projections: options.projections ?? false,
     watches: options.watches ?? false,

@@ -169,13 +169,21 @@ export async function withDeadline<Result>(
 
 /**
  * Like {@link withDeadline}, for actions that may ignore their signal. It abandons the action and rejects immediately,
- * with the error from `late` or the reason of `outer`.
+ * with the error from `late` or the reason of `outer`. While `isExtended` returns true at the deadline, it starts anew.
  */
 export function withHardDeadline<Result>(
   timers: Timers,
   timeoutMs: number,
   action: (signal: AbortSignal) => Promise<Result> | Result,
-  { late, outer }: { readonly late: () => Error; readonly outer?: AbortSignal | undefined },
+  {
+    late,
+    outer,
+    isExtended,
+  }: {
+    readonly late: () => Error
+    readonly outer?: AbortSignal | undefined
+    readonly isExtended?: () => boolean
+  },
 ): Promise<Result> {
   return new Promise<Result>((resolve, reject) => {
     outer?.throwIfAborted()
@@ -191,7 +199,11 @@ export function withHardDeadline<Result>(
       reject(reason)
     }
     const onAbort = (): void => giveUp(outer?.reason)
-    const cancel = timers.after(Math.max(0, timeoutMs), () => giveUp(late()))
+    const onDeadline = (): void => {
+      if (isExtended?.() === true) cancel = timers.after(timeoutMs, onDeadline)
+      else giveUp(late())
+    }
+    let cancel = timers.after(Math.max(0, timeoutMs), onDeadline)
     outer?.addEventListener('abort', onAbort)
     // The wrapper turns a synchronous exception into a rejection.
     new Promise<Result>(begin => begin(action(controller.signal))).finally(end).then(resolve, reject)

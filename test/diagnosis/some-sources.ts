@@ -123,6 +123,7 @@ export function sources(
     slowDisk: null,
     failure: undefined,
     lostLinks: [],
+    slowLinks: [],
     noContact: null,
     refusal: null,
     undialable: { here: [], there: [] },

@@ -30,6 +30,7 @@ function withFeed({ isLocal = false, isWanted = true } = {}) {
       log: () => ({ entries: from => [entryAt(from)] }),
     },
     rpc: {
+      slowLinks: { of: () => undefined },
       serve: (method, handler) => served.set(method, handler),
       async request(peerId, method) {
         calls.push(`${peerId}@${clock.now()}`)

@@ -36,6 +36,7 @@ function setUp() {
       log,
       store,
       rpc: {
+        slowLinks: { of: () => undefined },
         serve: (method, handler) => node.served.set(method, handler),
         async request(peerId, method, body) {
           calls.push(peerId)

@@ -18,6 +18,7 @@ function smallCluster(seed: number): SimulateOptions {
 
 import { activityWorld } from './activity-world.ts'
 import { archiveWorld } from './archive-world.ts'
+import { bandwidthWorld } from './bandwidth-world.ts'
 import { copiesWorld } from './copies-world.ts'
 import { migrationWorld } from './migration-world.ts'
 import { placingWorld } from './placing-world.ts'
@@ -38,6 +39,7 @@ export const worlds = {
   routing: routingWorld,
   placing: placingWorld,
   copies: copiesWorld,
+  bandwidth: bandwidthWorld,
   /** A new leader has no aggregate in memory, and may lose its leadership while it loads them from a slow disk. */
   loads: (seed: number): SimulateOptions => ({
     ...smallCluster(seed),

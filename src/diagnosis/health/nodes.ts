@@ -1,6 +1,7 @@
 // Health checks for nodes: each is reachable, has a correct clock, and runs a release that can read what the others
 // write.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { describeSlowLink, slowLinkAdvice } from '../../api/reader-health.ts'
 import { hasCode } from '../../core/errors.ts'
 import { formatDuration } from '../../core/format.ts'
 import { majorityOf } from '../../raft/quorum.ts'
@@ -8,6 +9,7 @@ import { memberStatuses, partitionConditions } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { formatAbsence, formatPartitions } from './format.ts'
 import { disconnectDetectionMs } from './partitions.ts'
+import { noteSlowLinks } from './slow-links.ts'
 import { noteWebSocketsOfOlderReleases } from './websockets.ts'
 
 function checkThisNode(sources: StatusSources): Finding[] {
@@ -168,7 +170,7 @@ function checkClockSkew(sources: StatusSources): Finding[] {
 }
 
 /** Reports members that did not respond, since they cannot be assumed to be healthy. */
-const checkUnresponsiveMembers = ({ silent }: StatusSources): Finding[] =>
+const checkUnresponsiveMembers = ({ silent, slowLinks }: StatusSources): Finding[] =>
   silent.map(({ peerId, name, why }) => {
     const id = peerId
     if (why === 'starting') return { id, what: `node ${name} is starting`, todo: null, tone: 'note' }
@@ -179,11 +181,11 @@ const checkUnresponsiveMembers = ({ silent }: StatusSources): Finding[] =>
         todo: 'run glyn-node status on that node',
         tone: 'note',
       }
-    return {
-      id,
-      what: `node ${name} (${peerId}) is connected, but did not respond to the health check`,
-      todo: 'check its log, its CPU load and the network',
-    }
+    const what = `node ${name} (${peerId}) is connected, but did not respond to the health check`
+    const link = slowLinks.find(slow => slow.peerId === peerId)
+    return link === undefined
+      ? { id, what, todo: 'check its log, its CPU load and the network' }
+      : { id, what, because: describeSlowLink(link), todo: slowLinkAdvice }
   })
 
 /** Reports members whose release cannot read what the others write. An older release is otherwise acceptable. */
@@ -251,7 +253,7 @@ export const linksCheck: HealthCheck<StatusSources> = {
   severity: 'warning',
   reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
   scope: 'partition',
-  find: checkMemberLinks,
+  find: sources => [...checkMemberLinks(sources), ...noteSlowLinks(sources)],
 }
 
 export const clocksCheck: HealthCheck<StatusSources> = {

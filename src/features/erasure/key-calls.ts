@@ -46,7 +46,7 @@ export function serveKeyCalls(
   return {
     fingerprints: async peerId => (await compare.on(peerId, {}, options)).fingerprints,
     bucket: async (peerId, bucket, after) =>
-      parseKnownKeys(await readBucket.on(peerId, { bucket, after }, options)),
+      parseKnownKeys(await readBucket.on(peerId, { bucket, after }, { ...options, isTransfer: true })),
     get: async (peerId, key) => parseKnownKeys(await get.on(peerId, { key }, options)),
     put: async (peerId, known) => (await put.on(peerId, formatKnownKeys(known), options)).forgotten,
   }

@@ -50,6 +50,7 @@ export function eventSource(needs: EventSourceNeeds, databasePath: string | null
     forgottenSubjects: filter => (mayReadSubjects(needs, filter) ? needs.keys.countForgotten() : null),
     heads: feed.heads,
     onAdvance: feed.onAdvance,
+    isFetching: partition => needs.feed.isFetching?.(partition) === true,
     router: needs.eventRouter,
     renamed: upcaster.renamed,
     ...(feed.onTruncated === undefined ? {} : { onTruncated: feed.onTruncated }),

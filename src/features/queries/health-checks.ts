@@ -3,8 +3,11 @@ import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api
 import {
   buildAdvice,
   describeReaderLag,
+  describeSlowLink,
   entriesBehindMax,
+  type SlowMemberLink,
   secondsBehindMax,
+  slowLinkAdvice,
 } from '../../api/reader-health.ts'
 import { describeQueryStall } from '../../readers/query/host/version-status.ts'
 import type { QueryStatus } from '../../readers/query/query.ts'
@@ -14,10 +17,16 @@ const incompleteMsMax = 5000
 
 export interface QueryHealthSources {
   readonly queries: readonly QueryStatus[]
+  readonly slowLinks: readonly SlowMemberLink[]
 }
 
-const checkQueryHealth = ({ queries }: QueryHealthSources): Finding[] => [
-  ...queries.flatMap(query => findQueryProblem(query) ?? []),
+const checkQueryHealth = ({ queries, slowLinks }: QueryHealthSources): Finding[] => [
+  ...queries.flatMap(query => {
+    const problem = findQueryProblem(query)
+    const link = slowLinks.find(({ direction }) => direction === 'from')
+    if (problem === null || link === undefined || describeQueryStall(query) !== null) return problem ?? []
+    return { ...problem, because: describeSlowLink(link), todo: slowLinkAdvice }
+  }),
   ...queries.flatMap(query => findBuild(query) ?? []),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []

@@ -11,13 +11,15 @@ import type { Feed } from '../../pubsub/feed.ts'
 import type { SeedReadModel } from '../../readers/query/query.ts'
 import { removeFiles } from '../../readers/query/thread/read-model.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
-import { pause } from '../../time/waiting.ts'
+import { pause, repeat } from '../../time/waiting.ts'
 import type { SeedCalls, SeedRequest } from './offer-seeds.ts'
 import type { Snapshot } from './snapshot-thread.ts'
 
 /** A shorter history is read faster than a snapshot is made. */
 const entriesMin = 10_000
-const timeoutMs = 5000
+const transfer = { timeoutMs: 5000, isTransfer: true }
+/** A member deletes a snapshot ten seconds after the last request, and one chunk can take longer on a slow link. */
+const renewMs = 3000
 const pollMs = 50
 const prepareMsMax = 600_000
 /** Members mostly refuse for the same reason, so a large cluster is not asked in full. */
@@ -42,10 +44,12 @@ export function createSeedFetcher(needs: FetchNeeds, calls: SeedCalls): SeedRead
   const tried = new Set<string>()
   /** Downloads run one after the other. */
   let queue = Promise.resolve()
+  /** The progress listeners of all queued downloads, which advance with the running one. */
+  const listeners = new Set<() => void>()
 
   async function awaitOffer(peerId: string, request: SeedRequest, signal: AbortSignal): Promise<Snapshot> {
     for (const deadline = clock.now() + prepareMsMax; clock.now() < deadline; await pause(clock, pollMs)) {
-      const offer = await calls.offer.on(peerId, request, { timeoutMs, signal })
+      const offer = await calls.offer.on(peerId, request, { ...transfer, signal })
       if (offer.state === 'ready') return offer
       if (offer.state === 'refused') throw new Error(offer.why)
     }
@@ -66,11 +70,12 @@ export function createSeedFetcher(needs: FetchNeeds, calls: SeedCalls): SeedRead
     const file = await open(to, 'w')
     try {
       for (let offset = 0; offset < bytes; ) {
-        const chunk = await calls.chunk.on(peerId, { sha256, offset }, { timeoutMs, signal })
+        const chunk = await calls.chunk.on(peerId, { sha256, offset }, { ...transfer, signal })
         if (chunk.length === 0) break
         hash.update(chunk)
         await file.writeFile(chunk)
         offset += chunk.length
+        for (const listener of listeners) listener()
       }
       if (hash.digest('hex') !== sha256) throw new Error('its snapshot arrived damaged')
       await file.sync()
@@ -94,7 +99,10 @@ export function createSeedFetcher(needs: FetchNeeds, calls: SeedCalls): SeedRead
       try {
         signal.throwIfAborted()
         const snapshot = await awaitOffer(peerId, request, signal)
-        await download(peerId, snapshot, downloaded, signal)
+        // A failed renewal needs no handling, because the next chunk fails too.
+        const renew = (): void =>
+          void Promise.allSettled([calls.offer.on(peerId, request, { ...transfer, signal })])
+        await download(peerId, snapshot, downloaded, signal).finally(repeat(clock, renewMs, renew))
         // From here on nothing waits, so no runner can open the path in between.
         signal.throwIfAborted()
         if (existsSync(path)) return
@@ -129,7 +137,11 @@ export function createSeedFetcher(needs: FetchNeeds, calls: SeedCalls): SeedRead
       .reduce((sum, head) => sum + head, 0)
     if (tried.has(request.storedName) || entries < entriesMin || existsSync(path)) return undefined
     tried.add(request.storedName)
-    return ended => {
+    return (ended, onProgress) => {
+      const listener = (): void => {
+        if (!ended.aborted) onProgress()
+      }
+      listeners.add(listener)
       queue = queue
         .then(() => seed(request, path, AbortSignal.any([ended, needs.closed])))
         .catch((error: unknown) =>
@@ -138,6 +150,7 @@ export function createSeedFetcher(needs: FetchNeeds, calls: SeedCalls): SeedRead
             `query ${request.identity.name}: its read model could not be copied`,
           ),
         )
+        .finally(() => listeners.delete(listener))
       return queue
     }
   }

@@ -323,6 +323,8 @@ export interface EventSource {
      */
     readonly last?: EntryRef
   }>
+  /** Whether entries of the partition are on their way from another node. A read then has no deadline of its own. */
+  isFetching?(partition: number): boolean
   /** Delivers new events. `read` serves catching up, and whatever the router could not deliver. */
   readonly router: EventRouter
   /** The renamed event types. The map changes when the aggregates are reloaded. */
@@ -367,7 +369,7 @@ export type SeedReadModel = (wanted: {
     readonly selection?: string | undefined
     readonly history: string
   }
-}) => ((ended: AbortSignal) => Promise<void>) | undefined
+}) => ((ended: AbortSignal, onProgress: () => void) => Promise<void>) | undefined
 
 export interface LocalLog {
   readonly path: string

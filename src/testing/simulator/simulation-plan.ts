@@ -51,6 +51,8 @@ export interface SimulationPlan {
   readonly copyLimits: CopyLimits
   /** Whether one disk is slow for a minute before the fault phase. */
   readonly slowDisk: boolean
+  /** The bandwidth of the slow links during the fault phase. Absent if no link is limited. */
+  readonly bytesPerSecond?: number
   /** A replica that lags by more entries is copied in chunks, and does not become a voter. */
   readonly caughtUpEntriesMax: number
   /** Whether the built-in query with global order runs. */

@@ -7,6 +7,7 @@ import { findDifference } from './convergence.ts'
 import { startCopyWatch } from './copy-watch.ts'
 import { startFeedReader } from './feed-reader.ts'
 import { forkedReaders, hasForkedReaders } from './forked-readers.ts'
+import { limitBandwidth } from './limit-bandwidth.ts'
 import { hashOrder } from './order-watch.ts'
 import { convergenceMsMax } from './phases.ts'
 import { startProber } from './prober.ts'
@@ -203,6 +204,7 @@ async function injectFaults(
         copyKeys: () => checks.database?.copyKeys() ?? fleet.nodes.map(({ disk }) => exportKeys(disk.keys)),
         isOver: () => stage.isEnding,
       })
+  const liftLimits = limitBandwidth(run, present())
   nemesis.start()
   checks.database?.start()
   rollouts.start(plan.faultsMs)
@@ -213,6 +215,7 @@ async function injectFaults(
   stage.isEnding = true
   checks.database?.heal()
   nemesis.heal()
+  liftLimits()
   archive?.heal()
   setClocksRight?.()
   if (init.activities.length > 0) startSkippingToGiveUp(activityPhases)

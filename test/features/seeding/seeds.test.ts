@@ -7,11 +7,14 @@ import { createSeedFetcher } from '../../../src/features/seeding/fetch-seed.ts'
 import { type OfferNeeds, type SeedCalls, serveSeeds } from '../../../src/features/seeding/offer-seeds.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import { openReadModel, type ReadModel } from '../../../src/readers/query/thread/read-model.ts'
+import { createManualClock } from '../../mesh/manual-clock.ts'
 
 const identity = { name: 'q', version: 1, contentHash: 'code', linkedHash: '', selection: '[]', history: 'h' }
 const head = 20_000
 
 interface Changes {
+  readonly clock?: OfferNeeds['clock']
+  readonly onProgress?: () => void
   readonly member?: Partial<OfferNeeds>
   readonly model?: (model: ReadModel) => void
   readonly chunk?: (bytes: Uint8Array, offset: number, ended: AbortController) => Uint8Array
@@ -28,7 +31,7 @@ async function seed(t: Test, changes: Changes = {}): Promise<unknown> {
   const [closed, ended] = [new AbortController(), new AbortController()]
   const reasons: unknown[] = []
   const common = {
-    clock: systemClock,
+    clock: changes.clock ?? systemClock,
     log: { ...silentLog, info: (fields: { reasons?: unknown[] }) => reasons.push(...(fields.reasons ?? [])) },
     feed: { heads: () => new Map([[1, head]]), readableThrough: () => head, updateHead() {} },
     closed: closed.signal,
@@ -59,7 +62,7 @@ async function seed(t: Test, changes: Changes = {}): Promise<unknown> {
     undefined,
     'a copy that it does not hold',
   )
-  await fetcher({ path, storedName: 'q', identity })?.(ended.signal)
+  await fetcher({ path, storedName: 'q', identity })?.(ended.signal, changes.onProgress ?? (() => {}))
   t.equal(fetcher({ path, storedName: 'q', identity }), undefined, 'it is tried once')
   closed.abort()
   model.close()
@@ -73,6 +76,22 @@ async function seed(t: Test, changes: Changes = {}): Promise<unknown> {
 
 t.test('a complete read model arrives with its checkpoint', async t => {
   t.strictSame(await seed(t), [7, head, null])
+})
+
+t.test('a read model arrives although each chunk takes longer than a member keeps a snapshot', async t => {
+  const manual = createManualClock()
+  // Only the polls for the snapshot's thread run on real time.
+  const clock = {
+    ...systemClock,
+    after: (ms, action) => (ms < 1000 ? systemClock : manual).after(ms, action),
+  }
+  const chunk = bytes => manual.advance(30_000).then(() => bytes)
+  let steps = 0
+  const onProgress = () => {
+    steps += 1
+  }
+  t.strictSame(await seed(t, { clock, chunk, onProgress }), [7, head, null])
+  t.equal(steps, 3, 'each chunk counts as progress')
 })
 
 const complete = (change: (model: ReadModel) => void) => (model: ReadModel) => {

@@ -45,6 +45,8 @@ interface Culprit {
 }
 
 export interface QueryFailures {
+  /** A read has its own timeout, so the query does not count as stalled while it waits for one. */
+  whileReading<Result>(read: Promise<Result>): Promise<Result>
   /** Sets the error policy that the loaded query declares. */
   setPolicy(policy: Policy): void
   /** Starts the deadline for a call into the query's code. */
@@ -82,6 +84,8 @@ class Failures implements QueryFailures {
   readonly #watchdog: Watchdog
   /** Calls into the plugin that have started and not returned. */
   readonly #begun = new Map<number, Culprit & { readonly cancel: Cancel }>()
+  /** The number of the runner's reads that the host is serving. */
+  #reads = 0
   /** When the runner last reported its busy time, or began to work after being idle. */
   #busySinceMs = 0
 
@@ -108,11 +112,18 @@ class Failures implements QueryFailures {
       stallMsMax,
       isActive: () => thread.phase === 'open' && !init.holds.isHeld(),
       isLagging: () => progress.lag() > 0 && !init.isIdle(),
-      isBusy: () => this.#begun.size > 0 || this.#isWaitingToRetry(),
+      isBusy: () => this.#begun.size > 0 || this.#reads > 0 || this.#isWaitingToRetry(),
       onStall: () => {
         const text = `it was stalled for ${stallMsMax} ms with a lag of ${counted(progress.lag(), 'entry', 'entries')}, while the log grew`
         this.crashed({ message: text, stack: null })
       },
+    })
+  }
+
+  whileReading<Result>(read: Promise<Result>): Promise<Result> {
+    this.#reads += 1
+    return read.finally(() => {
+      this.#reads -= 1
     })
   }
 
@@ -261,7 +272,7 @@ interface WatchdogInit {
   isActive(): boolean
   /** Whether there are unprocessed entries. */
   isLagging(): boolean
-  /** Whether work with its own deadline is pending: a handler call or a retry. */
+  /** Whether work with its own deadline is pending: a handler call, a read or a retry. */
   isBusy(): boolean
   onStall(): void
 }

@@ -37,7 +37,7 @@ export interface SupervisorParts {
   onOpened(): void
 }
 
-/** After this long, the copy of a read model is given up, and the next attempt to load builds it from the events. */
+/** After this long without progress, the copy of a read model is given up, and the next attempt to load builds it from the events. */
 const seedMsMax = 3_600_000
 
 /** The reports after which the answers of a query may differ. */
@@ -179,12 +179,14 @@ export class RunnerReports {
       thread.post(this.#open(paths))
       return
     }
-    thread.expectOpen(seedMsMax, 'did not receive its read model from another member')
+    const restartDeadline = (): void =>
+      thread.expectOpen(seedMsMax, 'did not receive its read model from another member')
+    restartDeadline()
     thread.endTurn()
     const { completion } = this.#parts
     completion.setSeeding(true)
     void thread.postResult(async ended => {
-      await seed(ended)
+      await seed(ended, restartDeadline)
       completion.setSeeding(false)
       return ended.aborted ? null : this.#open(paths)
     })
@@ -315,7 +317,8 @@ export class RunnerReports {
   #read(request: ReadRequest, ended: AbortSignal): Promise<ToRunner | null> {
     const { source, clock, limits } = this.#init
     const onTruncated = (): void => this.#truncate()
-    return serveRead({ source, clock, readMsMax: limits.readMsMax, ended, onTruncated }, request)
+    const read = serveRead({ source, clock, readMsMax: limits.readMsMax, ended, onTruncated }, request)
+    return this.#parts.failures.whileReading(read)
   }
 
   #log(level: 'warn' | 'error', note: string): void {

@@ -1,7 +1,7 @@
 // Serves reads from the event source, within a deadline, for a runner that cannot read the log file directly.
 import type { Clock } from '../../../core/clock.ts'
 import { GlynError, hasCode, messageOf } from '../../../core/errors.ts'
-import { noOrder } from '../../../core/event-order.ts'
+import { cutsPartition, noOrder } from '../../../core/event-order.ts'
 import { withHardDeadline } from '../../../time/waiting.ts'
 import type { EventSource } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
@@ -26,6 +26,8 @@ export async function serveRead(init: ServeReadInit, request: ReadRequest): Prom
     const page = await withHardDeadline(clock, readMsMax, signal => readFrom(source, request, signal), {
       late: () => new GlynError('TIMEOUT', `no answer within ${readMsMax} ms`),
       outer: ended,
+      isExtended: () =>
+        source.isFetching?.(request.type === 'read' ? request.partition : cutsPartition) === true,
     })
     const { localLog } = source
     if (localLog === null || request.type !== 'read') return { type: 'events', id, ...page }
