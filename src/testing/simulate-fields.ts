@@ -41,6 +41,7 @@ export const simulateFields = {
   ordered: true,
   ends: true,
   consumers: true,
+  slowReads: true,
   projections: true,
   watches: true,
   forgets: true,

@@ -140,6 +140,11 @@ export interface SimulateOptions {
    * Workers of named consumers read all events, and fail at some of them. If the seed is the only option, it decides.
    */
   readonly consumers?: boolean
+  /**
+   * Some reads of events take longer than later ones, and subscribers reconnect to their node several times a second.
+   * Defaults to false.
+   */
+  readonly slowReads?: boolean
   /** Two instances of `project` copy all events into a database that fails at times. Defaults to false. */
   readonly projections?: boolean
   /** Clients watch each query through the faults, and move between the nodes. Defaults to false. */
@@ -444,6 +449,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     consumers: options.consumers ?? (hasOnlySeed(options) && dice.apart('consumers').chance(0.25)),
     ...(options.bytesPerSecond === undefined ? {} : { bytesPerSecond: options.bytesPerSecond }),
     reloads: options.reloads ?? false,
+    slowReads: options.slowReads ?? false,
     projections: options.projections ?? false,
     watches: options.watches ?? false,
     recovers: options.recovers ?? false,

@@ -31,6 +31,14 @@ t.test(
   },
 )
 
+t.test('subscribers that reconnect during slow reads miss no event', async t => {
+  for (const seed of [1, 2]) {
+    const world = { ...worlds.order(seed), slowReads: true, upgrades: false, restores: false }
+    const { violation, story } = await simulate(world)
+    t.equal(violation, null, `seed ${seed}`, { story })
+  }
+})
+
 const causalWorld = {
   partitions: 3,
   clients: 6,

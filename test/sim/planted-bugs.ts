@@ -31,6 +31,7 @@ export interface PlantedBug {
     | 'nodes'
     | 'expect'
     | 'partitions'
+    | 'slowReads'
     | 'clients'
     | 'seconds'
     | 'reacts'
@@ -164,6 +165,35 @@ export const plantedBugs: readonly PlantedBug[] = [
         find: 'newReaches(feed.heads(), covered.reached)',
         replace:
           'newReaches(new Map([...feed.heads()].map(([id, head]) => [id, engine.status(id)?.lastIndex ?? head])), covered.reached)',
+      },
+    ],
+  },
+  {
+    name: 'tail-skips-abandoned-read',
+    what: 'a live subscription in the global order skips the events of a read that its reconnect has abandoned',
+    seedsMax: 30,
+    world: { ...orderedWorld, clients: 4, growth: [], slowReads: true, faults: ['gossip'] },
+    // This is the code of 0.6.0, in which one reader outlived all reads.
+    changes: [
+      {
+        file: 'src/pubsub/live-tail.ts',
+        find: 'reader = undefined\n    reading.abort()',
+        replace: 'reader?.forget()\n    reading.abort()',
+      },
+      {
+        file: 'src/pubsub/live-tail.ts',
+        find: 'cuts.readCuts(afterIndex, { signal })',
+        replace: 'cuts.readCuts(afterIndex, reading)',
+      },
+      {
+        file: 'src/pubsub/live-tail.ts',
+        find: 'feed.read(partition, range, { signal })',
+        replace: 'feed.read(partition, range, reading)',
+      },
+      {
+        file: 'src/pubsub/live-tail.ts',
+        find: 'positions = start ?? positions',
+        replace: '{\n positions = start ?? positions\n reader?.move(positions)\n }',
       },
     ],
   },

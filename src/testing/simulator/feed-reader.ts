@@ -3,6 +3,8 @@
 import { invariant } from '../../core/assert.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import type { Positions } from '../../core/position.ts'
+import type { Feed } from '../../pubsub/feed.ts'
+import { pause } from '../../time/waiting.ts'
 import type { FeedReader } from './event-watch.ts'
 import type { Dice } from './seeded-random.ts'
 import type { RunningNode, SimulatedNode } from './simulated-node.ts'
@@ -16,14 +18,31 @@ export interface FeedReaderInit {
   readonly time: VirtualTime
   readonly dice: Dice
   readonly nodes: () => readonly SimulatedNode[]
+  /** Makes the reader leave while a read of its node is in flight, and return before that read ends. */
+  readonly slowReads: boolean
   readonly onEvent: (event: EventEnvelope) => void
+}
+
+const slowedFeeds = new WeakSet<Feed>()
+
+/** Delays the results of some reads for the rest of the node's run, as a slow replica or an archive would. */
+function slowDownReads({ parts: { feed }, clock }: RunningNode, dice: Dice): void {
+  if (slowedFeeds.has(feed)) return
+  slowedFeeds.add(feed)
+  const { read } = feed
+  feed.read = async (...input) => {
+    const page = await read(...input)
+    if (dice.chance(0.15)) await pause(clock, dice.between(1, 400))
+    return page
+  }
 }
 
 /** Reads until the simulation ends. */
 export function startFeedReader(init: FeedReaderInit): void {
-  const { reader, time, dice } = init
+  const { reader, time, dice, slowReads } = init
   /** Only the newest connection counts. Events that an older one still delivers are ignored. */
   let connection = 0
+  let lastNode: SimulatedNode | undefined
 
   function connect(): void {
     const nodes = init.nodes()
@@ -35,9 +54,11 @@ export function startFeedReader(init: FeedReaderInit): void {
       leaving.abort()
       connect()
     }
-    time.after(dice.between(500, 6000), switchNode)
+    time.after(slowReads ? dice.between(30, 400) : dice.between(500, 6000), switchNode)
     if (nodes.length === 0) return
-    const node = dice.pick(nodes)
+    const same = slowReads && dice.chance(0.95) ? nodes.find(one => one === lastNode) : undefined
+    const node = same ?? dice.pick(nodes)
+    lastNode = node
     node
       .call(running => follow(running, leaving.signal, () => own === connection))
       .then(isInterrupted => {
@@ -55,6 +76,7 @@ export function startFeedReader(init: FeedReaderInit): void {
     isCurrent: () => boolean,
   ): Promise<boolean> {
     const { api, parts } = running
+    if (slowReads) slowDownReads(running, dice)
     const checkpoint = reader.checkpoint ?? beginIn(parts.feed.heads())
     if (checkpoint === null) return false
     // Sometimes the reader keeps only its positions, without the id of the order that they belong to.

@@ -29,6 +29,8 @@ export interface SimulationPlan {
   readonly replicas: number
   readonly clients: number
   readonly readers: number
+  /** Whether reads of the feed overtake each other, while its readers keep reconnecting. */
+  readonly slowReads: boolean
   /** The duration of the fault phase, in virtual time. */
   readonly faultsMs: number
   /** The average virtual time between two faults. */

@@ -83,6 +83,7 @@ async function formCluster({ run, checks, cluster }: Simulation): Promise<void> 
       time,
       dice: dice.apart(`reader ${index}`),
       nodes: ready,
+      slowReads: plan.slowReads,
       onEvent: erasure.read,
     })
   }
