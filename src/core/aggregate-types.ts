@@ -1,6 +1,6 @@
 // Helper types that extract the state, commands, events and rejection codes from an aggregate definition.
 import type { Aggregate, AnyAggregate } from './aggregate.ts'
-import type { Command } from './command.ts'
+import type { Command, WithOptionalData } from './command.ts'
 import type { DomainEvent, EnvelopeOf, ReceivedEvent } from './event.ts'
 import type { Outcome } from './outcome.ts'
 import type { ForgottenEvent, RemovedEvent } from './system-events.ts'
@@ -31,14 +31,6 @@ export type CommandNamed<Definition extends AnyAggregate, Type> = [
   : WithOptionalData<WithType<CommandOf<Definition>, Type>>
 
 type WithType<Cmd, Type> = Cmd extends Command ? ([Type & Cmd['type']] extends [never] ? never : Cmd) : never
-
-type WithOptionalData<Cmd> = Cmd extends Command
-  ?
-      | Cmd
-      | (Record<never, never> extends Cmd['data']
-          ? { readonly type: Cmd['type']; readonly data?: undefined }
-          : never)
-  : never
 
 /** The events of an aggregate, as its code writes them: `EventOf<typeof bankAccount>`. */
 export type EventOf<Definition extends AnyAggregate> = Definition extends unknown

@@ -16,6 +16,15 @@ export interface Command<Type extends string = string, Data = unknown> {
   readonly data: Data
 }
 
+/** Makes `data` optional for each command for which its default, `{}`, is valid. */
+export type WithOptionalData<Cmd> = Cmd extends Command
+  ?
+      | Cmd
+      | (Record<never, never> extends Cmd['data']
+          ? { readonly type: Cmd['type']; readonly data?: undefined }
+          : never)
+  : never
+
 /** A flat map of strings that is copied from a command to its events, such as a trace id or the user. */
 export type Metadata = Readonly<Record<string, string>>
 
@@ -76,7 +85,7 @@ export interface AggregateGroup {
     id: string,
     command: Of extends { readonly '~types'?: infer Types }
       ? NonNullable<Types> extends { readonly sent: infer Sent }
-        ? Sent
+        ? Sent | WithOptionalData<Sent>
         : Command
       : { readonly type: string; readonly data?: unknown },
   ): void

@@ -12,6 +12,7 @@ import {
   type CommandContext,
   type Metadata,
   toJsonCommand,
+  type WithOptionalData,
 } from '../core/command.ts'
 import { applyNew, type Decided, decide } from '../core/decide.ts'
 import { decideInGroup, type Member, noGroup } from '../core/decide-in-group.ts'
@@ -64,8 +65,12 @@ export interface GivenContext {
 export interface Given<Definition extends AnyAggregate> {
   /**
    * Runs the command as a node does: validates it against its schema, calls `handle`, and applies the resulting events.
+   * `data` defaults to `{}`.
    */
-  when(command: CommandOf<Definition>, context?: GivenContext): When<Definition>
+  when(
+    command: CommandOf<Definition> | WithOptionalData<CommandOf<Definition>>,
+    context?: GivenContext,
+  ): When<Definition>
   /** Asserts the state, compared as JSON. Throws an AssertionError with the difference. */
   thenState(expected: StateOf<Definition>): this
   /**

@@ -24,6 +24,7 @@ t.test('events, a command, and what follows', async t => {
   given(bankAccount)
     .when({ type: 'OpenAccount', data: { accountId: 'acc-1' } })
     .then({ type: 'AccountOpened', data: { accountId: 'acc-1' } })
+  given(bankAccount).when({ type: 'OpenAccount' }).then(opened)
   given(bankAccount).thenState({ status: 'unopened', balance: 0 })
   const text = 'the account is unopened'
   given(bankAccount)

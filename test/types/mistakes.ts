@@ -1,7 +1,9 @@
 // Everyday mistakes do not compile, and the correct programs next to them do. `types.system.ts` compiles this file.
 import {
+  type AnyAggregate,
   type AnyProcess,
   type Command,
+  type CommandContext,
   type CommandOf,
   defineAggregate,
   defineProcess,
@@ -12,6 +14,7 @@ import {
   reject,
   send,
 } from 'glyn-node'
+import { given } from 'glyn-node/testing'
 import { z } from 'zod'
 import { same } from './same.ts'
 
@@ -70,6 +73,17 @@ send(order, 'o-1', { type: 'Remind', data: { note: 1 } })
 send(stock, 's-1', { type: 'Release', data: { count: 1 } })
 export const forward = (command: CommandOf<typeof order>) => send(order, 'o-1', command)
 export const close = (node: GlynNode) => node.execute(order, 'o-1', { type: 'Close' })
+given(order).when({ type: 'Close' }).thenRejected('closed').when({ type: 'Remind' })
+// @ts-expect-error: the cents are missing
+given(order).when({ type: 'Open' })
+// @ts-expect-error: there is no such command
+given(order).when({ type: 'Clsoe' })
+export const run = <Of extends AnyAggregate>(of: Of, command: CommandOf<Of>) => given(of).when(command)
+export function closeInGroup({ group }: CommandContext): void {
+  group.execute(order, 'o-1', { type: 'Close' })
+  // @ts-expect-error: the cents are missing
+  group.execute(order, 'o-1', { type: 'Open' })
+}
 
 export const process: AnyProcess = defineProcess({
   name: 'fulfilment',
