@@ -8,9 +8,8 @@ import type {
   AggregatesFilter,
   DeliveredType,
   EventFilter,
+  FilteredEvents,
   FilteredType,
-  ForgottenEvent,
-  RemovedEvent,
   SubscriptionFilter,
 } from '../core/event-filter.ts'
 import type { Outcome } from '../core/outcome.ts'
@@ -161,9 +160,7 @@ export interface TypedCalls<OptionsOfWatch extends WatchOptions = WatchOptions> 
     Type extends FilteredType<Definition> = DeliveredType<Definition>,
   >(
     options: SubscribeOptions & { readonly filter: DefinitionFilter<Definition, Type> },
-  ): Subscription<
-    Extract<EnvelopesOf<Definition> | EnvelopeOf<ForgottenEvent | RemovedEvent>, { readonly type: Type }>
-  >
+  ): Subscription<EnvelopeOf<FilteredEvents<Definition, Type>>>
   /** The same, by aggregate type name. Without a filter, it delivers all events. */
   subscribe(options: SubscribeOptions & { readonly filter?: SubscriptionFilter }): Subscription
 }

@@ -6,6 +6,8 @@ import type { Command, CommandContext } from './command.ts'
 import { GlynError } from './errors.ts'
 import type { DomainEvent, ReceivedEvent } from './event.ts'
 import type { IfAboveHandle } from './field-order.ts'
+import type { CodesIn, EventsIn, NamedEvents, ResolvedEventsIn } from './inferred-events.ts'
+import type { AsWritten, Grown, UnlessState } from './inferred-state.ts'
 import type { JsonForm, UnlessJson } from './json-form.ts'
 import { checkRetentions, type Retention } from './retention.ts'
 import { isSystemType, systemPrefix } from './system-types.ts'
@@ -157,29 +159,30 @@ export type SentCommand<Schemas extends CommandSchemas> = {
 }[keyof Schemas & string]
 
 /**
- * The shape from which types are inferred. `One` is a single returned event and `Many` an event in a returned list.
- * `Known` is what `apply` accepts, which may include event types that are no longer written.
+ * The shape from which types are inferred. `Result`, `Next` and `Erased` are the results of `handle`, `apply` and
+ * `forgotten`. `Known` is what `apply` accepts, which may include event types that are no longer written.
  */
 interface Inferred<
   State,
   Cmd extends Command,
-  One,
-  Many extends DomainEvent,
+  Result,
   Known extends DomainEvent,
-  Code extends string,
+  Next,
+  Erased,
   Upcasters extends Upcasts,
-  Claim extends string,
+  Claim extends readonly string[],
   Grouped extends boolean,
   Listed extends string,
   Retained extends string,
   Subject extends string | undefined,
-> extends Pick<Aggregate<State, Cmd, Known, Code>, 'type' | 'snapshotEvery' | 'forgotten' | 'claimsOnce'> {
+> extends Pick<AnyAggregate, 'type' | 'snapshotEvery' | 'claimsOnce'> {
   readonly grouped?: Grouped
   readonly emptyState: State
-  handle(state: State, command: Cmd, context: CommandContext): One | readonly Many[] | Rejection<Code>
-  apply(state: State, event: Known): State
+  handle(state: State, command: Cmd, context: CommandContext): Result | NamedEvents
+  apply(state: State, event: Known): Next
+  forgotten?(state: State, eventType: Known['type']): Erased
   readonly upcast?: Upcasters
-  claims?(state: State, aggregateId: string): readonly Claim[]
+  claims?(state: State, aggregateId: string): Claim
   subject?(event: Known, aggregateId: string): Subject
   /** The names have type parameters of their own, so that they do not override the types inferred from `handle`. */
   readonly events?: readonly Listed[]
@@ -241,13 +244,25 @@ type Upcasting<Known extends DomainEvent, Upcasters extends Upcasts> = [Known] e
         }
       }
 
-/** Excludes arrays, which the compiler also infers for `One` if `handle` returns only lists. */
-type Alone<One> = Exclude<One, readonly unknown[]>
+/** What `handle` may return. The type parameters keep the literal types of event names and codes. */
+type Returned<Type extends string, Code extends string> =
+  | Decision<DomainEvent<Type>, Code>
+  | readonly unknown[]
 
-/** Requires that `apply` accepts every event that `handle` returns, in the form in which it arrives. */
-type Applies<State, Yielded, Known> = [JsonForm<Yielded>] extends [Known]
+/** Requires that `apply` and `forgotten` return a state. */
+type ReturnsState<State, Next, Erased> = UnlessState<State, Next, { apply(...parameters: never): State }> &
+  UnlessState<State, Erased, { forgotten(...parameters: never): State }> &
+  NoInfer<Whole<State | Next | Erased>>
+
+/**
+ * Requires that `apply` accepts every event that `handle` returns, in the form in which it arrives. That cannot be
+ * checked if the compiler has widened an event's type to `string`.
+ */
+type Applies<State, Yielded extends DomainEvent, Known> = [JsonForm<Yielded>] extends [Known]
   ? unknown
-  : { readonly apply: (state: State, event: NoInfer<JsonForm<Yielded>>) => State }
+  : [string, Known] extends [Yielded['type'], JsonForm<Yielded>]
+    ? unknown
+    : { readonly apply: (state: State, event: NoInfer<JsonForm<Yielded>>) => State }
 
 /** The events as `handle` writes them, unless `apply` knows more events than those. */
 type Written<Yielded, Known extends DomainEvent> = [Yielded] extends [Known]
@@ -311,13 +326,14 @@ export function defineAggregate<
   const Schemas extends CommandSchemas,
   State,
   Type extends string,
-  Kind extends string,
-  One extends DomainEvent<Type> | readonly unknown[] = never,
-  Many extends DomainEvent<Kind> = never,
-  Known extends DomainEvent = ReceivedEvent<Alone<One> | Many> | IfAboveHandle<One | Many>,
-  Code extends string = never,
+  Code extends string,
+  Result extends Returned<Type, Code> = never,
+  Known extends DomainEvent = ReceivedEvent<ResolvedEventsIn<Result, Type>> | IfAboveHandle<Result>,
+  Part extends AsWritten<Part> = never,
+  Next extends AsWritten<Part> = State,
+  Erased extends AsWritten<Part> = State,
   const Upcasters extends Upcasts = Upcasts,
-  Claim extends string = never,
+  Claim extends readonly string[] = never,
   Grouped extends boolean = false,
   Listed extends string = never,
   Retained extends string = never,
@@ -326,10 +342,10 @@ export function defineAggregate<
   definition: Inferred<
     State,
     CheckedCommand<Schemas>,
-    One,
-    Many,
+    Result,
     Known,
-    Code,
+    Next,
+    Erased,
     Upcasters,
     Claim,
     Grouped,
@@ -339,14 +355,14 @@ export function defineAggregate<
   > & {
     readonly commands: Schemas
   } & Upcasting<Known, Upcasters> &
-    Applies<State, Alone<One> | Many, Known> &
+    Applies<State, EventsIn<Result>, Known> &
     Lists<Known, Listed> &
-    Whole<State>,
+    ReturnsState<State, Next, Erased>,
 ): Aggregate<
-  State,
+  Grown<State, Next | Erased>,
   CheckedCommand<Schemas>,
-  Found<Written<Alone<One> | Many, Known>>,
-  CodeWith<Code, Claim, Grouped>,
+  Found<Written<EventsIn<Result>, Known>>,
+  CodeWith<CodesIn<Result>, Claim, Grouped>,
   SentCommand<Schemas>,
   SystemTypes<Retained, Subject>
 >
@@ -354,13 +370,14 @@ export function defineAggregate<
   State,
   Cmd extends Command,
   Type extends string,
-  Kind extends string,
-  One extends DomainEvent<Type> | readonly unknown[] = never,
-  Many extends DomainEvent<Kind> = never,
-  Known extends DomainEvent = ReceivedEvent<Alone<One> | Many> | IfAboveHandle<One | Many>,
-  Code extends string = never,
+  Code extends string,
+  Result extends Returned<Type, Code> = never,
+  Known extends DomainEvent = ReceivedEvent<ResolvedEventsIn<Result, Type>> | IfAboveHandle<Result>,
+  Part extends AsWritten<Part> = never,
+  Next extends AsWritten<Part> = State,
+  Erased extends AsWritten<Part> = State,
   const Upcasters extends Upcasts = Upcasts,
-  Claim extends string = never,
+  Claim extends readonly string[] = never,
   Grouped extends boolean = false,
   Listed extends string = never,
   Retained extends string = never,
@@ -369,10 +386,10 @@ export function defineAggregate<
   definition: Inferred<
     State,
     Cmd,
-    One,
-    Many,
+    Result,
     Known,
-    Code,
+    Next,
+    Erased,
     Upcasters,
     Claim,
     Grouped,
@@ -383,14 +400,14 @@ export function defineAggregate<
     Pick<Aggregate<State, Cmd>, 'commands'> &
     Receives<Cmd, Grouped> &
     Upcasting<Known, Upcasters> &
-    Applies<State, Alone<One> | Many, Known> &
+    Applies<State, EventsIn<Result>, Known> &
     Lists<Known, Listed> &
-    Whole<State>,
+    ReturnsState<State, Next, Erased>,
 ): Aggregate<
-  State,
+  Grown<State, Next | Erased>,
   Cmd,
-  Found<Written<Alone<One> | Many, Known>>,
-  CodeWith<Code, Claim, Grouped>,
+  Found<Written<EventsIn<Result>, Known>>,
+  CodeWith<CodesIn<Result>, Claim, Grouped>,
   Cmd,
   SystemTypes<Retained, Subject>
 >

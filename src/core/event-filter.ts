@@ -3,8 +3,9 @@
 import type { AnyAggregate } from './aggregate.ts'
 import type { EventOf, SystemTypeOf } from './aggregate-types.ts'
 import { GlynError } from './errors.ts'
-import type { EventEnvelope } from './event.ts'
+import type { DomainEvent, EventEnvelope } from './event.ts'
 import { showValue } from './format.ts'
+import type { OnePerType } from './inferred-events.ts'
 import type { ForgottenEvent, RemovedEvent } from './system-events.ts'
 import { forgottenEventType, removedEventType } from './system-types.ts'
 
@@ -46,10 +47,26 @@ export type DeliveredType<Definition extends AnyAggregate> =
   | SystemTypeOf<Definition>
 
 /** The events that pass an {@link AggregatesFilter}. */
-export type FilteredEvents<Definition extends AnyAggregate, Type extends string> = Extract<
+export type FilteredEvents<Definition extends AnyAggregate, Type extends string> = OfType<
   EventOf<Definition> | ForgottenEvent | RemovedEvent,
-  { readonly type: Type }
+  Type
 >
+
+/** Selects events by type. An event with several types is narrowed to those that were asked for. */
+type OfType<Event extends DomainEvent, Type extends string, All extends DomainEvent = Event> = Event extends {
+  readonly type: Type
+}
+  ? Event
+  : Event extends DomainEvent
+    ? OnePerType<Event, string extends Event['type'] ? Exclude<Type, NamesOf<All>> : Type & Event['type']>
+    : never
+
+/** The types that the compiler knows. An event whose type is only `string` stands for all others. */
+type NamesOf<Event extends DomainEvent> = Event extends unknown
+  ? string extends Event['type']
+    ? never
+    : Event['type']
+  : never
 
 /** The events of a reader: those that pass its filter, and `glyn.Removed` if it sets `handlesRemoved`. */
 export type ReaderEvents<

@@ -7,15 +7,18 @@
  */
 export type JsonForm<Value> = IfChanged<Value, Converted<Value>, Value>
 
+/** `Then` if `Value` does not describe its own JSON form, and otherwise `Else`. */
+export type IfChanged<Value, Then, Else, Trigger = Value> = IfTrue<Changes<Value>, Then, Else, Trigger>
+
 /**
- * `Then` if `Value` does not describe its own JSON form, and otherwise `Else`.
+ * `Then` if `Test` is known to be `true`, and otherwise `Else`.
  *
- * The two function types compare by identity, which the compiler decides even if `Value` contains a type parameter. In
+ * The two function types compare by identity, which the compiler decides even if `Test` contains a type parameter. In
  * a generic function that builds definitions, `{ value: T }` therefore keeps its type instead of becoming an unresolved
  * one. The decision waits until `Trigger` is not a type parameter, because it would otherwise be made right here.
  */
-export type IfChanged<Value, Then, Else, Trigger = Value> =
-  ([Trigger] extends [unknown] ? <Probe>() => Probe extends [Changes<Value>] ? 1 : 2 : never) extends <
+export type IfTrue<Test, Then, Else, Trigger> =
+  ([Trigger] extends [unknown] ? <Probe>() => Probe extends [Test] ? 1 : 2 : never) extends <
     Probe,
   >() => Probe extends [true] ? 1 : 2
     ? Then
