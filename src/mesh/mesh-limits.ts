@@ -9,6 +9,8 @@ export const meshLimits = {
   gossipBytesMax: 1024 * 1024,
   /** While this much gossip waits for a peer, it misses further messages. */
   gossipQueueBytesMax: 4 * 1024 * 1024,
+  /** The maximum number of connections that one node relays for others. */
+  relayedMax: 512,
   /** The maximum size of a record. */
   recordBytesMax: 64 * 1024,
 } as const

@@ -16,6 +16,8 @@ export type Channel = 'raft' | 'bulk' | 'rpc'
 export interface PeerAddress {
   readonly peerId: string
   readonly addresses: readonly string[]
+  /** True for a query node. It relays a connection only if no full member can. */
+  readonly isLeaf?: boolean
 }
 
 export interface TopicHandler {
@@ -51,7 +53,18 @@ export interface Mesh {
    * PEER_UNREACHABLE.
    */
   resolve(address: string): Promise<readonly string[]>
-  /** Keeps a connection to each of these members, redialling with backoff for as long as they are listed. */
+  /**
+   * Connects to a known peer: directly if an address answers, and otherwise through one of the connected members in
+   * `via`. Throws PEER_UNREACHABLE.
+   */
+  reach(
+    peer: PeerAddress,
+    options: { readonly via: readonly string[]; readonly signal: AbortSignal },
+  ): Promise<void>
+  /**
+   * Keeps a connection to each of these members, redialling with backoff for as long as they are listed. They also
+   * relay connections to each other, and this node relays only to them.
+   */
   setMembers(members: readonly PeerAddress[]): void
   /**
    * Refuses and disconnects the peers for which `isAllowed` returns false. It is checked when a peer connects, and for
@@ -59,8 +72,14 @@ export interface Mesh {
    */
   setGate(isAllowed: (peerId: string) => boolean): void
   isConnected(peerId: string): boolean
-  /** False for a connected member that dialled this node, but that this node cannot dial. */
+  /** The peer that relays the connection to this one. Undefined if the connection is direct, or there is none. */
+  relayOf(peerId: string): string | undefined
+  /** False for a connected member that this node cannot dial at any address. */
   isDialable(peerId: string): boolean
+  /** The address at which this node can dial a connected member, if none of the announced ones works. */
+  unannouncedAddressOf(peerId: string): string | undefined
+  /** Whether a full member has dialled this node since it started. */
+  wasDialled(): boolean
   connectedPeers(): readonly string[]
   onPeerChange(listener: (peerId: string, connected: boolean) => void): void
 
@@ -104,6 +123,7 @@ export interface Mesh {
 /** The protocol and topic names of a scope. They keep different scopes apart. */
 export const meshNames = {
   channel: (scope: string, channel: Channel): string => `/glyn/${scope}/${channel}/1.0.0`,
+  relay: (scope: string, half: 'hop' | 'stop'): string => `/glyn/${scope}/relay-${half}/1.0.0`,
   dht: (scope: string): string => `/glyn/${scope}/kad/1.0.0`,
   topic: (scope: string, topic: string): string => `/glyn/${scope}/${topic}`,
   record: (scope: string, name: string): string => `/glyn/${scope}/${name}`,

@@ -127,7 +127,7 @@ t.test('the dialer goes on after more failures than libp2p would', async t => {
 })
 
 t.test('addresses that do not answer do not keep a member from being reached at its good one', async t => {
-  const [a, b] = [await startMesh(t, { redial: { addressTimeoutMs: 1000 } }), await startMesh(t)]
+  const [a, b] = [await startMesh(t), await startMesh(t)]
   const silent = createServer(() => {})
   t.teardown(() => silent.close())
   await new Promise<void>(resolve => silent.listen(0, '127.0.0.1', resolve))

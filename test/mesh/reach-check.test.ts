@@ -1,6 +1,6 @@
 // Who is connected, and still cannot be dialled.
 import t from 'tap'
-import { createReachCheck } from '../../src/mesh/libp2p/reach-check.ts'
+import { createReachCheck } from '../../src/mesh/dialling/reach-check.ts'
 import { createManualClock } from './manual-clock.ts'
 
 t.test('a member that came by itself is dialled, and counts as out of reach after two failures', async t => {
@@ -10,11 +10,19 @@ t.test('a member that came by itself is dialled, and counts as out of reach afte
   const tries: string[] = []
   const check = createReachCheck({
     clock,
-    peers: () => [...connected].map(peerId => ({ peerId, addresses: ['1', '2'] })),
-    hasDialled: peerId => peerId === 'dialled',
-    async tryDial(peerId, address) {
-      tries.push(`${peerId} ${address}`)
-      if (!answering.has(`${peerId} ${address}`)) throw new Error('refused')
+    dialer: {
+      members: () => [...connected].map(peerId => ({ peerId, addresses: ['1', '2'] })),
+      remember() {},
+      workedAt: () => undefined,
+    },
+    wiring: {
+      isUp: () => true,
+      relayOf: () => undefined,
+      dialledAt: peerId => (peerId === 'dialled' ? ['2'] : []),
+      async probe(peerId, address) {
+        tries.push(`${peerId} ${address}`)
+        if (!answering.has(`${peerId} ${address}`)) throw new Error('refused')
+      },
     },
   })
   t.teardown(() => check.stop())
@@ -33,7 +41,34 @@ t.test('a member that came by itself is dialled, and counts as out of reach afte
   t.same(undialable(), [], 'somebody mended it')
   answering.delete('closed 2')
   // It is back before anybody looks.
-  check.gone('closed')
+  check.onLinkChange('closed')
   await clock.advance(20_000)
   t.same(undialable(), ['closed'], 'after each connection anew')
+})
+
+t.test('an outbound connection to another address proves nothing about the announced ones', async t => {
+  const clock = createManualClock()
+  const check = createReachCheck({
+    clock,
+    dialer: {
+      members: () => ['outbound', 'inbound', 'moved'].map(peerId => ({ peerId, addresses: ['private'] })),
+      remember() {},
+      workedAt: peerId => (peerId === 'moved' ? 'gone' : 'public'),
+    },
+    wiring: {
+      isUp: () => true,
+      relayOf: () => undefined,
+      dialledAt: peerId => (peerId === 'outbound' ? ['public'] : []),
+      async probe(_, address) {
+        if (address !== 'public') throw new Error('refused')
+      },
+    },
+  })
+  t.teardown(() => check.stop())
+  check.start()
+  await clock.advance(25_000)
+  const verdictOf = (peerId: string) => [check.isDialable(peerId), check.unannouncedAddressOf(peerId)]
+  t.same(verdictOf('outbound'), [true, 'public'])
+  t.same(verdictOf('inbound'), [true, 'public'])
+  t.same(verdictOf('moved'), [false, undefined])
 })

@@ -1,11 +1,14 @@
 // Implements the mesh on libp2p. It provides channels, members, topics and records on top of TCP, noise and yamux.
 import { lookup } from 'node:dns/promises'
-import type { Connection, PrivateKey } from '@libp2p/interface'
+import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey, peerIdFromString } from '@libp2p/peer-id'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Clock, Random } from '../../core/clock.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { type Log, silentLog } from '../../core/log.ts'
+import { assembleDialling } from '../dialling/assemble-dialling.ts'
+import type { RedialInit } from '../dialling/member-dialer.ts'
+import { raceAddresses } from '../dialling/race-addresses.ts'
 import { isWebSocketAddress, parseListenAddress } from '../listen-address.ts'
 import type { Channel, Mesh, PeerAddress } from '../mesh.ts'
 import { createRecordRulesTable } from '../record-rules-table.ts'
@@ -14,11 +17,10 @@ import { createDhtRecords } from './dht-records.ts'
 import { createGate } from './gate.ts'
 import { createGossip, createGossipWatchdog } from './gossip.ts'
 import { createLibp2pNode, type Libp2pNode, reachableAddresses } from './libp2p-node.ts'
+import { createLibp2pWiring } from './libp2p-wiring.ts'
 import { createLinks } from './links.ts'
-import { createMemberDialer, type RedialInit, withPeerId } from './member-dialer.ts'
 import { putWithoutSearch } from './patches/dht.ts'
 import { preparePatches } from './patches/prepare-patches.ts'
-import { createReachCheck } from './reach-check.ts'
 import { countReceivedBytes } from './received-bytes.ts'
 import { parseSwarmKey } from './swarm-key.ts'
 import type { WebSocketsInit } from './websocket/transport.ts'
@@ -106,17 +108,16 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     clock,
     log,
     isAllowed: gate.isAllowed,
+    isLeaf: (peer): boolean => dialling.member(peer)?.isLeaf === true,
     deliver: (from, channel, frame) => channels.get(channel)?.(from, frame),
     onPeerChange: (peer, connected) => {
       log.debug({ peerId: peer, connected }, connected ? 'mesh: connected' : 'mesh: disconnected')
       if (connected) gossip.addPeer(peer)
-      else {
-        gossip.removePeer(peer)
-        reachCheck.gone(peer)
-      }
-      dialer.onPeerChange(peer, connected)
+      else gossip.removePeer(peer)
+      dialling.onLinkChange(peer)
       for (const listener of peerListeners) listener(peer, connected)
     },
+    onRelayChange: (peer): void => dialling.onLinkChange(peer),
     onDropped: frames => {
       framesDropped += frames
     },
@@ -126,47 +127,54 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     links.hangUp(peer, reason)
   }
 
-  const connect = async (address: string, signal: AbortSignal): Promise<string> => {
-    try {
-      const connection = await libp2p.dial(multiaddr(address), { signal })
-      const peer = connection.remotePeer.toString()
-      await links.whenUp(peer, signal)
-      return peer
-    } catch (cause) {
-      if (/dial self/.test(textOf(cause))) return peerId
-      throw new GlynError('PEER_UNREACHABLE', `cannot connect to ${address}: ${reasonOf(cause, signal)}`, {
-        cause,
-      })
-    }
-  }
-
-  const dialer = createMemberDialer({
+  const wiring = createLibp2pWiring({
+    libp2p,
+    links,
+    scope,
+    clock,
+    log,
+    isAllowed: gate.isAllowed,
+    hangUp,
+    refusalOf: (from, request): string | undefined => dialling.refusalOf(from, request),
+  })
+  const dialling = assembleDialling({
     ...init.redial,
     peerId,
     clock,
     random: init.random ?? Math.random,
     log,
-    isUp: links.isUp,
-    isAllowed: gate.isAllowed,
-    hasConnection: peer => connectionsTo(peer).length > 0,
-    dial: async (address, signal) => {
-      await libp2p.dial(multiaddr(address), { signal })
-    },
-    greet: links.whenUp,
-    hangUp,
+    wiring,
   })
-  const connectionsTo = (peer: string): readonly Connection[] =>
-    libp2p.getConnections(peerIdFromString(peer)).filter(one => one.status === 'open')
-  const reachCheck = createReachCheck({
-    clock,
-    peers: () => dialer.listed().filter(({ peerId: peer }) => links.isUp(peer)),
-    hasDialled: peer => connectionsTo(peer).some(({ direction }) => direction === 'outbound'),
-    async tryDial(peer, address, signal) {
-      const connection = await libp2p.dial(multiaddr(withPeerId(address, peer)), { signal, force: true })
-      await connection.close({ signal })
-    },
+  libp2p.addEventListener('connection:open', ({ detail: { direct, direction, remotePeer } }) => {
+    if (direct && direction === 'inbound') dialling.onDialledBy(remotePeer.toString())
   })
-  const connectedMembers = (): readonly string[] => dialer.members().filter(links.isUp)
+
+  async function connect(address: string, signal: AbortSignal): Promise<string> {
+    if (address.endsWith(`/p2p/${peerId}`)) return peerId
+    let peer = ''
+    const race = raceAddresses({
+      clock,
+      signal,
+      addresses: [address],
+      async dial(_, options) {
+        const connection = await wiring.open(address, options)
+        peer = connection.remotePeer.toString()
+        if (connection.direction === 'outbound') dialling.remember(peer, connection.remoteAddr.toString())
+      },
+    })
+    try {
+      await race.winner
+      await links.whenUp(peer, signal)
+      return peer
+    } catch (cause) {
+      if (/dial self/.test(textOf(cause))) return peerId
+      const reason = reasonOf(cause, signal, race.isAnswered() && (peer === '' || signal.aborted))
+      throw new GlynError('PEER_UNREACHABLE', `cannot connect to ${address}: ${reason}`, { cause })
+    }
+  }
+
+  const connectedMembers = (): readonly string[] =>
+    dialling.members().flatMap(member => (links.isUp(member.peerId) ? [member.peerId] : []))
   putWithoutSearch(libp2p.services.dht, connectedMembers)
   const gossip = createGossip({ libp2p, scope, mode, isAllowed: gate.isAllowed })
   const watchdog = createGossipWatchdog({
@@ -199,6 +207,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       if (phase !== 'new')
         throw new GlynError('INVALID_ARGUMENT', `the mesh of ${peerId} has already been started`)
       await links.start()
+      await wiring.start()
       try {
         await libp2p.start()
       } catch (cause) {
@@ -207,23 +216,23 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       }
       phase = 'running'
       gossip.start()
-      dialer.start()
+      dialling.start()
       watchdog.start()
-      if (mode === 'node') reachCheck.start()
     },
     stop: async () => {
       if (phase === 'stopped') return
       phase = 'stopped'
       watchdog.stop()
-      reachCheck.stop()
-      dialer.stop()
+      dialling.stop()
       links.stop()
+      wiring.stop()
       await libp2p.stop()
     },
 
     connect: (address, { signal }) => connect(address, signal),
     resolve: resolveHosts,
-    setMembers: dialer.setMembers,
+    reach: dialling.reach,
+    setMembers: dialling.setMembers,
     setGate: isAllowed => {
       gate.set(isAllowed)
       for (const peer of new Set(libp2p.getPeers().map(String))) {
@@ -231,7 +240,10 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       }
     },
     isConnected: links.isUp,
-    isDialable: reachCheck.isDialable,
+    relayOf: links.relayOf,
+    isDialable: dialling.isDialable,
+    unannouncedAddressOf: dialling.unannouncedAddressOf,
+    wasDialled: dialling.wasDialled,
     connectedPeers: links.upPeers,
     onPeerChange: listener => {
       peerListeners.push(listener)
@@ -294,13 +306,13 @@ async function resolveHosts(address: string): Promise<readonly string[]> {
 const textOf = (cause: unknown): string => messageOf(cause)
 
 /** Explains a failed dial. It adds the likely cause, because a peer with another secret cannot report the mismatch. */
-function reasonOf(cause: unknown, signal: AbortSignal): string {
+function reasonOf(cause: unknown, signal: AbortSignal, isAnswered: boolean): string {
   const text = signal.aborted ? 'no response before the deadline' : textOf(cause)
   // This is how an HTTP response fails to parse as a mesh message.
   if (/missing newline/i.test(text))
     return 'the server there is not a cluster member. If this is the HTTP port of a node, start the address with http://'
   const isHungUp = /ECONNRESET|unexpected end|closed|reset/i.test(text)
-  return isHungUp || signal.aborted ? `${text}. Check that both sides use the same cluster secret` : text
+  return isHungUp || isAnswered ? `${text}. Check that both sides use the same cluster secret` : text
 }
 
 /** Extracts the listen error from libp2p's message, which lists each address with a stack trace. */

@@ -1,15 +1,19 @@
 // The link to one peer. It is up once both sides have exchanged hellos over any of their connections.
+//
+// When a direct connection supersedes a relayed one, each channel moves to it without losing or reordering a frame: the
+// sender ends its old stream, and the receiver holds the frames of the new stream until then.
 import type { Connection, Stream, StreamMessageEvent } from '@libp2p/interface'
 import { PbfReader, PbfWriter } from 'pbf'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
-import { withDeadline } from '../../time/waiting.ts'
 import { type Channel, meshNames } from '../mesh.ts'
 import { createFrameParser, FrameFormatError } from './frame-parser.ts'
-import { createFrameQueue, type FrameQueue } from './frame-queue.ts'
+import { createOutboundChannel, type OutboundChannel } from './outbound-channel.ts'
 
 /** How long a link on a live connection has to reopen its `raft` streams after losing them. */
 const repairMs = 5000
+
+export const channels: readonly Channel[] = ['raft', 'bulk', 'rpc']
 
 export interface Link {
   readonly peerId: string
@@ -31,8 +35,10 @@ export interface LinkInit {
   readonly session: string
   readonly clock: Clock
   readonly log: Log
-  /** The open connections to the peer, oldest first. */
+  /** The open connections to the peer, by rank and then by age. */
   readonly connections: () => readonly Connection[]
+  /** A connection is superseded by one with a lower rank. */
+  readonly rankOf: (connection: Connection) => number
   readonly deliver: (channel: Channel, frame: Uint8Array) => void
   readonly onUp: () => void
   readonly onDown: () => void
@@ -43,13 +49,15 @@ export interface LinkInit {
 
 interface Inbound {
   readonly stream: Stream
-  /** Frames that arrived before the link was up. The stream is paused meanwhile. */
+  readonly connection: Connection
+  /** Frames that arrived before their turn. The stream is paused meanwhile. */
   held: Uint8Array[]
 }
 
 export function createLink(init: LinkInit): Link {
   const { peerId, clock, log } = init
-  const inbound = new Map<Channel, Inbound>()
+  /** The streams of each channel, oldest first. Only the first delivers, and there are several only during a move. */
+  const inbound = new Map<Channel, readonly Inbound[]>()
   const outbound = new Map<Channel, OutboundChannel>()
   let session: string | undefined
   let isGreeted = false
@@ -57,6 +65,28 @@ export function createLink(init: LinkInit): Link {
   let isClosed = false
   let refusal: string | undefined
   let repair: Cancel | undefined
+
+  const streamsOf = (channel: Channel): readonly Inbound[] => inbound.get(channel) ?? []
+  const isSuperseded = (connection: Connection): boolean =>
+    init.rankOf(init.connections()[0] ?? connection) < init.rankOf(connection)
+
+  /** The `raft` streams never idle on a connection, so one without channels has been left by both sides. */
+  const closeSuperseded = (): void => {
+    const isChannel = ({ protocol }: Stream): boolean =>
+      channels.some(channel => protocol === meshNames.channel(init.scope, channel))
+    for (const connection of init.connections())
+      if (isUp && isSuperseded(connection) && !connection.streams.some(isChannel))
+        connection.abort(new Error('a better connection has replaced this one'))
+  }
+
+  const release = (channel: Channel): void => {
+    const [first] = streamsOf(channel)
+    if (!isUp || first === undefined) return
+    const frames = first.held
+    first.held = []
+    for (const frame of frames) init.deliver(channel, frame)
+    if (first.stream.readStatus === 'paused') first.stream.resume()
+  }
 
   const out = (channel: Channel): OutboundChannel => {
     let known = outbound.get(channel)
@@ -66,6 +96,8 @@ export function createLink(init: LinkInit): Link {
         protocol: meshNames.channel(init.scope, channel),
         isGathered: channel !== 'rpc',
         connection: () => init.connections()[0],
+        isSuperseded,
+        onMoved: closeSuperseded,
         ...(channel === 'raft' ? { greeting: greetingOf(init.session) } : {}),
         onOpen: channel === 'raft' ? maybeBecomeUp : () => {},
         onLost: channel === 'raft' ? armRepair : () => {},
@@ -88,12 +120,8 @@ export function createLink(init: LinkInit): Link {
     if (isUp) return
     isUp = true
     init.onUp()
-    for (const [channel, one] of inbound) {
-      const frames = one.held
-      one.held = []
-      for (const frame of frames) init.deliver(channel, frame)
-      if (one.stream.readStatus === 'paused') one.stream.resume()
-    }
+    for (const channel of channels) release(channel)
+    closeSuperseded()
   }
   const becomeDown = (): void => {
     if (!isUp) return
@@ -126,20 +154,24 @@ export function createLink(init: LinkInit): Link {
   }
 
   const accept = (channel: Channel, stream: Stream, connection: Connection): void => {
-    // The peer reopens a stream only if the old one is dead, so no further frame from the old one may be delivered.
-    const old = inbound.get(channel)
-    const current: Inbound = { stream, held: [] }
-    inbound.set(channel, current)
-    old?.stream.abort(new Error('the peer reopened this channel'))
+    // A stream on a relayed connection may be moving, and ends by itself. Any other is reopened only if it is dead, so no
+    // further frame from it may be delivered.
+    const before = streamsOf(channel)
+    const moving = before.filter(old => !old.connection.direct && old.connection !== connection)
+    const current: Inbound = { stream, connection, held: [] }
+    inbound.set(channel, [...moving, current])
+    for (const old of before)
+      if (!moving.includes(old)) old.stream.abort(new Error('the peer reopened this channel'))
     if (channel === 'raft') isGreeted = false
     let expectsHello = channel === 'raft'
+    const hasTurn = (): boolean => isUp && streamsOf(channel)[0] === current
 
     const parser = createFrameParser(frame => {
-      if (inbound.get(channel) !== current) return
+      if (!streamsOf(channel).includes(current)) return
       if (expectsHello) {
         expectsHello = false
         greet(decodeHello(frame), connection)
-      } else if (isUp && current.held.length === 0) init.deliver(channel, frame)
+      } else if (hasTurn() && current.held.length === 0) init.deliver(channel, frame)
       else current.held.push(frame)
     })
     stream.addEventListener('message', (event: StreamMessageEvent) => {
@@ -152,16 +184,22 @@ export function createLink(init: LinkInit): Link {
         log.warn({ peerId, channel, err: error }, 'mesh: closed a stream that carried a malformed frame')
         stream.abort(error)
       }
-      if (!isUp && !expectsHello && stream.readStatus === 'readable') stream.pause()
+      if (!hasTurn() && !expectsHello && stream.readStatus === 'readable') stream.pause()
     })
+    stream.addEventListener('end', () => void stream.close().catch((error: Error) => stream.abort(error)))
     stream.addEventListener('close', () => {
-      if (inbound.get(channel) !== current) return
-      inbound.delete(channel)
-      if (channel !== 'raft') return
-      isGreeted = false
-      armRepair()
+      if (!streamsOf(channel).includes(current)) return
+      const rest = streamsOf(channel).filter(other => other !== current)
+      inbound.set(channel, rest)
+      if (rest.length > 0) {
+        release(channel)
+        closeSuperseded()
+      } else if (channel === 'raft') {
+        isGreeted = false
+        armRepair()
+      }
     })
-    if (channel !== 'raft' && !isUp) stream.pause()
+    if (channel !== 'raft' && !hasTurn()) stream.pause()
     else if (channel === 'raft') armRepair()
   }
 
@@ -172,6 +210,8 @@ export function createLink(init: LinkInit): Link {
     refresh: () => {
       refusal = undefined
       out('raft').open()
+      for (const one of outbound.values()) one.move()
+      closeSuperseded()
     },
     accept,
     send: (channel, frame) => {
@@ -186,7 +226,7 @@ export function createLink(init: LinkInit): Link {
       repair?.()
       let dropped = 0
       for (const one of outbound.values()) dropped += one.close()
-      const streams = [...inbound.values()]
+      const streams = [...inbound.values()].flat()
       inbound.clear()
       for (const { stream } of streams) stream.abort(new Error('the link is closed'))
       becomeDown()
@@ -233,111 +273,4 @@ function decodeHello(bytes: Uint8Array): Hello {
   }
   if (hello.version < 1 || hello.session === '') throw new FrameFormatError('the first frame is not a hello')
   return hello
-}
-
-// The outbound half of a channel to one peer: a queue, and a stream that is reopened for as long as there is a
-// connection.
-
-/** On a slow link, the handshake waits behind the data of the other streams. A dead connection is closed sooner. */
-const openTimeoutMs = 30_000
-const reopenMs = 100
-
-interface OutboundChannel {
-  readonly queue: FrameQueue
-  isOpen(): boolean
-  /** Opens the stream unless it is open or opening. */
-  open(): void
-  /** Closes the stream, discards the queue, and returns the number of dropped frames. */
-  close(): number
-}
-
-interface OutboundChannelInit {
-  readonly clock: Clock
-  readonly protocol: string
-  readonly isGathered: boolean
-  /** Returns a connection on which to open the stream. */
-  readonly connection: () => Connection | undefined
-  /** A complete frame that is written first on every new stream. */
-  readonly greeting?: Uint8Array
-  onOpen(): void
-  /** Called when an open stream has closed and is being reopened. */
-  onLost(): void
-  /** Called if the peer does not support the protocol. There is no retry until `open` is called. */
-  onRefused(error: Error): void
-}
-
-function createOutboundChannel(init: OutboundChannelInit): OutboundChannel {
-  const { clock, protocol } = init
-  const queue = createFrameQueue(clock, init)
-  let stream: Stream | undefined
-  let isOpening = false
-  let isClosed = false
-  let retry: Cancel | undefined
-
-  const open = (): void => {
-    if (isClosed || isOpening || stream !== undefined) return
-    const connection = init.connection()
-    if (connection === undefined) return
-    retry?.()
-    retry = undefined
-    isOpening = true
-    withDeadline(clock, openTimeoutMs, signal => connection.newStream(protocol, { signal }))
-      .finally(() => {
-        isOpening = false
-      })
-      .then(use, (error: Error) => {
-        if (isClosed) return
-        if (error.name === 'UnsupportedProtocolError') init.onRefused(error)
-        else retry = clock.after(reopenMs, open)
-      })
-  }
-
-  const use = (opened: Stream): void => {
-    if (isClosed) {
-      opened.abort(new Error('the link is closed'))
-      return
-    }
-    if (opened.status !== 'open') {
-      retry = clock.after(reopenMs, open)
-      return
-    }
-    stream = opened
-    opened.addEventListener('drain', () => {
-      if (stream === opened) queue.drained()
-    })
-    opened.addEventListener('close', () => {
-      if (stream !== opened) return
-      stream = undefined
-      queue.detach()
-      if (isClosed) return
-      init.onLost()
-      retry = clock.after(0, open)
-    })
-    const write = (bytes: Uint8Array): boolean => {
-      try {
-        return opened.send(bytes)
-      } catch {
-        // The stream is closing, and its close event opens the next one.
-        return false
-      }
-    }
-    if (init.greeting !== undefined) write(init.greeting)
-    queue.attach({ send: write })
-    init.onOpen()
-  }
-
-  return {
-    queue,
-    isOpen: () => stream !== undefined,
-    open,
-    close: () => {
-      isClosed = true
-      retry?.()
-      const opened = stream
-      stream = undefined
-      queue.detach()
-      opened?.abort(new Error('the link is closed'))
-      return queue.clear()
-    },
-  }
 }

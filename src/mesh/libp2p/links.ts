@@ -7,9 +7,8 @@ import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { type Channel, meshNames } from '../mesh.ts'
 import type { Libp2pNode } from './libp2p-node.ts'
-import { createLink, type Link } from './link.ts'
-
-const channels: readonly Channel[] = ['raft', 'bulk', 'rpc']
+import { channels, createLink, type Link } from './link.ts'
+import { relayOfConnection } from './tunnels.ts'
 
 export interface Links {
   /** Call this before libp2p starts, so that no peer finds a protocol missing. */
@@ -17,6 +16,10 @@ export interface Links {
   stop(): void
   isUp(peerId: string): boolean
   upPeers(): readonly string[]
+  /** The open connections to the peer: direct ones, then those through a full member, then those through a leaf. */
+  connectionsOf(peerId: string): readonly Connection[]
+  /** The peer that relays the first of them. */
+  relayOf(peerId: string): string | undefined
   send(peerId: string, channel: Channel, frame: Uint8Array): boolean
   queuedBytes(peerId: string, channel: Channel): number
   /** Resolves when the link is up. Throws PEER_UNREACHABLE if it cannot come up or the signal aborts. */
@@ -31,8 +34,11 @@ export interface LinksInit {
   readonly clock: Clock
   readonly log: Log
   readonly isAllowed: (peerId: string) => boolean
+  readonly isLeaf: (peerId: string) => boolean
   readonly deliver: (from: string, channel: Channel, frame: Uint8Array) => void
   readonly onPeerChange: (peerId: string, connected: boolean) => void
+  /** Called when a link that is up has changed its relay, or has become direct. */
+  readonly onRelayChange: (peerId: string) => void
   readonly onDropped: (frames: number) => void
 }
 
@@ -42,8 +48,29 @@ export function createLinks(init: LinksInit): Links {
   const links = new Map<string, Link>()
   const waiting = new Map<string, Set<() => void>>()
 
+  /** The relay of each link that has one. It is cached, because leadership checks ask for it many times a second. */
+  const relays = new Map<string, string>()
+
+  const rankOf = (connection: Connection): number => {
+    const relay = relayOfConnection(connection)
+    return relay === undefined ? 0 : init.isLeaf(relay) ? 2 : 1
+  }
   const connectionsOf = (peerId: string): readonly Connection[] =>
-    libp2p.getConnections(peerIdFromString(peerId)).filter(one => one.status === 'open')
+    libp2p
+      .getConnections(peerIdFromString(peerId))
+      .filter(one => one.status === 'open')
+      .sort((a, b) => rankOf(a) - rankOf(b))
+
+  const refresh = (link: Link): void => {
+    const { peerId } = link
+    const [best] = connectionsOf(peerId)
+    const relay = best === undefined ? undefined : relayOfConnection(best)
+    const hasChanged = relay !== relays.get(peerId)
+    if (relay === undefined) relays.delete(peerId)
+    else relays.set(peerId, relay)
+    link.refresh()
+    if (hasChanged && link.isUp()) init.onRelayChange(peerId)
+  }
 
   const wake = (peerId: string): void => {
     for (const check of waiting.get(peerId) ?? []) check()
@@ -59,6 +86,7 @@ export function createLinks(init: LinksInit): Links {
       clock,
       log,
       connections: () => connectionsOf(peerId),
+      rankOf,
       deliver: (channel, frame) => init.deliver(peerId, channel, frame),
       onUp: () => {
         init.onPeerChange(peerId, true)
@@ -76,6 +104,7 @@ export function createLinks(init: LinksInit): Links {
     const link = links.get(peerId)
     if (link === undefined) return
     links.delete(peerId)
+    relays.delete(peerId)
     init.onDropped(link.close())
     wake(peerId)
   }
@@ -89,13 +118,14 @@ export function createLinks(init: LinksInit): Links {
 
   const onOpen = ({ detail: connection }: Libp2pEvents['connection:open']): void => {
     const peerId = connection.remotePeer.toString()
-    if (isAllowed(peerId)) linkTo(peerId).refresh()
+    if (isAllowed(peerId)) refresh(linkTo(peerId))
     else connection.abort(new Error('this peer is not allowed'))
   }
   const onClose = ({ detail: connection }: Libp2pEvents['connection:close']): void => {
     const peerId = connection.remotePeer.toString()
+    const link = links.get(peerId)
     if (connectionsOf(peerId).length === 0) remove(peerId)
-    else links.get(peerId)?.refresh()
+    else if (link !== undefined) refresh(link)
   }
 
   return {
@@ -117,6 +147,8 @@ export function createLinks(init: LinksInit): Links {
     },
     isUp: peerId => links.get(peerId)?.isUp() === true,
     upPeers: () => [...links.values()].filter(link => link.isUp()).map(link => link.peerId),
+    connectionsOf,
+    relayOf: peerId => relays.get(peerId),
     send: (peerId, channel, frame) => {
       const sent = links.get(peerId)?.send(channel, frame) === true
       if (!sent) init.onDropped(1)
@@ -144,7 +176,7 @@ export function createLinks(init: LinksInit): Links {
         waiters.add(check)
         signal.addEventListener('abort', check, { once: true })
         if (connectionsOf(peerId).length > 0 && isAllowed(peerId) && !links.has(peerId))
-          linkTo(peerId).refresh()
+          refresh(linkTo(peerId))
         check()
       }),
     hangUp,

@@ -29,6 +29,11 @@ export interface MemoryMeshInit {
   readonly mode?: 'node' | 'client'
 }
 
+export interface Nat {
+  readonly site: string
+  readonly isForwarded?: boolean
+}
+
 export interface MemoryNetwork {
   /** Creates a mesh. Starting it throws INVALID_ARGUMENT if a mesh with the same peer id is running. */
   createMesh(init?: MemoryMeshInit): Mesh
@@ -38,6 +43,18 @@ export interface MemoryNetwork {
   mute(from: string, to: string): void
   /** Undoes `cut` and `mute` between the two peers, in both directions. */
   heal(a: string, b: string): void
+  /**
+   * Makes the meshes that are created from now on dial, probe and relay with the code and the delays of production.
+   * Otherwise they redial at once, and a cut separates two peers, as it does for a release without relays.
+   */
+  setRelays(hasRelays: boolean): void
+  /**
+   * Puts a peer behind the NAT router of a site. Only peers of that site can dial it, unless its port is forwarded. Null
+   * makes it public again. Open connections stay.
+   */
+  hide(peerId: string, nat: Nat | null): void
+  /** Whether NAT lets a dial through. */
+  mayDial(from: string, to: string): boolean
   /** Limits the bandwidth of one direction. Infinity lifts the limit. */
   limit(from: string, to: string, bytesPerSecond: number): void
   /** Stops a mesh like a killed process: its peers see the connections break, and it does nothing more. */
@@ -52,17 +69,26 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
   const cuts = new Set<string>()
   const muted = new Set<string>()
   const limits = new Map<string, number>()
+  const nats = new Map<string, Nat>()
+  let hasRelays = false
   let created = 0
+
+  function mayDial(from: string, to: string): boolean {
+    const nat = nats.get(to)
+    return nat === undefined || nat.isForwarded === true || nat.site === nats.get(from)?.site
+  }
 
   const view: NetworkView = {
     clock,
     random,
     redialMs,
+    hasRelays: () => hasRelays,
     find: peerId => running.get(peerId),
     isCut: (a, b) => cuts.has(pairOf(a, b)),
     delayOf: transfer => {
       if (cuts.has(pairOf(transfer.from, transfer.to))) return undefined
       if (muted.has(directionOf(transfer.from, transfer.to))) return undefined
+      if (transfer.kind === 'dial' && !mayDial(transfer.from, transfer.to)) return undefined
       const decided = fate(transfer)
       return decided === 'lost' ? undefined : decided
     },
@@ -90,7 +116,8 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
     },
     cut: (a, b) => {
       cuts.add(pairOf(a, b))
-      running.get(a)?.disconnect(b)
+      const node = running.get(a)
+      if (node?.connectionTo(b)?.route.relay === undefined) node?.disconnect(b)
     },
     mute: (from, to) => {
       muted.add(directionOf(from, to))
@@ -99,6 +126,11 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
       cuts.delete(pairOf(a, b))
       muted.delete(directionOf(a, b))
       muted.delete(directionOf(b, a))
+    },
+    hide: (peerId, nat) => void (nat === null ? nats.delete(peerId) : nats.set(peerId, nat)),
+    mayDial,
+    setRelays: next => {
+      hasRelays = next
     },
     limit: (from, to, bytesPerSecond) => void limits.set(directionOf(from, to), bytesPerSecond),
     crash: peerId => running.get(peerId)?.halt(),

@@ -2,11 +2,14 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
+import { silentLog } from '../../core/log.ts'
+import { assembleDialling } from '../dialling/assemble-dialling.ts'
 import type { Channel, Mesh, PeerAddress, TopicHandler } from '../mesh.ts'
 import { meshLimits } from '../mesh-limits.ts'
 import { createRecordRulesTable, type RecordRulesTable } from '../record-rules-table.ts'
 import { checkFrameSize, checkGossipSize, checkRecordSize } from '../size-checks.ts'
-import { withBandwidth } from './bandwidth.ts'
+import { createMemoryConnection } from './memory-connection.ts'
+import { createMemoryWiring } from './memory-wiring.ts'
 import type { GossipMessage, MemoryConnection, MemoryNode, NetworkView } from './network-view.ts'
 
 interface MemoryNodeInit {
@@ -31,6 +34,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
   let phase: 'new' | 'running' | 'stopped' = 'new'
 
   const notifyPeerChange = (peer: string, connected: boolean): void => {
+    dialling?.onLinkChange(peer)
     clock.soon(() => {
       if (phase !== 'running') return
       if (connected) reportedConnected.add(peer)
@@ -40,19 +44,39 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
   }
 
   /** Returns why the dial failed, or undefined if the peers are now connected. */
-  const dial = (target: string): string | undefined => {
+  const dial = (target: string, relay?: string): string | undefined => {
     const node = network.find(target)
     if (phase !== 'running') return 'this mesh is not running'
     if (target === peerId) return 'it is the address of this node'
-    if (connections.has(target)) return undefined
-    if (node === undefined || node.mode === 'client' || network.isCut(peerId, target)) return 'no response'
+    const route = connections.get(target)?.route
+    if (route !== undefined && route.relay === undefined) return undefined
+    const isCut = relay === undefined && network.isCut(peerId, target)
+    if (node === undefined || node.mode === 'client' || isCut) return 'no response'
     if (node.scope !== scope) return `the peer belongs to scope ${JSON.stringify(node.scope)}`
     if (!isAllowed(target) || !node.admits(peerId)) return 'one of the peers does not allow the other'
-    const connection = withBandwidth(createMemoryConnection(network), network)
+    if (relay === undefined) node.dialling?.onDialledBy(peerId)
+    else if (node.dialling === undefined) return 'the peer accepts no relayed connection'
+    if (route !== undefined) {
+      Object.assign(route, { relay, dialler: peerId })
+      dialling?.onLinkChange(target)
+      node.dialling?.onLinkChange(peerId)
+      return undefined
+    }
+    const connection = createMemoryConnection(network, { relay, dialler: peerId })
     self.take(target, connection)
     node.take(peerId, connection)
     return undefined
   }
+
+  const dialling = network.hasRelays()
+    ? assembleDialling({
+        peerId,
+        clock,
+        random: network.random,
+        log: silentLog,
+        wiring: createMemoryWiring({ network, self: () => self, join: dial }),
+      })
+    : undefined
 
   const dialLater = (target: string, waitMs: number): void => {
     const member = members.get(target)
@@ -78,12 +102,17 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     connection.close()
     notifyPeerChange(peer, false)
     dialLater(peer, redialMs())
+    // The connections that this node relayed for the peer close with it.
+    const node = network.find(peer)
+    for (const other of node?.linkedPeers() ?? [])
+      if (node?.connectionTo(other)?.route.relay === peerId) node.disconnect(other)
   }
 
   const halt = (): void => {
     if (phase !== 'running') return
     phase = 'stopped'
     network.leave(self)
+    dialling?.stop()
     for (const member of members.values()) member.cancel?.()
     for (const peer of [...connections.keys()]) self.disconnect(peer)
   }
@@ -110,6 +139,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
         throw new GlynError('INVALID_ARGUMENT', `the mesh of ${peerId} has already been started`)
       network.join(self)
       phase = 'running'
+      dialling?.start()
       for (const target of members.keys()) dialLater(target, 0)
     },
     stop: async () => {
@@ -133,12 +163,18 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
           if (signal.aborted || (delayMs === undefined && !network.isCut(peerId, target))) return
           signal.removeEventListener('abort', abandon)
           const obstacle = target === peerId ? undefined : dial(target)
-          if (obstacle === undefined) resolve(target)
-          else fail(obstacle)
+          if (obstacle !== undefined) return fail(obstacle)
+          dialling?.remember(target, address)
+          resolve(target)
         })
       }),
     resolve: async address => [address],
+    async reach(peer, options) {
+      if (dialling !== undefined) await dialling.reach(peer, options)
+      else await mesh.connect(peer.addresses[0] ?? '', options)
+    },
     setMembers: list => {
+      if (dialling !== undefined) return dialling.setMembers(list)
       const listed = new Map(list.map((member): [string, PeerAddress] => [member.peerId, member]))
       for (const [target, member] of members) {
         if (!listed.has(target)) {
@@ -158,7 +194,10 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
       for (const peer of [...connections.keys()]) if (!isAllowed(peer)) self.disconnect(peer)
     },
     isConnected: peer => connections.has(peer),
-    isDialable: () => true,
+    relayOf: peer => connections.get(peer)?.route.relay,
+    isDialable: peer => dialling?.isDialable(peer) ?? true,
+    unannouncedAddressOf: peer => dialling?.unannouncedAddressOf(peer),
+    wasDialled: () => dialling?.wasDialled() ?? true,
     connectedPeers: () => [...connections.keys()],
     onPeerChange: listener => {
       peerListeners.push(listener)
@@ -233,6 +272,8 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
       if (other?.isLinked(peerId)) other.disconnect(peerId)
     },
     isLinked: peer => connections.has(peer),
+    connectionTo: peer => connections.get(peer),
+    dialling,
     receiveFrame: (from, channel, frame) => {
       if (phase === 'running') channels.get(channel)?.(from, frame)
     },
@@ -256,67 +297,6 @@ function peerOf(address: string): string | undefined {
   const match = /^\/memory\/([^/]+)(?:\/p2p\/([^/]+))?$/.exec(address)
   if (match === null || (match[2] !== undefined && match[2] !== match[1])) return undefined
   return match[1]
-}
-
-// A connection between two peers has one ordered lane per direction and kind of transfer.
-
-interface Lane {
-  readonly waiting: { readonly dueMs: number; readonly bytes: number; readonly arrive: () => void }[]
-  bytes: number
-  /** Invariant: no transfer on a lane is due before an earlier one. */
-  lastDueMs: number
-  isArmed: boolean
-}
-
-function createMemoryConnection(network: NetworkView): Omit<MemoryConnection, 'receivedBytes'> {
-  const { clock } = network
-  const lanes = new Map<string, Lane>()
-  let open = true
-
-  const arm = (lane: Lane): void => {
-    const [first] = lane.waiting
-    if (lane.isArmed || first === undefined) return
-    lane.isArmed = true
-    network.later(first.dueMs - clock.now(), () => {
-      lane.isArmed = false
-      deliver(lane)
-    })
-  }
-  const deliver = (lane: Lane): void => {
-    const count = lane.waiting.length
-    for (let done = 0; open && done < count; done += 1) {
-      const [first] = lane.waiting
-      if (first === undefined || first.dueMs > clock.now()) break
-      lane.waiting.shift()
-      lane.bytes -= first.bytes
-      first.arrive()
-    }
-    if (open) arm(lane)
-  }
-
-  return {
-    isOpen: () => open,
-    waitingBytes: (from, channel) => lanes.get(`${from} frame ${channel}`)?.bytes ?? 0,
-    carry: (transfer, arrive) => {
-      const delayMs = network.delayOf(transfer)
-      if (!open || delayMs === undefined) return
-      const name = `${transfer.from} ${transfer.kind} ${transfer.channel ?? ''}`
-      let lane = lanes.get(name)
-      if (lane === undefined) {
-        lane = { waiting: [], bytes: 0, lastDueMs: 0, isArmed: false }
-        lanes.set(name, lane)
-      }
-      const dueMs = Math.max(lane.lastDueMs, clock.now() + delayMs)
-      lane.lastDueMs = dueMs
-      lane.bytes += transfer.bytes
-      lane.waiting.push({ dueMs, bytes: transfer.bytes, arrive })
-      arm(lane)
-    },
-    close: () => {
-      open = false
-      lanes.clear()
-    },
-  }
 }
 
 // The records of a memory network. Every reachable node stores a copy, subject to its own rules.

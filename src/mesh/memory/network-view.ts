@@ -1,5 +1,6 @@
 // The interfaces between the parts of a memory network.
 import type { Cancel, Clock, Random } from '../../core/clock.ts'
+import type { Dialling } from '../dialling/assemble-dialling.ts'
 import type { Channel, Mesh } from '../mesh.ts'
 
 /** Data in transit from one peer to another. */
@@ -10,6 +11,8 @@ export interface Transfer {
   /** Set only for frames. */
   readonly channel?: Channel
   readonly bytes: number
+  /** Set if `from` only relays the transfer. */
+  readonly isRelayed?: true
 }
 
 /** `lost`, or the delay in milliseconds. Zero means the next turn. */
@@ -23,6 +26,9 @@ export interface MemoryNode {
   readonly mesh: Mesh
   admits(peerId: string): boolean
   isLinked(peerId: string): boolean
+  connectionTo(peerId: string): MemoryConnection | undefined
+  /** Undefined in a network without relays. */
+  readonly dialling: Dialling | undefined
   linkedPeers(): readonly string[]
   isSubscribed(topic: string): boolean
   /** Adds a connection. Both sides share the same object. */
@@ -37,7 +43,15 @@ export interface MemoryNode {
   halt(): void
 }
 
+/** The way of a connection. A relayed one becomes direct in place, so that it loses nothing. */
+export interface Route {
+  relay: string | undefined
+  /** The peer that opened the direct connection. */
+  dialler: string
+}
+
 export interface MemoryConnection {
+  readonly route: Route
   isOpen(): boolean
   /** The bytes in flight in one direction of one channel. */
   waitingBytes(from: string, channel: string): number
@@ -62,6 +76,7 @@ export interface NetworkView {
   readonly clock: Clock
   readonly random: Random
   readonly redialMs: number
+  hasRelays(): boolean
   find(peerId: string): MemoryNode | undefined
   isCut(a: string, b: string): boolean
   /** Returns the delay in milliseconds, or undefined if the transfer is lost. */

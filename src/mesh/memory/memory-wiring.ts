@@ -1,0 +1,65 @@
+// Lets the dialling code of production open direct and relayed connections in a memory network.
+import type { DialOptions, Wiring } from '../dialling/wiring.ts'
+import type { MemoryNode, NetworkView } from './network-view.ts'
+
+export function createMemoryWiring(init: {
+  readonly network: NetworkView
+  readonly self: () => MemoryNode
+  /** Connects at once, or changes the route of an open connection. Returns the reason if that fails. */
+  readonly join: (peerId: string, relay?: string) => string | undefined
+}): Wiring {
+  const { network, self } = init
+
+  /** Resolves when the delay has passed. Without one, the transfer was lost, and only the signal ends the wait. */
+  const arrival = (delayMs: number | undefined, signal: AbortSignal): Promise<void> =>
+    new Promise((resolve, reject) => {
+      signal.throwIfAborted()
+      const cancel = delayMs === undefined ? undefined : network.later(delayMs, resolve)
+      signal.addEventListener('abort', () => {
+        cancel?.()
+        reject(signal.reason)
+      })
+    })
+
+  async function knock(to: string, address: string, { signal, onAnswer }: DialOptions): Promise<void> {
+    const from = self().peerId
+    const delayMs = network.delayOf({ from, to, kind: 'dial', bytes: 0 })
+    await arrival(address === `/memory/${to}` ? delayMs : undefined, signal)
+    if (network.find(to) === undefined) throw new Error(`${address} refuses the connection`)
+    onAnswer()
+  }
+
+  function join(peerId: string, relay?: string): void {
+    const obstacle = init.join(peerId, relay)
+    if (obstacle !== undefined) throw new Error(obstacle)
+  }
+
+  return {
+    isUp: peerId => self().isLinked(peerId),
+    hasConnection: peerId => self().isLinked(peerId),
+    isAllowed: peerId => self().admits(peerId),
+    relayOf: peerId => self().connectionTo(peerId)?.route.relay,
+    dialledAt: peerId =>
+      self().connectionTo(peerId)?.route.dialler === self().peerId ? [`/memory/${peerId}`] : [],
+    async dial(peerId, address, options) {
+      await knock(peerId, address, options)
+      join(peerId)
+    },
+    async probe(peerId, address, options) {
+      await knock(peerId, address, options)
+      network.find(peerId)?.dialling?.onDialledBy(self().peerId)
+    },
+    async dialThrough(relay, request, signal) {
+      const from = self().peerId
+      await arrival(network.delayOf({ from, to: relay, kind: 'frame', bytes: 0 }), signal)
+      const dialling = self().isLinked(relay) ? network.find(relay)?.dialling : undefined
+      const refusal = dialling === undefined ? 'the connection has closed' : dialling.refusalOf(from, request)
+      if (refusal !== undefined) throw new Error(refusal)
+      join(request.to, relay)
+    },
+    async greet(peerId) {
+      if (!self().isLinked(peerId)) throw new Error('the peer closed the connection')
+    },
+    hangUp: peerId => self().disconnect(peerId),
+  }
+}
