@@ -46,6 +46,7 @@ export const simulateFields = {
   watches: true,
   forgets: true,
   reloads: true,
+  nat: true,
   clockJumps: true,
   upgrades: true,
   standstill: true,

@@ -160,6 +160,11 @@ export interface SimulateOptions {
    */
   readonly reloads?: boolean
   /**
+   * Puts most nodes behind NAT routers, so that members relay their connections. The first node stays reachable. Defaults
+   * to false.
+   */
+  readonly nat?: boolean
+  /**
    * Wall clocks jump by seconds, hours and years under load. If omitted, it is enabled in some seeds with `ordered`.
    */
   readonly clockJumps?: boolean
@@ -450,6 +455,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     ...(options.bytesPerSecond === undefined ? {} : { bytesPerSecond: options.bytesPerSecond }),
     reloads: options.reloads ?? false,
     slowReads: options.slowReads ?? false,
+    nat: options.nat ?? false,
     projections: options.projections ?? false,
     watches: options.watches ?? false,
     recovers: options.recovers ?? false,

@@ -9,6 +9,7 @@ import { plantedForkBugs } from './planted-fork-bugs.ts'
 import { migrationBugs } from './planted-migration-bugs.ts'
 import { plantedPortBugs } from './planted-port-bugs.ts'
 import { routedReactionBugs } from './planted-reaction-bugs.ts'
+import { relayBugs } from './planted-relay-bugs.ts'
 import type { WorldName } from './worlds.ts'
 
 export interface PlantedBug {
@@ -153,6 +154,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...plantedDatabaseBugs,
   ...activityBugs,
   ...routedReactionBugs,
+  ...relayBugs,
   ...migrationBugs,
   {
     name: 'cut-of-the-uncommitted',

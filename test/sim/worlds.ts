@@ -40,6 +40,13 @@ export const worlds = {
   placing: placingWorld,
   copies: copiesWorld,
   bandwidth: bandwidthWorld,
+  /** Most nodes are behind NAT. They form or join through the public one, which relays for them and fails like any other. */
+  nat(seed: number): SimulateOptions {
+    const dice = createDice(seed).apart('world')
+    const nodes = dice.pick([3, 3, 4, 5])
+    const expect = dice.chance(0.5) ? nodes : null
+    return { ...smallCluster(seed), nat: true, nodes, expect, seconds: 15, ordered: false, restores: false }
+  },
   /** A new leader has no aggregate in memory, and may lose its leadership while it loads them from a slow disk. */
   loads: (seed: number): SimulateOptions => ({
     ...smallCluster(seed),

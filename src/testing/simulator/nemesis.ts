@@ -157,7 +157,9 @@ export function createNemesis(init: NemesisInit): Nemesis {
     pause() {
       const node = victim()
       node.pause()
-      later(dice.between(50, dice.chance(0.3) ? 8000 : 2000), () => node.resume())
+      const pauseMs = dice.between(50, dice.chance(0.3) ? 8000 : 2000)
+      network.stallRelay(node.peerId, time.now() + pauseMs)
+      later(pauseMs, () => node.resume())
     },
     partition() {
       const links = sides()

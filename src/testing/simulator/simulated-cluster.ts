@@ -10,6 +10,7 @@ import { FeedReader, watchQuery } from './event-watch.ts'
 import { createFleet, type Fleet } from './fleet.ts'
 import { hasForkedReaders, markers } from './forked-readers.ts'
 import { createHealthWatch } from './health-watch.ts'
+import { createNatLayout, type NatLayout } from './nat-layout.ts'
 import { createNemesis, type NemesisInit } from './nemesis.ts'
 import { createOrderPhases } from './order-phases.ts'
 import { createPhases, type Phases } from './phases.ts'
@@ -22,6 +23,7 @@ import { type SimulationRun, scope } from './simulation-run.ts'
 export interface SimulatedCluster {
   readonly world: SimulatedWorld
   readonly fleet: Fleet
+  readonly nat: NatLayout | undefined
   readonly readers: readonly FeedReader[]
   readonly health: ReturnType<typeof createHealthWatch>
   readonly nemesis: ReturnType<typeof createNemesis>
@@ -40,7 +42,11 @@ export function assembleCluster(run: SimulationRun, checks: Checks): SimulatedCl
   const { init, time, trace, network, stage, violated, isViolated, mayThrow } = run
   const { plan, dice, restored } = init
   const { aggregates, oracle, reactions, ends, cuts, archive } = checks
-  const world = createWorld(run, checks, () => fleet)
+  const nat = plan.nat === true ? createNatLayout(run, () => fleet) : undefined
+  const world: SimulatedWorld = {
+    ...createWorld(run, checks, () => fleet),
+    network: nat?.network ?? network.mesh,
+  }
   const fleet: Fleet = createFleet({ world, dice, prefix: restored === undefined ? 'node' : 'new' })
   const { present, ready } = fleet
 
@@ -130,10 +136,14 @@ export function assembleCluster(run: SimulationRun, checks: Checks): SimulatedCl
     queriesOf: world.queriesOf,
   })
 
-  return { world, fleet, readers, health, nemesis, phases, orderPhases, converging, findUnhealthy }
+  return { world, fleet, nat, readers, health, nemesis, phases, orderPhases, converging, findUnhealthy }
 }
 
-function createWorld(run: SimulationRun, checks: Checks, fleet: () => Fleet): SimulatedWorld {
+function createWorld(
+  run: SimulationRun,
+  checks: Checks,
+  fleet: () => Fleet,
+): Omit<SimulatedWorld, 'network'> {
   const { init, time, trace, network, stage, violated, mayThrow } = run
   const { plan, dice } = init
   const { oracle, watch, ledger, activities, reactions, causes, rollouts, erasure, ends, cuts, archive } =
@@ -152,7 +162,6 @@ function createWorld(run: SimulationRun, checks: Checks, fleet: () => Fleet): Si
     time,
     dice: dice.apart('nodes'),
     trace,
-    network: network.mesh,
     database: checks.database?.forNodes,
     watch,
     violated,

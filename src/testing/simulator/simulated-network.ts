@@ -18,6 +18,8 @@ export interface SimulatedNetwork {
   slow(from: string, to: string, extraMs: number): void
   /** Holds back transfers in this direction until `untilMs`. Nothing is lost, and neither end notices. */
   stall(from: string, to: string, untilMs: number): void
+  /** Holds back what this node relays until `untilMs`. */
+  stallRelay(peerId: string, untilMs: number): void
   /** Silently drops transfers in this direction. Healing resets the connection. */
   swallow(from: string, to: string): void
   /** Breaks the link so that both ends notice. They cannot reconnect until it is healed. */
@@ -44,13 +46,15 @@ export function createSimulatedNetwork(init: {
   }
   const slowed = new Map<string, number>()
   const stalled = new Map<string, number>()
+  const stalledRelays = new Map<string, number>()
   const swallowed = new Set<string>()
   const cuts = new Set<string>()
   const fate = (transfer: Transfer): number | 'lost' => {
     const way = `${transfer.from}>${transfer.to}`
     const { kind } = transfer
     if ((kind === 'gossip' || kind === 'record') && dice.chance(network.gossipLoss)) return 'lost'
-    const waitMs = Math.max(0, (stalled.get(way) ?? 0) - time.now())
+    const relayedAtMs = transfer.isRelayed === true ? (stalledRelays.get(transfer.from) ?? 0) : 0
+    const waitMs = Math.max(0, Math.max(stalled.get(way) ?? 0, relayedAtMs) - time.now())
     // A dial would time out on a stalled link.
     if (kind === 'dial' && (waitMs > 0 || stalled.has(`${transfer.to}>${transfer.from}`))) {
       if (waitMs > 0 || (stalled.get(`${transfer.to}>${transfer.from}`) ?? 0) > time.now()) return 'lost'
@@ -72,6 +76,7 @@ export function createSimulatedNetwork(init: {
     stall(from, to, untilMs) {
       stalled.set(`${from}>${to}`, untilMs)
     },
+    stallRelay: (peerId, untilMs) => void stalledRelays.set(peerId, untilMs),
     swallow(from, to) {
       swallowed.add(`${from}>${to}`)
       mesh.mute(from, to)
@@ -103,7 +108,11 @@ export function createSimulatedNetwork(init: {
       if (isMute) mesh.cut(a, b)
       mesh.heal(a, b)
     },
-    isWhole: (a, b) => !cuts.has(pairOf(a, b)) && !swallowed.has(`${a}>${b}`) && !swallowed.has(`${b}>${a}`),
+    isWhole: (a, b) =>
+      (mesh.mayDial(a, b) || mesh.mayDial(b, a)) &&
+      !cuts.has(pairOf(a, b)) &&
+      !swallowed.has(`${a}>${b}`) &&
+      !swallowed.has(`${b}>${a}`),
     gossipDelaysMs() {
       if (network.gossipDelayMsMax === 0) return onceAtOnce
       const delayMs = dice.between(0, network.gossipDelayMsMax)

@@ -69,6 +69,8 @@ export interface SimulationPlan {
   readonly watches: boolean
   /** Whether clients write personal data, and subjects are forgotten during the faults. */
   readonly forgets: boolean
+  /** Whether most nodes are behind NAT, and members relay connections. */
+  readonly nat?: boolean
   /** Whether code is reloaded during the faults. */
   readonly reloads?: boolean
   /** Whether wall clocks jump by seconds, hours and years under load. */

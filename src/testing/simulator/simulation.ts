@@ -222,13 +222,13 @@ async function injectFaults(
   if (init.activities.length > 0) startSkippingToGiveUp(activityPhases)
   for (const copy of fleet.copies) for (const other of present()) network.heal(copy.peerId, other.peerId)
   if (!isViolated()) trace.record('everything is healed')
+  const findBusyClients = (): string | null =>
+    workload.working() === 0 ? null : `${workload.working()} clients wait for an answer`
+  await cluster.nat?.checkAndRemove(phases, findBusyClients)
   await phases.converge(
     convergenceMsMax,
     'the healed cluster converges',
-    () =>
-      workload.working() === 0
-        ? rollouts.findUnfinished()
-        : `${workload.working()} clients wait for an answer`,
+    () => findBusyClients() ?? rollouts.findUnfinished(),
     findUnhealthy,
   )
   return backups
