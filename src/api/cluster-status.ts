@@ -25,6 +25,11 @@ export interface MemberStatus {
    * Peer ids of running members with which it has no contact in one or both directions. Check the network between them.
    */
   readonly noContactWith: readonly string[]
+  /**
+   * The members that it reaches only through a relay, as peer ids of that member and of the relay. Releases before 0.8.0
+   * leave it out.
+   */
+  readonly relayedLinks?: readonly { readonly peerId: string; readonly relay: string }[] | undefined
   /** The zone that the member was started with, or null. */
   readonly zone: string | null
   /**

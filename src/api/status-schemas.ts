@@ -227,6 +227,10 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         noContactWith: peerIds.describe(
           'The running members with which it has no contact in one or both directions.',
         ),
+        relayedLinks: z
+          .array(z.object({ peerId: z.string(), relay: z.string() }))
+          .optional()
+          .describe('The members that it reaches only through a relay, each with the peer id of that relay.'),
         zone: z.string().nullable(),
         isMissing: z
           .boolean()

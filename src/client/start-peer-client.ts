@@ -1,4 +1,5 @@
-// The mesh client. It dials one member, looks up partition leaders in the DHT, and calls them directly.
+// The mesh client. It dials one member, learns the leaders from redirects and the DHT, and calls them directly. A leader
+// that it cannot dial is reached through a member.
 
 import { collectPages, createRemoteAggregates, inPartition } from '../aggregates/remote-aggregates.ts'
 import { checkPositive } from '../api/check-arguments.ts'
@@ -17,7 +18,7 @@ import { createRpc } from '../mesh/create-rpc.ts'
 import { createDetours } from '../mesh/detours.ts'
 import { createEphemeralIdentity } from '../mesh/libp2p/identity.ts'
 import { createLibp2pMesh } from '../mesh/libp2p/libp2p-mesh.ts'
-import { isLoopbackAddress, parseContactAddress } from '../mesh/listen-address.ts'
+import { parseContactAddress } from '../mesh/listen-address.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { createLeaderTable } from '../registry/leader-table.ts'
@@ -165,11 +166,8 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       }
     }
 
-    /** Fetches the DHT's leader hint, at most once a second. Redirects correct a stale hint. */
-    async function lookUp(
-      partition: number,
-      request: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
-    ): Promise<void> {
+    /** Fetches the DHT's leader hint for later calls, at most once a second. No call waits for it. */
+    async function lookUp(partition: number): Promise<void> {
       if (table.leaderOf(partition).leader !== null) return
       if (clock.now() - (lookedUpAtMs.get(partition) ?? Number.NEGATIVE_INFINITY) < 1000) return
       lookedUpAtMs.set(partition, clock.now())
@@ -177,10 +175,9 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       try {
         const value = await withDeadline(
           clock,
-          // Spend at most half the timeout on the hint, because members know the leader too.
-          Math.min(lookupTimeoutMs, request.timeoutMs / 2),
+          lookupTimeoutMs,
           signal => findRecord(key, signal),
-          request.signal,
+          closed.signal,
         )
         if (value === undefined) {
           log.debug({ partition }, 'client: the DHT has no record; asking members instead')
@@ -200,22 +197,11 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
     }
 
     async function dial(peerId: string): Promise<void> {
-      const tried = new Set<string>()
-      for (let last: unknown; ; ) {
-        await learnMembers(learnAddressMs)
-        const left = (addressesOf.get(peerId) ?? []).filter(one => !tried.has(one))
-        // Prefer non-loopback addresses, because most members are on other machines.
-        const address = left.find(one => !isLoopbackAddress(one)) ?? left[0]
-        if (address === undefined)
-          throw new GlynError('PEER_UNREACHABLE', `${peerId} cannot be reached from here`, { cause: last })
-        tried.add(address)
-        try {
-          await withDeadline(clock, connectTimeoutMs, signal => mesh.connect(address, { signal }))
-          return
-        } catch (error) {
-          last = error
-        }
-      }
+      await learnMembers(learnAddressMs)
+      const peer = { peerId, addresses: addressesOf.get(peerId) ?? [] }
+      const isLeaf = (id: string): boolean => nodes.some(node => node.peerId === id && node.role === 'query')
+      const via = members().toSorted((a, b) => Number(isLeaf(a)) - Number(isLeaf(b)))
+      await withDeadline(clock, connectTimeoutMs, signal => mesh.reach(peer, { via, signal }), closed.signal)
     }
 
     async function route<T>(
@@ -242,7 +228,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       request: Parameters<typeof route<T>>[1],
     ): Promise<{ readonly value: T; readonly partition: number }> {
       const { signal } = request
-      await lookUp(partition, { timeoutMs: Math.max(1, deadline - clock.now()), signal })
+      void lookUp(partition)
       const value = await router.route({
         partition,
         timeoutMs: Math.max(1, Math.ceil(deadline - clock.now())),

@@ -182,7 +182,8 @@ export function assembleCluster(init: {
     leaderOf: partition => engine.leaderOf(partition),
     touch: partition => engine.touch(partition),
     isConnected: peerId => mesh.isConnected(peerId),
-    isDialable: peerId => mesh.isDialable(peerId),
+    isDialable: peerId =>
+      peerId === mesh.peerId ? !membership.undialable.isHidden() : mesh.isDialable(peerId),
     hasGoodDisk: slowDisks.mayLead,
     lossesOf: peerId => init.memberContacts.lastingLossesOf(peerId),
     settlingMs: settlingTimeouts * electionMs,

@@ -22,7 +22,7 @@ export interface Finder {
 }
 
 export interface FinderInit {
-  readonly mesh: Pick<Mesh, 'peerId' | 'connect' | 'resolve' | 'isConnected'>
+  readonly mesh: Pick<Mesh, 'peerId' | 'connect' | 'resolve' | 'isConnected' | 'relayOf'>
   readonly clock: Clock
   readonly addresses: readonly string[]
   /** Checked before each attempt but the first. Defaults to always true. */
@@ -65,7 +65,8 @@ export function createFinder(init: FinderInit): Finder {
   }
 
   const isDone = ({ peerId }: Host): boolean =>
-    peerId !== undefined && (peerId === mesh.peerId || mesh.isConnected(peerId))
+    peerId !== undefined &&
+    (peerId === mesh.peerId || (mesh.isConnected(peerId) && mesh.relayOf(peerId) === undefined))
 
   async function resolveAndDial(name: Named): Promise<void> {
     if (name.attempts > 0 && !isNeeded()) return
@@ -73,7 +74,10 @@ export function createFinder(init: FinderInit): Finder {
       new GlynError('PEER_UNREACHABLE', `${name.address}: its name was not resolved in ${resolveMsMax} ms`)
     let found: readonly string[] = []
     try {
-      found = await withHardDeadline(clock, resolveMsMax, () => mesh.resolve(name.address), { late })
+      found = await withHardDeadline(clock, resolveMsMax, () => mesh.resolve(name.address), {
+        late,
+        outer: stopping.signal,
+      })
       name.obstacle = undefined
     } catch (error) {
       name.obstacle = textOf(error)

@@ -2,7 +2,7 @@
 // disk. `forming.ts` makes the decisions.
 import { GlynError, isGlynError } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
-import type { Mesh } from '../mesh/mesh.ts'
+import type { Mesh, PeerAddress } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { ClusterDescription, ClusterNode, ClusterSettings, WantedCluster } from './cluster-state.ts'
 import type { Finder } from './finder.ts'
@@ -11,6 +11,7 @@ import { describeMethod } from './known-peers.ts'
 
 const waitingMethod = 'cluster.waiting'
 const requestMsMax = 1000
+const linksNamedMax = 6
 
 /** The expected number of nodes, and the storage for this node's promise. */
 export interface FormingOptions {
@@ -23,6 +24,12 @@ export interface FormingOptions {
 /** The report that a waiting node sends to the others. */
 interface WaitingReport extends WaitingNode, WantedCluster {
   readonly node: ClusterNode
+  /** The waiting nodes that the sender is connected to. Releases before 0.8.0 omit them. */
+  readonly connected?: readonly NamedPeer[]
+}
+
+interface NamedPeer extends PeerAddress {
+  readonly name: string
 }
 
 export interface Gathering {
@@ -90,11 +97,24 @@ export function createGatherings(init: {
         [...reports.values()].map(report => ({ ...report, isConnected: mesh.isConnected(report.peerId) }))
       const present = (): readonly WaitingReport[] =>
         [...reports.values()].filter(report => report.expect === expect && mesh.isConnected(report.peerId))
+      const peerOf = ({ peerId, node: { name, addresses } }: WaitingReport): NamedPeer => ({
+        peerId,
+        name,
+        addresses,
+      })
+      /** The nodes that have reported, and those that they have named. */
+      const known = (): readonly NamedPeer[] => {
+        const named = [...reports.values()].flatMap(({ connected = [] }) => connected)
+        const all = new Map([...named, ...[...reports.values()].map(peerOf)].map(peer => [peer.peerId, peer]))
+        all.delete(mesh.peerId)
+        return [...all.values()]
+      }
       const ownReport = (): WaitingReport => ({
         peerId: mesh.peerId,
         node: init.self(),
         expect,
         present: present().length + 1,
+        connected: present().map(peerOf),
         record,
         topic: wanted.topic,
         scope: wanted.scope,
@@ -102,10 +122,10 @@ export function createGatherings(init: {
       })
       const recordReport = (report: WaitingReport): void => {
         if (report.topic !== wanted.topic || report.store !== wanted.store) return
-        const known = reports.get(report.peerId)
-        if (known !== undefined && known.record.version > report.record.version) return
+        const last = reports.get(report.peerId)
+        if (last !== undefined && last.record.version > report.record.version) return
         reports.set(report.peerId, report)
-        if (known?.record.version !== report.record.version || known.present !== report.present) onChange()
+        if (last?.record.version !== report.record.version || last.present !== report.present) onChange()
       }
       receive = report => {
         recordReport(report)
@@ -129,6 +149,24 @@ export function createGatherings(init: {
         return to === undefined || to === peerId || nodes.some(node => node.peerId === to)
       }
 
+      /** Every node needs a link to every other one, whether direct or relayed. */
+      function missingLinks(): readonly string[] {
+        const own = known().flatMap(({ peerId, name }) =>
+          mesh.isConnected(peerId) || reports.has(peerId) ? [] : [`this node has no link to ${name}`],
+        )
+        const theirs = present().flatMap(({ peerId, node, connected, present: count }) => {
+          if (connected === undefined)
+            return count <= present().length
+              ? [`${node.name} reaches only ${count} of them, and its release is too old for relayed links`]
+              : []
+          const lacked = present().filter(
+            other => other.peerId > peerId && !connected.some(one => one.peerId === other.peerId),
+          )
+          return lacked.map(other => `${node.name} has no link to ${other.node.name}`)
+        })
+        return [...own, ...theirs]
+      }
+
       return {
         async poll(finder) {
           const named = finder.peers()
@@ -149,9 +187,7 @@ export function createGatherings(init: {
           }
           await Promise.all(mesh.connectedPeers().map(queryPeer))
           // Dial all known nodes, so that nodes that were given only one address still meet all the others.
-          mesh.setMembers(
-            [...reports.values()].map(({ peerId, node }) => ({ peerId, addresses: node.addresses })),
-          )
+          mesh.setMembers(known())
           const isFounder = silent.length === 0 && finder.hasTriedAll() && (await advance(members.length > 0))
           const open = members.filter(({ peerId, cluster }) => mayJoin(peerId, cluster))
           return { isFounder, members: open.map(({ peerId }) => peerId) }
@@ -167,8 +203,11 @@ export function createGatherings(init: {
           }
           const here = present().map(({ node }) => node.name)
           const unlike = [...reports.values()].filter(report => report.expect !== expect)
-          const mismatches = unlike.map(({ node, expect: other }) => `; ${node.name} expects ${other}`)
-          return `waiting for nodes to form a cluster: ${here.length + 1} of ${expect} are here: ${[init.self().name, ...here].join(', ')}${mismatches.join('')}`
+          const mismatches = unlike.map(({ node, expect: other }) => `${node.name} expects ${other}`)
+          const obstacles = [...mismatches, ...missingLinks().slice(0, linksNamedMax)].map(
+            text => `; ${text}`,
+          )
+          return `waiting for nodes to form a cluster: ${here.length + 1} of ${expect} are here: ${[init.self().name, ...here].join(', ')}${obstacles.join('')}`
         },
       }
     },

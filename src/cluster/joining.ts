@@ -3,7 +3,7 @@
 import type { Clock } from '../core/clock.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
-import type { Mesh } from '../mesh/mesh.ts'
+import type { Mesh, PeerAddress } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { pause, withDeadline } from '../time/waiting.ts'
 import type { ClusterDescription, ClusterNode, WantedCluster } from './cluster-state.ts'
@@ -14,8 +14,8 @@ import type { FormingOptions, Gatherings } from './gathering.ts'
 export const joinMethod = 'cluster.join'
 export const joinAttemptMs = 5000
 const joinRetryMs = 500
-/** The deadline for dialling one of the leader's addresses. */
-const addressMsMax = 3000
+/** The deadline for connecting to the controller's leader. */
+const reachMsMax = 10_000
 /** The maximum number of redirects in one attempt to join. */
 const redirectsMax = 5
 /** The interval between progress messages doubles each time, so that a wait of hours does not fill the log. */
@@ -69,23 +69,12 @@ export function createJoin(init: {
       } catch (error) {
         const next = redirectOf(error)
         if (next === undefined || redirect >= redirectsMax) throw error
-        peerId = await connectFirst(next.addresses, signal)
+        // The leader may be behind NAT, and the member that named it can then relay the connection.
+        const via = [...new Set([peerId, member])]
+        await withDeadline(clock, reachMsMax, deadline => mesh.reach(next, { via, signal: deadline }), signal)
+        peerId = next.peerId
       }
     }
-  }
-
-  async function connectFirst(addresses: readonly string[], signal: AbortSignal): Promise<string> {
-    let last: unknown
-    for (const address of addresses) {
-      try {
-        const connect = (deadline: AbortSignal): Promise<string> =>
-          mesh.connect(address, { signal: deadline })
-        return await withDeadline(clock, addressMsMax, connect, signal)
-      } catch (error) {
-        last = error
-      }
-    }
-    throw last ?? new GlynError('PEER_UNREACHABLE', 'the leader of the controller has no address')
   }
 
   return async (addresses, wanted, { signal, onProgress, forming }) => {
@@ -145,10 +134,11 @@ function createThrottledReporter(
   }
 }
 
-function redirectOf(error: unknown): { readonly addresses: readonly string[] } | undefined {
+function redirectOf(error: unknown): PeerAddress | undefined {
   if (!(error instanceof GlynError) || error.code !== 'NOT_LEADER') return undefined
-  const details = error.details as { readonly addresses?: readonly string[] } | undefined
-  return details?.addresses === undefined || details.addresses.length === 0
-    ? undefined
-    : { addresses: details.addresses }
+  const { leader, addresses = [] } = (error.details ?? {}) as {
+    readonly leader?: string | null
+    readonly addresses?: readonly string[]
+  }
+  return typeof leader === 'string' && addresses.length > 0 ? { peerId: leader, addresses } : undefined
 }

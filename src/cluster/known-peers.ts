@@ -104,7 +104,7 @@ export function createKnownPeers(init: {
       }
       return [...nodes.values()]
         .filter(({ peerId, state }) => peerId !== mesh.peerId && state !== 'removed')
-        .map(({ peerId, addresses }) => ({ peerId, addresses }))
+        .map(({ peerId, addresses, role }) => ({ peerId, addresses, isLeaf: role === 'query' }))
     },
   }
 }

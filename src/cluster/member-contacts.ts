@@ -1,10 +1,12 @@
 // Tracks which members can reach each other. If this node cannot reach a member, only the link between them may be
 // broken, while a third node reaches both. A member that misses a peer therefore exchanges reports with the others
-// about which peers each of them reaches and misses. No reports are sent while all links work.
+// about which peers each of them reaches and misses. Relayed links count as contact, and are reported too,
+// because leaders should have direct links. No reports are sent while all links are direct.
 //
 // A member that does not answer counts neither as reaching nor as missing the peer.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
+import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
@@ -27,20 +29,31 @@ const firstLostPollsMin = 10
 const olderLostMsMin = 2000
 /** Leaderships return once the link has been back for this long. */
 const backMsMin = 10_000
+const pollsBetweenResends = 10
+const unconfirmed = 'unconfirmed'
+/** Members from this level on have relays, and ignore the links of leaves when they choose leaders. */
+export const levelForRelays = 8
 
 /** One member's view of the others, as peer ids. */
 interface Report {
   readonly heard: readonly string[]
   readonly missed: readonly string[]
   /**
-   * The missed peers that have been missed for a while. Only the reporter can judge that, because its next report may
+   * The peers that have had no direct link for a while. Only the reporter can judge that, because its next report may
    * be late. Older releases omit it.
    */
   readonly lost?: readonly string[] | undefined
+  /** The relay of each peer that is heard through one. It is omitted if there is none. */
+  readonly relays?: Readonly<Record<string, string>> | undefined
 }
 
 /** Two working members that cannot reach each other, as peer ids in alphabetical order. */
 export type LostLink = readonly [string, string]
+
+export interface RelayedLink {
+  readonly link: LostLink
+  readonly relay: string
+}
 
 const linkOf = (one: string, other: string): LostLink => (one < other ? [one, other] : [other, one])
 
@@ -55,8 +68,9 @@ export interface MemberContacts {
   isThere(peerId: string): boolean
   /** The broken links between working members, according to the reports. */
   lostLinks(): readonly LostLink[]
+  relayedLinks(): readonly RelayedLink[]
   /**
-   * The number of a member's lost links, ignoring outages of a few seconds. A link that has only just recovered counts
+   * The number of a member's lost or relayed links to full members, ignoring outages of a few seconds. A link that has only just recovered counts
    * for other members but not for this node: it is a reason not to grant leadership, but not a reason to give it up.
    */
   lastingLossesOf(peerId: string): number
@@ -65,7 +79,7 @@ export interface MemberContacts {
 }
 
 export function createMemberContacts(init: {
-  readonly mesh: Pick<Mesh, 'peerId' | 'onPeerChange'>
+  readonly mesh: Pick<Mesh, 'peerId' | 'onPeerChange' | 'relayOf'>
   /** This RPC must not use detours, because the direct links are what is being tested. */
   readonly rpc: Rpc
   readonly clock: Clock
@@ -85,6 +99,9 @@ export function createMemberContacts(init: {
   let links: readonly LostLink[] = []
   let linksSince: ReadonlyMap<string, number> = new Map()
   let lasting: readonly LostLink[] = []
+  /** For each member, what it has last received about this node's relayed links. */
+  const sent = new Map<string, string>()
+  let polls = 0
   let revision = 0
   let cancel: Cancel = () => {}
   let isRunning = false
@@ -95,13 +112,24 @@ export function createMemberContacts(init: {
     members(state()).flatMap(({ peerId }) => (peerId === mesh.peerId ? [] : [peerId]))
   const ownReport = (): Report => {
     const { true: heard = [], false: missed = [] } = Object.groupBy(others(), peerId => `${isHeard(peerId)}`)
-    return { heard, missed, lost: missed.filter(peerId => pollsLeft.get(peerId) === 0) }
+    const relayed = heard.flatMap(peerId => {
+      const relay = mesh.relayOf(peerId)
+      return relay === undefined ? [] : [[peerId, relay] as const]
+    })
+    // Older members would move leaderships because of a leaf's links.
+    const indirect = relayed.flatMap(([peerId]) => (isLeaf(peerId) || isLeaf(mesh.peerId) ? [] : [peerId]))
+    const lost = [...missed, ...indirect].filter(peerId => pollsLeft.get(peerId) === 0)
+    return { heard, missed, lost, relays: relayed.length === 0 ? undefined : Object.fromEntries(relayed) }
   }
+  const isLeaf = (peerId: string): boolean => state().nodes.get(peerId)?.role === 'query'
+  const isDirect = (peerId: string): boolean => isHeard(peerId) && mesh.relayOf(peerId) === undefined
+  const relayedPartOf = ({ relays, lost }: Report): string =>
+    relays === undefined ? '' : JSON.stringify([relays, lost])
   const isThere = (peerId: string): boolean =>
     peerId === mesh.peerId || isHeard(peerId) || reachedBy.has(peerId)
 
-  function recordReport(from: string, { heard, missed, lost }: Report): void {
-    reports.set(from, { heard, missed, lost, atMs: clock.now() })
+  function recordReport(from: string, { heard, missed, lost, relays }: Report): void {
+    reports.set(from, { heard, missed, lost, relays, atMs: clock.now() })
     review()
   }
 
@@ -145,15 +173,23 @@ export function createMemberContacts(init: {
   async function exchange(peerId: string, report: Report): Promise<void> {
     try {
       const answer = await rpc.request(peerId, contactsMethod, encodeJson(report), { timeoutMs: answerMsMax })
+      sent.set(peerId, relayedPartOf(report))
       recordReport(peerId, decodeJson(answer))
     } catch (error) {
       log.debug({ peer: peerId, error: String(error) }, 'cluster: a member did not report its contacts')
     }
   }
 
+  /** A member drops this node's report whenever it loses contact, which this node may not notice. */
+  function resendTo(peerId: string): void {
+    if (sent.get(peerId)) sent.set(peerId, unconfirmed)
+  }
+
   function countPoll(): void {
+    polls += 1
+    if (polls % pollsBetweenResends === 0) for (const peerId of sent.keys()) resendTo(peerId)
     const leftOf = (peerId: string): number => {
-      if (isHeard(peerId)) return lostPollsMin
+      if (isDirect(peerId)) return lostPollsMin
       const left = pollsLeft.get(peerId) ?? firstLostPollsMin
       // The longer no member reaches the peer, the more likely it is to return by restarting, which gets the higher
       // threshold.
@@ -172,8 +208,12 @@ export function createMemberContacts(init: {
       const report = ownReport()
       // A member that reported a missed peer is asked until it says otherwise, because it may be unable to send its own
       // reports.
+      const relayedPart = relayedPartOf(report)
       const asked = report.heard.filter(
-        peerId => report.missed.length > 0 || (reports.get(peerId)?.missed.length ?? 0) > 0,
+        peerId =>
+          report.missed.length > 0 ||
+          (reports.get(peerId)?.missed.length ?? 0) > 0 ||
+          relayedPart !== (sent.get(peerId) ?? ''),
       )
       await Promise.all(asked.map(peerId => exchange(peerId, report)))
       review()
@@ -186,7 +226,8 @@ export function createMemberContacts(init: {
    * opens and breaks between two polls does not.
    */
   function changed(peerId: string): void {
-    const left = isHeard(peerId) ? lostPollsMin : (pollsLeft.get(peerId) ?? lostPollsMin)
+    resendTo(peerId)
+    const left = isDirect(peerId) ? lostPollsMin : (pollsLeft.get(peerId) ?? lostPollsMin)
     pollsLeft.set(peerId, Math.min(left, lostPollsMin))
     void poll()
   }
@@ -194,7 +235,9 @@ export function createMemberContacts(init: {
   rpc.serve(contactsMethod, (from, body) => {
     checkMember(state(), from)
     recordReport(from, decodeJson(body))
-    return encodeJson(ownReport())
+    const report = ownReport()
+    if (report.relays !== undefined && sent.get(from) !== relayedPartOf(report)) sent.set(from, unconfirmed)
+    return encodeJson(report)
   })
 
   return {
@@ -216,9 +259,19 @@ export function createMemberContacts(init: {
     reachedBy: peerId => reachedBy.get(peerId) ?? [],
     isThere,
     lostLinks: () => links,
+    relayedLinks() {
+      const found = new Map<string, RelayedLink>()
+      for (const [from, { relays = {} }] of [...reports, [mesh.peerId, ownReport()] as const])
+        for (const [to, relay] of Object.entries(relays))
+          if (to !== mesh.peerId && isThere(to))
+            found.set(linkOf(from, to).join(), { link: linkOf(from, to), relay })
+      return [...found].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, one]) => one)
+    },
     lastingLossesOf(peerId) {
       const counted = peerId === mesh.peerId ? lasting : [...losses.values()].map(({ link }) => link)
-      return counted.filter(link => link.includes(peerId)).length
+      // An older member gives up leaderships because of a leaf, and must not get them straight back.
+      const countsLeaves = (): boolean => levelOf(state().nodes.get(peerId) ?? {}) < levelForRelays
+      return counted.filter(link => link.includes(peerId) && (!link.some(isLeaf) || countsLeaves())).length
     },
     revision: () => revision,
   }

@@ -5,7 +5,7 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import { decodeJson, encodeJson } from '../core/json.ts'
 import { levelOf } from '../core/level.ts'
 import type { Log } from '../core/log.ts'
-import type { Mesh } from '../mesh/mesh.ts'
+import type { Mesh, PeerAddress } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { serveAdmission } from './admission.ts'
 import type { ClusterNode, ClusterSettings } from './cluster-state.ts'
@@ -53,9 +53,9 @@ export interface Membership extends Omit<Goodbyes, 'peerChanged'> {
   /** Returns this node's current record. */
   self(): ClusterNode
   /**
-   * Dials these addresses once, and then repeatedly while no leader of the controller is reachable. This helps a
-   * returning member whose peers have changed their addresses. A peer of another cluster is logged with both cluster
-   * ids.
+   * Dials these addresses once, and then repeatedly while the controller has no reachable leader, or a full member has
+   * no direct link. This finds members whose addresses have changed. A peer of another cluster is logged with both
+   * cluster ids.
    */
   greet(addresses: readonly string[]): void
   /** Keeps the dialer, the connection gate and this node's record in sync with the cluster state. */
@@ -84,7 +84,7 @@ export interface Membership extends Omit<Goodbyes, 'peerChanged'> {
   /** How many milliseconds a member's clock is ahead of this node's. Null if unknown. */
   clockOffsetOf(peerId: string): number | null
   /** The members that are connected but cannot be dialled, in either direction. */
-  readonly undialable: Pick<UndialablePeers, 'here' | 'there'>
+  readonly undialable: Omit<UndialablePeers, 'start' | 'stop'>
   stop(): void
 }
 
@@ -120,7 +120,13 @@ export function createMembership(init: MembershipInit): Membership {
     secondCluster: init.secondCluster,
     onReplaced: hello,
   })
-  const undialable = createUndialablePeers({ mesh, rpc, clock, log, isMember: peerId => isMember(peerId) })
+  const undialable = createUndialablePeers({
+    mesh,
+    rpc,
+    clock,
+    log,
+    isFullMember: peerId => isMember(peerId) && controller.state().nodes.get(peerId)?.role === 'full',
+  })
   const clocks = createPeerClocks({
     clock,
     peers: () => mesh.connectedPeers().filter(isMember),
@@ -151,6 +157,9 @@ export function createMembership(init: MembershipInit): Membership {
     const leader = controller.leader()
     return leader !== null && (leader === mesh.peerId || mesh.isConnected(leader))
   }
+
+  const lacksDirectLink = ({ peerId, isLeaf }: PeerAddress): boolean =>
+    isLeaf !== true && (!mesh.isConnected(peerId) || mesh.relayOf(peerId) !== undefined)
 
   const mayConnect = (peerId: string): boolean => removed.mayConnect(peerId) && outdated.mayConnect(peerId)
   const syncGate = (): void => mesh.setGate(mayConnect)
@@ -261,11 +270,12 @@ export function createMembership(init: MembershipInit): Membership {
     self: init.self,
     join: createJoin({ mesh, rpc, clock, self: init.self, gatherings }),
     greet(addresses) {
+      if (isStopped) return
       const finder = createFinder({
         mesh,
         clock,
         addresses,
-        isNeeded: () => !isStopped && !hasReachableLeader(),
+        isNeeded: () => !isStopped && (!hasReachableLeader() || known.addresses().some(lacksDirectLink)),
         // The peer may belong to another cluster. The hello makes both sides report that.
         onFound(peerId) {
           known.trust(peerId)

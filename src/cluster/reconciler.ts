@@ -58,16 +58,15 @@ export interface ReconcilerInit {
   /** A node gets no leadership for this long after it has connected. */
   readonly settlingMs: number
   /**
-   * False if clients that are redirected to the peer cannot reach it. It then gets no leadership while another node can
-   * lead.
+   * False if clients that are redirected to the peer cannot dial it. It then gets no leadership while another node can
+   * lead. If it is this node, it transfers its leaderships.
    */
   readonly isDialable: (peerId: string) => boolean
   /**
-   * False if the peer's disk is slow. The peer is then treated like one that cannot be dialled. If it is this node, it
-   * transfers its leaderships to nodes that can lead. Defaults to true.
+   * False if the peer's disk is slow. The peer is then treated like one that cannot be dialled. Defaults to true.
    */
   readonly hasGoodDisk?: (peerId: string) => boolean
-  /** The number of working members that the peer cannot reach. Peers with fewer are better leaders. Defaults to 0. */
+  /** The number of working members to which the peer has no direct link. Peers with fewer are better leaders. Defaults to 0. */
   readonly lossesOf?: (peerId: string) => number
   /** Whether the peer has announced that it is stopping. It then gets nothing, even if it is preferred. */
   readonly isStopping: (peerId: string) => boolean
@@ -138,7 +137,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
 
   const isFit = (id: ReplicaId): boolean => {
     const peerId = peerIdOf(id)
-    return (id === init.self || init.isDialable(peerId)) && init.hasGoodDisk?.(peerId) !== false
+    return init.isDialable(peerId) && init.hasGoodDisk?.(peerId) !== false
   }
 
   const isReachable = (id: ReplicaId): boolean => {

@@ -1,5 +1,6 @@
-// Tracks members that are connected but cannot be dialled. Clients and new nodes that are redirected to such a member
-// cannot reach it, so it gets no leadership while another node can lead. Both sides report the problem.
+// Tracks full members that are connected but cannot be dialled. Clients and new nodes reach such a member only through a
+// relay, so it gets no leadership while another node can lead. Both sides report the problem. Query nodes take no part:
+// they need no address, and what they cannot dial moves no leadership.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
@@ -21,10 +22,14 @@ const repeatedMsMax = 35_000
 export interface UndialablePeers {
   start(): void
   stop(): void
-  /** The peer ids of connected members that this node cannot dial. */
+  /** The peer ids of directly connected members that this node cannot dial. */
   here(): readonly string[]
   /** The peer ids of members that cannot dial this node. */
   there(): readonly string[]
+  /** The members that this node can dial, but only at an address that they do not announce. */
+  unannounced(): readonly { readonly peerId: string; readonly address: string }[]
+  /** Whether no member can dial this node. */
+  isHidden(): boolean
 }
 
 export function createUndialablePeers(init: {
@@ -32,17 +37,22 @@ export function createUndialablePeers(init: {
   readonly rpc: Rpc
   readonly clock: Clock
   readonly log: Log
-  readonly isMember: (peerId: string) => boolean
+  readonly isFullMember: (peerId: string) => boolean
 }): UndialablePeers {
-  const { mesh, rpc, clock, log, isMember } = init
+  const { mesh, rpc, clock, log, isFullMember } = init
   /** For each member that cannot dial this node, when its notice expires unless it is repeated. */
   const noticeExpiries = new Map<string, number>()
   /** The peers that were notified and have not yet received a retraction. */
   const notified = new Set<string>()
   let cancel: Cancel = () => {}
 
-  const here = (): readonly string[] =>
-    mesh.connectedPeers().filter(peerId => isMember(peerId) && !mesh.isDialable(peerId))
+  const directPeers = (): readonly string[] =>
+    isFullMember(mesh.peerId)
+      ? mesh.connectedPeers().filter(peerId => isFullMember(peerId) && mesh.relayOf(peerId) === undefined)
+      : []
+  const here = (): readonly string[] => directPeers().filter(peerId => !mesh.isDialable(peerId))
+  const hasNoticeOf = (peerId: string): boolean => clock.now() < (noticeExpiries.get(peerId) ?? 0)
+  const there = (): readonly string[] => (noticeExpiries.size === 0 ? [] : directPeers().filter(hasNoticeOf))
 
   async function send(peerId: string, method: string, body: Uint8Array): Promise<void> {
     try {
@@ -71,7 +81,7 @@ export function createUndialablePeers(init: {
 
   rpc.serve(undialableMethod, (from, body) => {
     const untilMs = body.length > 0 ? Number.POSITIVE_INFINITY : clock.now() + repeatedMsMax
-    if (isMember(from)) noticeExpiries.set(from, untilMs)
+    if (isFullMember(from)) noticeExpiries.set(from, untilMs)
     return new Uint8Array()
   })
   rpc.serve(dialableMethod, from => {
@@ -82,12 +92,19 @@ export function createUndialablePeers(init: {
   return {
     start() {
       cancel = repeat(clock, notifyIntervalMs, notifyPeers)
+      // A member that disconnects forgets its notice, and would never retract it.
+      mesh.onPeerChange((peerId, isConnected) => {
+        if (!isConnected) noticeExpiries.delete(peerId)
+      })
     },
     stop: () => cancel(),
     here,
-    there: () =>
-      [...noticeExpiries].flatMap(([peerId, untilMs]) =>
-        clock.now() < untilMs && mesh.isConnected(peerId) ? [peerId] : [],
-      ),
+    there,
+    unannounced: () =>
+      directPeers().flatMap(peerId => {
+        const address = mesh.unannouncedAddressOf(peerId)
+        return address === undefined ? [] : [{ peerId, address }]
+      }),
+    isHidden: () => there().length > 0 && directPeers().every(hasNoticeOf),
   }
 }

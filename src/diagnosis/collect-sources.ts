@@ -58,7 +58,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly erasure: Pick<Erasure, 'problem' | 'exposure'>
   readonly contacts: Contacts
   readonly slowLinks: Pick<SlowLinks, 'of'>
-  readonly memberContacts: Pick<MemberContacts, 'lostLinks'>
+  readonly memberContacts: Pick<MemberContacts, 'lostLinks' | 'relayedLinks'>
   readonly membership: Pick<
     Membership,
     'shutdownReasonOf' | 'reportedLevel' | 'refusal' | 'clockOffsetOf' | 'undialable'
@@ -153,6 +153,8 @@ export function createSourceCollector(
     undialable: { here: needs.membership.undialable.here(), there: needs.membership.undialable.there() },
     lostLinks: needs.memberContacts.lostLinks(),
     slowLinks: slowLinksOf(needs),
+    relayedLinks: needs.memberContacts.relayedLinks(),
+    unannounced: needs.membership.undialable.unannounced(),
     silent: others?.silent ?? [],
     running: [{ peerId: self, name, ...ownWorkload(needs, ownReactions) }, ...(others?.reports ?? [])],
 

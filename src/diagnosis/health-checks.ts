@@ -25,12 +25,11 @@ import { aggregatesCheck, filesCheck, filtersCheck, historyCheck } from './healt
 import { sameCodeCheck } from './health/code-versions.ts'
 import { databaseCheck, databaseSnapshotsCheck } from './health/database.ts'
 import { diskSpaceCheck, diskSpeedCheck, ownStoreCheck } from './health/disks.ts'
+import { addressesCheck, linksCheck } from './health/links.ts'
 import {
-  addressesCheck,
   answersCheck,
   certificateCheck,
   clocksCheck,
-  linksCheck,
   membersCheck,
   nodeCheck,
   releasesCheck,

@@ -44,7 +44,10 @@ export const memberStatuses = memoize((sources: StatusSources): readonly MemberS
     const noContactWith = sources.lostLinks.flatMap(link =>
       link.includes(peerId) ? link.filter(other => other !== peerId) : [],
     )
-    const is = { peerId, name, state, role, addresses, ...seen, noContactWith }
+    const relayedLinks = sources.relayedLinks.flatMap(({ link, relay }) =>
+      link.includes(peerId) ? [{ peerId: link[0] === peerId ? link[1] : link[0], relay }] : [],
+    )
+    const is = { peerId, name, state, role, addresses, ...seen, noContactWith, relayedLinks }
     const { code, copying = null } = sources.running.find(member => member.peerId === peerId) ?? {}
     const codeVersion = code?.version ?? null
     const oldEvents = oldEventsOf(node, sources)

@@ -7,7 +7,7 @@ import type { ClusterSources, Finding } from '../api/health-check.ts'
 import type { MemberStatus, NodeStatus } from '../api/node-api.ts'
 import type { ClusterState } from '../cluster/cluster-state.ts'
 import type { Contacts } from '../cluster/contacts.ts'
-import type { LostLink } from '../cluster/member-contacts.ts'
+import type { LostLink, RelayedLink } from '../cluster/member-contacts.ts'
 import type { MissingReplicas } from '../cluster/missing-replicas.ts'
 import type { StalledMove } from '../cluster/move-watch.ts'
 import type { NonJsonSchema } from '../core/non-json-schemas.ts'
@@ -95,6 +95,9 @@ export interface StatusSources
   readonly undialable: { readonly here: readonly string[]; readonly there: readonly string[] }
   /** Pairs of running members that cannot reach each other. */
   readonly lostLinks: readonly LostLink[]
+  readonly relayedLinks: readonly RelayedLink[]
+  /** Members that this node can dial, but only at an address that they do not announce. */
+  readonly unannounced: readonly { readonly peerId: string; readonly address: string }[]
   /** A message with advice, set if no member has been reachable for some time. */
   readonly noContact: string | null
   readonly heads: ReadonlyMap<number, number>

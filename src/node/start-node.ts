@@ -358,8 +358,8 @@ async function enterCluster(
   } else {
     if (startedLog === undefined) options.onProgress?.(`rejoining cluster ${start.settings.clusterId}`)
     parts.membership.learn(readContacts(store))
-    parts.membership.greet(options.bootstrap)
   }
+  parts.membership.greet(options.bootstrap)
   const { settings } = start
   shutdown.throwIfFailed()
   parts.startMembership()
@@ -395,6 +395,7 @@ async function createContext(
   const history = readHistory(store, settings.clusterId)
   const queries = await startQueries({
     ...parts,
+    mesh,
     options,
     directory,
     history,

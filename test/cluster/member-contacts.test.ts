@@ -27,7 +27,11 @@ function start(names: string, { notMet = '', older = '' } = {}) {
     older.includes(peerId) ? encodeJson({ ...decodeJson<object>(report), lost: undefined }) : report
   const contactsOf = (self: string): MemberContacts => {
     const contacts = createMemberContacts({
-      mesh: { peerId: self, onPeerChange: listener => void listeners.set(self, listener) },
+      mesh: {
+        peerId: self,
+        relayOf: () => undefined,
+        onPeerChange: listener => void listeners.set(self, listener),
+      },
       rpc: {
         serve: (_, handler) => void handlers.set(self, handler),
         close() {},

@@ -18,6 +18,8 @@ t.test('silence does not take back that a node cannot be dialled', async t => {
       mesh: {
         connectedPeers: () => [other],
         isConnected: () => true,
+        relayOf: () => undefined,
+        onPeerChange() {},
         isDialable: () => self === 'b' || facts.isDialable,
       } as never,
       rpc: {
@@ -31,7 +33,7 @@ t.test('silence does not take back that a node cannot be dialled', async t => {
       },
       clock,
       log: silentLog,
-      isMember: () => true,
+      isFullMember: () => true,
     })
     peers.start()
     t.teardown(() => peers.stop())

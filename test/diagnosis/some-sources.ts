@@ -127,6 +127,8 @@ export function sources(
     noContact: null,
     refusal: null,
     undialable: { here: [], there: [] },
+    unannounced: [],
+    relayedLinks: [],
     heads: new Map(),
     queries: [],
     consumers: [],

@@ -71,8 +71,14 @@ t.test(
         scope: 'default',
         log: { ...silentLog, debug: (_fields, message) => said.push(message) },
       })
-      const loaded = await client.loadAggregate('bank_account', 'peer-1').finally(() => client.close())
-      t.equal(loaded.sequence, 1)
+      said.length = 0
+      try {
+        t.equal((await client.loadAggregate('bank_account', 'peer-1')).sequence, 1)
+        // No call waits for the DHT.
+        await eventually(async () => said.some(message => message.includes('the DHT')), 'the search ends')
+      } finally {
+        await client.close()
+      }
       return said.some(message => message.includes('the DHT names the leader'))
     }, 'the DHT names the leader')
   },

@@ -228,11 +228,19 @@ function membersOfStatus({ members, node, database }: NodeStatus): DoctorCheck {
 async function dialMembers(store: StoreReader, self: string | undefined): Promise<DoctorCheck> {
   const lastIndex = store.recover().find(({ partition }) => partition === controllerPartition)?.lastIndex ?? 0
   const { state } = foldController(store.log(controllerPartition), lastIndex)
-  const others = [...state.nodes.values()].filter(node => node.peerId !== self && node.state !== 'removed')
-  if (others.length === 0) return skipped('members', 'this node knows of no others')
+  // A query node needs no reachable address.
+  const others = [...state.nodes.values()].filter(
+    node => node.peerId !== self && node.state !== 'removed' && node.role === 'full',
+  )
+  if (others.length === 0) return skipped('members', 'this node knows of no others that it has to dial')
   const answers = await Promise.all(others.map(reach))
   const unreachable = answers.filter(({ error }) => error !== null)
   if (unreachable.length === 0) return ok('members', `all ${others.length} others accept connections`)
+  if (state.nodes.get(self ?? '')?.role === 'query' && unreachable.length < others.length)
+    return ok(
+      'members',
+      `${others.length - unreachable.length} of ${others.length} accept connections, and a query node needs only one`,
+    )
   return notOk(
     'members',
     `no connection to ${unreachable.map(({ node, error }) => `${node.name} (${error})`).join(', ')}`,

@@ -9,7 +9,6 @@ import { memberStatuses, partitionConditions } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
 import { formatAbsence, formatPartitions } from './format.ts'
 import { disconnectDetectionMs } from './partitions.ts'
-import { noteSlowLinks } from './slow-links.ts'
 import { noteWebSocketsOfOlderReleases } from './websockets.ts'
 
 function checkThisNode(sources: StatusSources): Finding[] {
@@ -66,32 +65,6 @@ function checkUnreachableMembers(sources: StatusSources): Finding[] {
   )
 }
 
-/** Reports each broken link once, grouped by node, starting with the node that has the most. */
-function checkMemberLinks(sources: StatusSources): Finding[] {
-  const { self, state, only, engineHealth } = sources
-  // A stopping node closes its connections one after the other.
-  const lostLinks = sources.lostLinks.filter(
-    link => !link.some(id => engineHealth.isScaledDown?.(sources, id)),
-  )
-  if (only !== undefined && !lostLinks.some(link => link.includes(self))) return []
-  const found: Finding[] = []
-  const nameOf = (peerId: string): string =>
-    peerId === self ? 'this node' : `node ${state.nodes.get(peerId)?.name ?? ''} (${peerId})`
-  let left = lostLinks
-  while (left.length > 0) {
-    const countOf = (peerId: string): number => left.filter(link => link.includes(peerId)).length
-    const [worst = ''] = [...new Set(left.flat())].sort((a, b) => countOf(b) - countOf(a) || (a < b ? -1 : 1))
-    const others = left.flatMap(link => (link.includes(worst) ? link.filter(peerId => peerId !== worst) : []))
-    left = left.filter(link => !link.includes(worst))
-    found.push({
-      id: `${worst} without ${others.join()}`,
-      what: `${nameOf(worst)} and ${others.map(nameOf).join(', ')} cannot reach each other, although they are running`,
-      todo: 'check the firewalls, routes and addresses between them, in both directions. Do not remove these nodes. Meanwhile, other members relay their calls',
-    })
-  }
-  return found
-}
-
 const checkLeavingMembers = (sources: StatusSources): Finding[] =>
   memberStatuses(sources).flatMap(({ name, peerId, state, reachable }) =>
     state === 'draining' && reachable
@@ -105,22 +78,6 @@ const checkLeavingMembers = (sources: StatusSources): Finding[] =>
         ]
       : [],
   )
-
-function checkMemberAddresses({ state, self, undialable }: StatusSources): Finding[] {
-  const nameOf = (peerId: string): string => `${state.nodes.get(peerId)?.name ?? 'node'} (${peerId})`
-  const addressesOf = (peerId: string): string =>
-    state.nodes.get(peerId)?.addresses.join(', ') || 'no address'
-  const todo = 'restart the node with --announce and an address that the other nodes can reach'
-  const found: Finding[] = undialable.here.map(peerId => ({
-    id: `${peerId} cannot be dialled`,
-    what: `node ${nameOf(peerId)} is connected, but cannot be dialled at ${addressesOf(peerId)}, so other nodes are preferred as leaders`,
-    todo,
-  }))
-  if (undialable.there.length === 0) return found
-  const others = undialable.there.map(nameOf).join(', ')
-  const id = `${self} cannot be dialled`
-  return [...found, { id, what: `${others} cannot reach this node at ${addressesOf(self)}`, todo }]
-}
 
 /** A certificate is reported this long before it expires. */
 const renewMs = 14 * 24 * 60 * 60 * 1000
@@ -227,15 +184,6 @@ export const membersCheck: HealthCheck<StatusSources> = {
   ],
 }
 
-export const addressesCheck: HealthCheck<StatusSources> = {
-  name: 'addresses',
-  holds: 'Each member can be dialled at the addresses that it announces',
-  kind: 'member',
-  severity: 'warning',
-  reportedWithinMs: 60_000,
-  find: checkMemberAddresses,
-}
-
 export const answersCheck: HealthCheck<StatusSources> = {
   name: 'answers',
   holds: 'Each member reports its problems to the other members',
@@ -244,16 +192,6 @@ export const answersCheck: HealthCheck<StatusSources> = {
   reportedWithinMs: healthCheckIntervalMs,
   scope: 'cluster',
   find: checkUnresponsiveMembers,
-}
-
-export const linksCheck: HealthCheck<StatusSources> = {
-  name: 'links',
-  holds: 'Each member can reach every other member',
-  kind: 'member',
-  severity: 'warning',
-  reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
-  scope: 'partition',
-  find: sources => [...checkMemberLinks(sources), ...noteSlowLinks(sources)],
 }
 
 export const clocksCheck: HealthCheck<StatusSources> = {

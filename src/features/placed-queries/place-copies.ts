@@ -5,8 +5,9 @@ import type { ControllerLog } from '../../cluster/controller-log.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
+import type { Mesh } from '../../mesh/mesh.ts'
 import type { LocalCopy, QueryCopies } from '../../readers/query/query-copies.ts'
-import { planCopies } from './plan-copies.ts'
+import { planCopies, type ReportedCopy } from './plan-copies.ts'
 
 const callTimeoutMs = 2000
 const submitTimeoutMs = 5000
@@ -17,6 +18,7 @@ export interface CopyPlacerNeeds {
   readonly clock: Clock
   readonly log: Log
   readonly members: MemberCalls
+  readonly mesh: Pick<Mesh, 'peerId' | 'wasDialled'>
   readonly controller: Pick<ControllerLog, 'state' | 'isLeader' | 'leader' | 'submit'>
 }
 
@@ -38,9 +40,12 @@ export function createCopyPlacer(
   let absentSinceMs = new Map<string, number>()
 
   /** The answer is null while a file is loading, because it may define any query. */
-  const listCopies = needs.members.method<undefined, readonly LocalCopy[] | null>('queries.copies', () =>
-    copies.isLoading() ? null : copies.list(),
-  )
+  const listCopies = needs.members.method<undefined, readonly ReportedCopy[] | null>('queries.copies', () => {
+    if (copies.isLoading()) return null
+    const { mesh } = needs
+    const isHidden = controller.state().nodes.get(mesh.peerId)?.role === 'query' && !mesh.wasDialled()
+    return isHidden ? copies.list().map(copy => ({ ...copy, isHidden })) : copies.list()
+  })
   const requestSurvey = needs.members.method<undefined, void>('queries.survey', () => {
     isRequested = true
   })

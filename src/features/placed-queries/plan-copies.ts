@@ -14,10 +14,15 @@ import type { LocalCopy } from '../../readers/query/query-copies.ts'
 /** How long the last copy of a query may be absent before it is rebuilt elsewhere. A restart takes less time. */
 export const lastCopyAbsentMsMax = 30_000
 
+export interface ReportedCopy extends LocalCopy {
+  /** Set by a query node that no member has dialled. Questions would reach it only over its own outbound links. */
+  readonly isHidden?: true
+}
+
 /** What the controller's leader has learned from the members. Queries are named by their original names. */
 export interface CopySurvey {
   /** The queries of each member that answered, by peer id. */
-  readonly reports: ReadonlyMap<string, readonly LocalCopy[]>
+  readonly reports: ReadonlyMap<string, readonly ReportedCopy[]>
   /** How long a member of the query's placement has not reported the query. */
   absentMs(query: string, peerId: string): number
 }
@@ -113,7 +118,7 @@ class Planner {
     return isSettled ? this.#improve(query, holders, candidates) : holders
   }
 
-  /** Moves one copy to a less used zone, or to a node with at least two copies fewer. Both end after finitely many moves. */
+  /** Moves one copy off a hidden leaf, to a less used zone, or to a node with at least two copies fewer. All end after finitely many moves. */
   #improve(
     query: string,
     holders: readonly ClusterNode[],
@@ -123,6 +128,8 @@ class Planner {
     for (const holder of holders.toSorted((a, b) => this.#loadOf(b, query) - this.#loadOf(a, query))) {
       const others = holders.filter(node => node !== holder)
       const better = this.#bestFirst(query, idle, others).find(node => {
+        const [isHidden, wasHidden] = [this.#isHidden(node, query), this.#isHidden(holder, query)]
+        if (isHidden !== wasHidden) return wasHidden
         const zoneGain = countInZone(holder, others) - countInZone(node, others)
         return zoneGain > 0 || (zoneGain === 0 && this.#loadOf(node, query) < this.#loadOf(holder, query))
       })
@@ -142,6 +149,7 @@ class Planner {
   /** The criteria for a copy on this node beside the others, the most important first. Lower is better. */
   #rank(query: string, node: ClusterNode, others: readonly ClusterNode[]): readonly number[] {
     return [
+      Number(this.#isHidden(node, query)),
       countInZone(node, others),
       isComplete(this.#copyOn(node, query)?.state) ? 0 : 1,
       this.#loadOf(node, query),
@@ -186,7 +194,11 @@ class Planner {
     })
   }
 
-  #copyOn({ peerId }: ClusterNode, query: string): LocalCopy | undefined {
+  #isHidden(node: ClusterNode, query: string): boolean {
+    return this.#copyOn(node, query)?.isHidden === true
+  }
+
+  #copyOn({ peerId }: ClusterNode, query: string): ReportedCopy | undefined {
     return this.#survey.reports.get(peerId)?.find(({ formerly }) => formerly === query)
   }
 }

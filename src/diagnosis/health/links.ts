@@ -1,0 +1,139 @@
+// Health checks for the network between the members: broken links, relayed links, and addresses that do not work.
+import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
+import { type LostLink, levelForRelays } from '../../cluster/member-contacts.ts'
+import { majorityOf } from '../../raft/quorum.ts'
+import { memberStatuses, partitionStatuses } from '../node-status.ts'
+import type { StatusSources } from '../status-sources.ts'
+import { disconnectDetectionMs } from './partitions.ts'
+import { noteSlowLinks } from './slow-links.ts'
+
+const describeNode = ({ self, state }: StatusSources, peerId: string): string =>
+  peerId === self ? 'this node' : `node ${state.nodes.get(peerId)?.name ?? ''} (${peerId})`
+
+/** Lists each link once, grouped by node, starting with the node that has the most. */
+function groupByNode(links: readonly LostLink[]): readonly (readonly [string, readonly string[]])[] {
+  const groups: [string, readonly string[]][] = []
+  for (let left = links; left.length > 0; ) {
+    const ends = Map.groupBy(left.flat(), peerId => peerId)
+    const countOf = (peerId: string): number => ends.get(peerId)?.length ?? 0
+    const [worst = ''] = [...ends.keys()].sort((a, b) => countOf(b) - countOf(a) || (a < b ? -1 : 1))
+    groups.push([worst, left.flatMap(link => (link.includes(worst) ? link.filter(id => id !== worst) : []))])
+    left = left.filter(link => !link.includes(worst))
+  }
+  return groups
+}
+
+function checkLostLinks(sources: StatusSources): Finding[] {
+  const { self, only, engineHealth } = sources
+  // A stopping node closes its connections one after the other.
+  const lostLinks = sources.lostLinks.filter(
+    link => !link.some(id => engineHealth.isScaledDown?.(sources, id)),
+  )
+  if (only !== undefined && !lostLinks.some(link => link.includes(self))) return []
+  const nameOf = (peerId: string): string => describeNode(sources, peerId)
+  const older = memberStatuses(sources).filter(
+    ({ state, level }) => state !== 'removed' && level < levelForRelays,
+  )
+  const upgrade =
+    older.length === 0
+      ? ''
+      : `. If they cannot dial each other because of NAT, upgrade ${older.map(({ name }) => name).join(', ')}: relayed connections need 0.8.0 at both ends and on the relay`
+  return groupByNode(lostLinks).map(([worst, others]) => ({
+    id: `${worst} without ${others.join()}`,
+    what: `${nameOf(worst)} and ${others.map(nameOf).join(', ')} cannot reach each other, although they are running`,
+    todo: `check the firewalls, routes and addresses between them, in both directions. Do not remove these nodes. Meanwhile, other members relay their calls${upgrade}`,
+  }))
+}
+
+/** A relayed link costs full members their leaderships. For a leaf, it is normal. */
+function checkRelayedLinks(sources: StatusSources): Finding[] {
+  const nameOf = (peerId: string): string => describeNode(sources, peerId)
+  const isOfLeaf = (link: LostLink): boolean => link.some(id => sources.state.nodes.get(id)?.role === 'query')
+  const kinds = Map.groupBy(sources.relayedLinks, ({ link, relay }) => `${relay} ${isOfLeaf(link)}`)
+  return [...kinds].flatMap(([kind, links]) =>
+    groupByNode(links.map(({ link }) => link)).map(([first, others]): Finding => {
+      const id = `${first} and ${others.join()} through ${kind}`
+      const what = `${nameOf(first)} and ${others.map(nameOf).join(', ')} cannot reach each other directly, so ${nameOf(links[0]?.relay ?? '')} relays between them`
+      if (links.some(({ link }) => isOfLeaf(link))) return { id, what, todo: null, tone: 'note' }
+      const todo =
+        'let one of them dial the other: check the firewalls and routes, or forward a port and announce it. Until then, members with direct links are preferred as leaders'
+      return { id, what, todo }
+    }),
+  )
+}
+
+/** Names the relays without which the other voters of a partition would have no quorum, although enough of them run. */
+function noteVitalRelays(sources: StatusSources): Finding[] {
+  const { relayedLinks, lostLinks } = sources
+  if (relayedLinks.length === 0) return []
+  const keysOf = ([a, b]: LostLink): readonly string[] => [`${a} ${b}`, `${b} ${a}`]
+  const indirect = new Set([...lostLinks, ...relayedLinks.map(({ link }) => link)].flatMap(keysOf))
+  const isDirect = (a: string, b: string): boolean => !indirect.has(`${a} ${b}`)
+  const running = memberStatuses(sources).flatMap(({ peerId, reachable }) => (reachable ? [peerId] : []))
+  const groups = new Map(partitionStatuses(sources).map(({ voters }) => [voters.toSorted().join(), voters]))
+  return [...new Set(relayedLinks.map(({ relay }) => relay))].flatMap((relay): Finding[] => {
+    const rest = running.filter(peerId => peerId !== relay)
+    const reaches = (a: string, b: string): boolean => rest.some(via => isDirect(a, via) && isDirect(via, b))
+    const isVital = [...groups.values()].some(voters => {
+      const left = voters.filter(voter => rest.includes(voter))
+      const quorum = majorityOf(voters.length)
+      return left.length >= quorum && left.every(a => left.filter(b => reaches(a, b)).length < quorum)
+    })
+    if (!isVital) return []
+    return [
+      {
+        id: `${relay} is a vital relay`,
+        what: `the loss of ${describeNode(sources, relay)} would cost a quorum, because other voters reach each other only through it`,
+        todo: 'make a second member reachable, for example by forwarding its port',
+        tone: 'note',
+      },
+    ]
+  })
+}
+
+function checkMemberAddresses({ state, self, undialable }: StatusSources): Finding[] {
+  const nameOf = (peerId: string): string => `${state.nodes.get(peerId)?.name ?? 'node'} (${peerId})`
+  const addressesOf = (peerId: string): string =>
+    state.nodes.get(peerId)?.addresses.join(', ') || 'no address'
+  const todo = 'restart the node with --announce and an address that the other nodes can reach'
+  const found: Finding[] = undialable.here.map(peerId => ({
+    id: `${peerId} cannot be dialled`,
+    what: `node ${nameOf(peerId)} is connected, but cannot be dialled at ${addressesOf(peerId)}, so other nodes are preferred as leaders`,
+    todo,
+  }))
+  if (undialable.there.length === 0) return found
+  const others = undialable.there.map(nameOf).join(', ')
+  const id = `${self} cannot be dialled`
+  return [...found, { id, what: `${others} cannot reach this node at ${addressesOf(self)}`, todo }]
+}
+
+const noteUnannouncedAddresses = (sources: StatusSources): Finding[] =>
+  sources.unannounced.map(({ peerId, address }) => ({
+    id: `${peerId} announces other addresses`,
+    what: `${describeNode(sources, peerId)} can be dialled at ${address}, but at no address that it announces, so clients and new nodes may need a relay to reach it`,
+    todo: `restart it with --announce ${address}`,
+    tone: 'note',
+  }))
+
+export const addressesCheck: HealthCheck<StatusSources> = {
+  name: 'addresses',
+  holds: 'Each member can be dialled at the addresses that it announces',
+  kind: 'member',
+  severity: 'warning',
+  reportedWithinMs: 60_000,
+  find: sources => [...checkMemberAddresses(sources), ...noteUnannouncedAddresses(sources)],
+}
+
+export const linksCheck: HealthCheck<StatusSources> = {
+  name: 'links',
+  holds: 'Each member can reach every other member',
+  kind: 'member',
+  severity: 'warning',
+  reportedWithinMs: disconnectDetectionMs + healthCheckIntervalMs,
+  scope: 'partition',
+  find: sources => [
+    ...checkLostLinks(sources),
+    ...noteSlowLinks(sources),
+    ...(sources.only === undefined ? [...checkRelayedLinks(sources), ...noteVitalRelays(sources)] : []),
+  ],
+}
