@@ -27,6 +27,8 @@ export interface FinderInit {
   readonly addresses: readonly string[]
   /** Checked before each attempt but the first. Defaults to always true. */
   readonly isNeeded?: () => boolean
+  /** Skips the first attempt, because the addresses have just been dialled. */
+  readonly wasTried?: boolean
   /** Called when a peer has just been connected. */
   readonly onFound: (peerId: string) => void
 }
@@ -45,7 +47,7 @@ export function createFinder(init: FinderInit): Finder {
     address,
     hosts: new Map<string, Host>(),
     obstacle: undefined as string | undefined,
-    attempts: 0,
+    attempts: init.wasTried === true ? 1 : 0,
     stop: (() => {}) as Cancel,
   }))
   type Named = (typeof names)[number]
@@ -104,7 +106,8 @@ export function createFinder(init: FinderInit): Finder {
         () => void resolveAndDial(name).finally(scheduleRetry),
       )
     }
-    void resolveAndDial(name).finally(scheduleRetry)
+    if (init.wasTried === true) scheduleRetry()
+    else void resolveAndDial(name).finally(scheduleRetry)
   }
 
   return {

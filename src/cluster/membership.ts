@@ -55,9 +55,9 @@ export interface Membership extends Omit<Goodbyes, 'peerChanged'> {
   /**
    * Dials these addresses once, and then repeatedly while the controller has no reachable leader, or a full member has
    * no direct link. This finds members whose addresses have changed. A peer of another cluster is logged with both
-   * cluster ids.
+   * cluster ids. `wasTried` skips the first dial.
    */
-  greet(addresses: readonly string[]): void
+  greet(addresses: readonly string[], options?: { readonly wasTried: boolean }): void
   /** Keeps the dialer, the connection gate and this node's record in sync with the cluster state. */
   start(): void
   /** Records this node in the controller's log. Throws UNAVAILABLE. */
@@ -269,12 +269,13 @@ export function createMembership(init: MembershipInit): Membership {
     ...goodbyes,
     self: init.self,
     join: createJoin({ mesh, rpc, clock, self: init.self, gatherings }),
-    greet(addresses) {
+    greet(addresses, options) {
       if (isStopped) return
       const finder = createFinder({
         mesh,
         clock,
         addresses,
+        wasTried: options?.wasTried === true,
         isNeeded: () => !isStopped && (!hasReachableLeader() || known.addresses().some(lacksDirectLink)),
         // The peer may belong to another cluster. The hello makes both sides report that.
         onFound(peerId) {

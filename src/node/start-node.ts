@@ -348,6 +348,7 @@ async function enterCluster(
 ): Promise<{ readonly settings: ClusterSettings; readonly unknownHeads: () => number }> {
   const { options, shutdown } = start
   const entry = { ...options, signal: shutdown.signal, storeMode: sharing.mode, clock: start.ports.clock }
+  const isNew = start.settings === undefined
   if (start.settings === undefined) {
     if (waitsForOthers(options)) {
       start.settings = await joinCluster(parts, entry, store)
@@ -359,7 +360,7 @@ async function enterCluster(
     if (startedLog === undefined) options.onProgress?.(`rejoining cluster ${start.settings.clusterId}`)
     parts.membership.learn(readContacts(store))
   }
-  parts.membership.greet(options.bootstrap)
+  parts.membership.greet(options.bootstrap, { wasTried: isNew })
   const { settings } = start
   shutdown.throwIfFailed()
   parts.startMembership()

@@ -18,6 +18,7 @@ function createHosts(clock: ManualClock) {
     mesh: {
       peerId: 'self',
       isConnected: (peerId: string) => connected.has(peerId),
+      relayOf: () => undefined,
       async resolve(address: string) {
         const hosts = names[address]
         if (hosts === undefined) throw new GlynError('PEER_UNREACHABLE', `${address} has no address`)

@@ -4,6 +4,7 @@ import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { counter } from '../support/counter.ts'
 import {
   add,
+  announcing,
   idIn,
   leaderOf,
   type Member,
@@ -213,13 +214,7 @@ behindNat(
   'a member that announces a dead address is a note, and keeps its leaderships',
   {},
   async (t, world) => {
-    const elsewhere = ports => ({
-      startMesh: async request => ({
-        ...(await ports.startMesh(request)),
-        addresses: () => ['/memory/private'],
-      }),
-    })
-    const a = await startMember(world, 'a', { partitions }, {}, elsewhere)
+    const a = await startMember(world, 'a', { partitions }, {}, announcing(['/memory/private']))
     const b = await startMember(world, 'b', through('a'))
     await startMember(world, 'c', through('a'))
     await world.advance(45_000)
@@ -231,4 +226,20 @@ behindNat(
     )
     t.ok(leadersOf(world).includes(a.peerId))
   },
+)
+
+t.test('a node dials --bootstrap again in the run in which it has joined', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      // Without relays, a memory mesh remembers no address, as if the name had moved.
+      await startMember(world, 'a', { partitions }, {}, announcing(['/memory/old-address']))
+      const leaf = await startMember(world, 'leaf', { ...through('a'), role: 'query' }, {}, announcing([]))
+      world.network.cut('a', 'leaf')
+      await world.advance(1000)
+      world.network.heal('a', 'leaf')
+      await addEverywhere(t, leaf)
+    },
+    { engine: 'raft' },
+  ),
 )

@@ -105,6 +105,7 @@ function oneSide(
   const mesh: Partial<Mesh> = {
     peerId: 'stays',
     isConnected: peerId => connected.has(peerId),
+    relayOf: () => undefined,
     resolve: async address => [address],
     async connect() {
       connected.add('comes')
