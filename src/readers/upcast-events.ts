@@ -20,8 +20,10 @@ export interface EventUpcaster {
   readonly renamed: RenamedTypes
   /** Returns the rows in their current version. A row of a split type becomes several rows or none. Never throws. */
   upcast(rows: readonly StoredEvent[]): readonly StoredEvent[]
-  /** Call this after the aggregates' code was reloaded. */
-  codeChanged(): void
+  /** Returns a number that grows when the code of one of these aggregate types changes. Undefined stands for all types. */
+  revisionOf(aggregateTypes: readonly string[] | undefined): number
+  /** Call this after the aggregates' code was reloaded, with the types whose code differs. */
+  codeChanged(types?: readonly string[]): void
   /** Registers a listener that is called after `codeChanged` has updated `renamed`. */
   onCodeChanged(listener: () => void): void
 }
@@ -57,6 +59,8 @@ export function createEventUpcaster(init: {
   findRenamed()
   const warned = new Set<string>()
   const listeners: (() => void)[] = []
+  /** The number of changes of each aggregate type. */
+  const revisions = new Map<string, number>()
 
   function upcast(row: StoredEvent): StoredEvent | readonly StoredEvent[] {
     const definition = aggregates.get(row.aggregateType)?.definition
@@ -81,7 +85,10 @@ export function createEventUpcaster(init: {
     isNeeded,
     renamed,
     upcast: rows => (isNeeded ? rows.flatMap(upcast) : rows),
-    codeChanged() {
+    revisionOf: (types = [...revisions.keys()]) =>
+      types.reduce((sum, type) => sum + (revisions.get(type) ?? 0), 0),
+    codeChanged(types = []) {
+      for (const type of types) revisions.set(type, (revisions.get(type) ?? 0) + 1)
       findRenamed()
       for (const listener of listeners) listener()
     },

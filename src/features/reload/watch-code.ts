@@ -203,7 +203,7 @@ async function reloadAggregates(
   bindings.clear()
   for (const [type, binding] of next.bindings) bindings.set(type, binding)
   needs.host.codeChanged(new Set(changed))
-  needs.upcaster.codeChanged()
+  needs.upcaster.codeChanged(changed)
   needs.onProblems(next.problems)
   for (const problem of next.problems) log.error({}, problem)
   for (const type of changed) {

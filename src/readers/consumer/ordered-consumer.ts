@@ -54,7 +54,7 @@ export function createOrderedConsumerReader(init: {
   /** The events that are read but unfinished, and the positions after them. */
   let buffered: StoredEvent[] = []
   let afterBuffered: Positions = positions
-  let forgotten = all.forgotten()
+  let revision = all.revision()
   let suspects: Suspects | undefined
   let foundMs: number | null = null
   let nextPollMs = 0
@@ -81,7 +81,7 @@ export function createOrderedConsumerReader(init: {
 
   /** Restarts reading from the consumer's positions. */
   async function begin(): Promise<void> {
-    forgotten = all.forgotten()
+    revision = all.revision()
     const passed = positions.size === 0 ? undefined : await all.findPassed(positions, { signal })
     buffered = []
     afterBuffered = positions
@@ -157,7 +157,7 @@ export function createOrderedConsumerReader(init: {
   }
 
   async function find(max: number): Promise<ConsumerBatch | undefined> {
-    if (forgotten !== all.forgotten()) await begin()
+    if (revision !== all.revision()) await begin()
     const throughIndex = Number.POSITIVE_INFINITY
     const released = await findReleased(init.parked(), { max, suspects, passes, throughIndex })
     if (released !== undefined) return released

@@ -120,6 +120,7 @@ export function assembleReactions(init: {
         ? { all: readAll({ ...init, mayGainRestores: logEngine !== undefined }) }
         : {}),
       renamed: upcaster.renamed,
+      upcastRevisionOf: upcaster.revisionOf,
       ...(logEngine && { isServerUnconfirmed: logEngine.isServerUnconfirmed }),
       whyUnread: type =>
         type !== undefined && init.aggregates.has(type) ? undefined : init.aggregateProblems?.()[0],
@@ -161,6 +162,7 @@ export function assembleReactions(init: {
     processes: init.processes ?? [],
     stepsOf: () => store.eventKinds().flatMap(({ aggregateType }) => processOf(aggregateType) ?? []),
   })
+  upcaster.onCodeChanged(reactions.aggregatesChanged)
   return reactions
 }
 
@@ -191,7 +193,7 @@ function readAll(init: {
     heads: feed.heads,
     partitionOf,
     mayGainRestores: init.mayGainRestores,
-    forgotten: () => forgotten,
+    revision: () => forgotten + upcaster.revisionOf(undefined),
     readCuts: (afterIndex, options) => order().readCuts(afterIndex, options),
     findPassed: (positions, options) => order().findPassed(positions, options),
     async read(partition, { filter, ...range }, options) {

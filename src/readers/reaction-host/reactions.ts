@@ -80,6 +80,8 @@ export interface Reactions
       | 'holds'
     >,
     LeadershipEvents {
+  /** Call this after the aggregates' code was reloaded. The reactions to those aggregates read their unfinished events again. */
+  aggregatesChanged(): void
   /** Resolves when all progress so far is in the log. */
   logPositions(partition: number): Promise<void>
   readonly progress: LocalProgress
@@ -281,6 +283,7 @@ export function createReactions(init: ReactionsInit): Reactions {
     processes: hosted.processes,
     loadedVersions: hosted.loadedVersions,
     holds: hosted.holds,
+    aggregatesChanged: refresh,
     activeVersionsChanged: oncePerTurn(clock, reviewHolds),
     reviewPauses() {
       for (const partition of led.values()) partition.reviewPauses()

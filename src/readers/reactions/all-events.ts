@@ -32,6 +32,6 @@ export interface AllEvents {
   ): Promise<readonly StoredEvent[]>
   /** True if a leader can mark a restore while the cluster runs. Reading the markers again is then a local read. */
   readonly mayGainRestores: boolean
-  /** Returns a number that changes after each erasure. Events read earlier must then be discarded. */
-  forgotten(): number
+  /** Returns a number that changes after each erasure and each change of aggregates. Earlier reads must then be discarded. */
+  revision(): number
 }

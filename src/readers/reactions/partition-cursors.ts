@@ -52,7 +52,7 @@ export interface PartitionCursorsInit {
 }
 
 export interface PartitionCursors {
-  /** Opens the reactions that are new or whose filter has changed, and their stand-ins. Resumes those that are no longer held. */
+  /** Opens the reactions that are new or whose filter or aggregates have changed, and their stand-ins. Resumes those that are no longer held. */
   refresh(reactions: readonly Reaction[]): void
   /** Drains these reactions and their stand-ins. They keep their positions. */
   unload(reactions: readonly string[]): Promise<unknown>
@@ -78,11 +78,18 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
   const { environment, partition, term, checkpointer, restores, routes, commitIndex, signal, isEnding } = init
   const { clock } = environment
   const cursors = new Map<string, RoutedCursor>()
-  /** The filter and backfill of each opened reaction, even if its first position is not yet written. */
+  /** The result of `wantsOf` for each opened reaction, even if its first position is not yet written. */
   const opened = new Map<string, string>()
   const pauses = createPauses({ ...init, wallTime: () => clock.wallTime() })
   const skippedAlarm = new Alarm(clock, recordSkipped)
   signal.addEventListener('abort', () => skippedAlarm.cancel())
+
+  /** A cursor is valid while this stays the same. It holds rows that were selected and upcast when they were read. */
+  function wantsOf({ reads, insteadOf, isConcurrent, filter }: Reaction): string {
+    const isForUserCode = reads !== undefined || insteadOf !== undefined
+    const revision = isForUserCode ? environment.upcastRevisionOf(filter().aggregateTypes) : 0
+    return JSON.stringify([reads, isConcurrent, revision])
+  }
 
   function recordSkipped(): void {
     for (const routed of cursors.values()) routed.recordSkipped()
@@ -101,7 +108,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     for (const { cursor } of cursors.values()) cursor.pauseChanged()
   }
 
-  /** Restarts a reaction whose reloaded file wants other events, as a new leader would. */
+  /** Restarts a reaction whose filter or aggregates were reloaded, as a new leader would. */
   async function reopen(reaction: Reaction, standIn?: Parameters<typeof open>[2]): Promise<void> {
     const { key } = reaction
     const cursor = cursors.get(key)
@@ -216,7 +223,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
         if (reaction.insteadOf === undefined) continue
         for (const { key, of, through } of standInsOf(checkpointer.standIns(), reaction.key))
           if (!opened.has(key)) void open(reaction.insteadOf(of), init.positions, { through, by: reaction })
-          else if (opened.get(key) === unloaded)
+          else if (opened.get(key) !== wantsOf(reaction.insteadOf(of)))
             void reopen(reaction.insteadOf(of), { through, by: reaction })
       }
     },
@@ -254,8 +261,6 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     drain: () => Promise.all([...cursors.values()].map(routed => routed.drain())),
   }
 }
-
-const wantsOf = ({ reads, isConcurrent }: Reaction): string => JSON.stringify([reads, isConcurrent])
 
 async function missedBy(
   { environment, partition, firstIndex }: PartitionCursorsInit,

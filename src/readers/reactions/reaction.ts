@@ -167,6 +167,8 @@ export interface ReactionEnvironment {
   readonly all?: AllEvents
   /** The event types that were renamed. */
   readonly renamed: RenamedTypes
+  /** Grows when events of these aggregate types may be upcast differently. Rows that were read before are then outdated. */
+  readonly upcastRevisionOf: (aggregateTypes: readonly string[] | undefined) => number
   /** Set if the log is in a database. While that may have been restored, all handlers and activities are paused. */
   readonly isServerUnconfirmed?: () => boolean
   /** Returns why the current names of this aggregate type's events are unknown. Without a type, it asks about any. */

@@ -60,6 +60,8 @@ const add = (node: GlynNode, id: string, by: number) =>
 const totalOf = async (node: GlynNode, id: string): Promise<number> =>
   ((await node.loadAggregate('counter', id)).state as { total: number }).total
 
+t.setTimeout(300_000)
+
 t.test('with reload, what lies in the folders is what runs', async t => {
   const { node, lines, write, remove, told } = await startNode(t, true)
   await add(node, 'a', 2)
@@ -260,4 +262,64 @@ t.test('an event that waited for a broken aggregate is delivered only if the fil
     lines.filter(line => line.startsWith('got ')),
     ['got Wanted'],
   )
+})
+
+const versioned = (more: string): string =>
+  sums.replace("'counter'", "'named'").replace('emptyState:', `${more} emptyState:`)
+const inCents = 'upcast: { Added: [({ by }) => ({ by, cents: 100 * by })] },'
+
+t.test('an event that waited for a broken aggregate arrives upcast by the corrected code', async t => {
+  const { node, lines, write, told } = await startNode(t, true)
+  write('aggregates/named.ts', versioned('').replace("type: 'Added'", "type: 'Put'"))
+  await told('named: the new code is live')
+  await node.execute('named', 'n', { type: 'Add', data: { by: 3 } })
+  write('aggregates/named.ts', 'export default (((')
+  await told('named: no file defines it')
+  write(
+    'handlers/picky.ts',
+    `export default { name: 'picky', startFrom: 'beginning', filter: { aggregateTypes: ['named'], eventTypes: ['Added'] },
+      handle: ({ type, data }) => console.log('got', type, data.cents) }`,
+  )
+  await told('cannot be determined')
+  write('aggregates/named.ts', versioned(inCents.replace('{ Added', "{ Put: { to: 'Added' }, Added")))
+  await told('got ')
+  t.same(
+    lines.filter(line => line.startsWith('got ')),
+    ['got Added 300'],
+  )
+})
+
+t.test('every reader that retries an event gets it upcast by the reloaded code', async t => {
+  const { node, write, told } = await startNode(t, true)
+  const reads = "startFrom: 'beginning', filter: { aggregateTypes: ['named'] }"
+  const needsCents = (name: string): string =>
+    `if (event.data.cents === undefined) throw new Error('${name} needs cents')`
+  write('aggregates/named.ts', versioned(''))
+  await told('named: the new code is live')
+  await node.execute('named', 'n', { type: 'Add', data: { by: 3 } })
+  for (const [name, more] of Object.entries({ plain: '', concurrent: 'concurrency: 2,' }))
+    write(
+      `handlers/${name}.ts`,
+      `export default { name: '${name}', ${reads}, ${more}
+        handle(event) { ${needsCents(name)}; console.log('${name} got', event.data.cents) } }`,
+    )
+  write(
+    'processes/booking.ts',
+    `import { defineProcess, send } from 'glyn-node'
+    export default defineProcess({ name: 'booking', ${reads}, onError: 'retry', emptyState: null, correlate: () => 'one',
+      react(_, event) { ${needsCents('booking')}; return [send('counter', 'book', { type: 'Add', data: { by: event.data.cents } })] } })`,
+  )
+  const failing = async () => (await node.status()).reactions.filter(({ state }) => state === 'retrying')
+  await eventually(async () => (await failing()).length === 3, 'all three fail')
+  const filter = { aggregateTypes: ['named'] }
+  await node.consumers.create('ordered', { from: 'start', order: 'cluster', filter })
+  const first = await node.consumers.pull('ordered', { timeoutMs: 60_000 })
+  t.same(first.events[0].data, { by: 3 })
+
+  write('aggregates/named.ts', versioned(inCents))
+  for (const name of ['plain', 'concurrent']) await told(`${name} got 300`)
+  await eventually(async () => (await totalOf(node, 'book')) === 300, 'the process manager has the cents')
+  await node.consumers.nack('ordered', first.lease)
+  const again = await node.consumers.pull('ordered', { timeoutMs: 60_000 })
+  t.same(again.events[0].data, { by: 3, cents: 300 })
 })

@@ -2,6 +2,7 @@
 export const plainEnvironment = {
   level: () => Number.POSITIVE_INFINITY,
   leadingNodes: () => 1,
+  upcastRevisionOf: () => 0,
   whyUnread: () => undefined,
   whenReached: () => undefined,
   traceHandler: (_name, _event, call) => call(undefined),
