@@ -194,6 +194,7 @@ export function createSourceCollector(
 
     // Features.
     queries: queries.status(),
+    scrubs: queries.host.scrubs(),
     consumers,
     unordered: needs.order?.unordered() ?? null,
     duplicateClaims: needs.duplicateClaims(),

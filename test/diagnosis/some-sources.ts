@@ -124,6 +124,7 @@ export function sources(
     failure: undefined,
     lostLinks: [],
     slowLinks: [],
+    scrubs: [],
     noContact: null,
     refusal: null,
     undialable: { here: [], there: [] },

@@ -7,6 +7,7 @@ import type { NormalQuery } from '../../readers/query/define-query.ts'
 import { callHandle } from '../../readers/query/thread/apply-batch.ts'
 import { checkInit } from '../../readers/query/thread/check-init.ts'
 import { isReadModelFailure, openReadModel, type ReadModel } from '../../readers/query/thread/read-model.ts'
+import { unknownTables } from '../../readers/query/thread/scrub/virtual-tables.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { type AnswerCall, callAnswers, type Question } from './call-answers.ts'
 import { type CheckContext, deliveredBy, withProgress } from './context.ts'
@@ -36,6 +37,8 @@ export type Build =
       readonly failures: ReadonlyMap<string, unknown>
       /** Empty unless digests were requested. */
       readonly tables: ReadonlyMap<string, TableDigest>
+      /** The virtual tables from which erased values cannot be removed. */
+      readonly unscrubbed: readonly string[]
       /** One for each requested question, unless the build ended early. */
       readonly answers: readonly AnswerCall[]
     }
@@ -69,7 +72,7 @@ export async function buildReadModel(
       { query, model },
       filled.failures.size < failuresMax ? questions : [],
     )
-    return { type: 'built', ...filled, tables, answers }
+    return { type: 'built', ...filled, tables, unscrubbed: unknownTables(model.db), answers }
   } finally {
     // This allows closing although the query's code has left an iterator open.
     model.db.unsafeMode(true)

@@ -1,8 +1,10 @@
 // Builds each read model with the new code, and predicts whether the nodes will rebuild it.
 import { messageOf } from '../../core/errors.ts'
 import { passesSinceRenamed } from '../../core/event-filter.ts'
+import { capitalized } from '../../core/format.ts'
 import type { NormalQuery } from '../../readers/query/define-query.ts'
 import { fingerprintOf, whyRebuilt } from '../../readers/query/rebuild-rule.ts'
+import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
 import { type Build, buildReadModel, failuresMax, type TableDigest } from './build-read-model.ts'
 import { type AnswerCall, type Question, questionsOf } from './call-answers.ts'
 import { checkAnswers } from './check-answers.ts'
@@ -58,24 +60,38 @@ export async function checkQuery(
   const callOld = async (failed: readonly Question[]): Promise<readonly AnswerCall[]> =>
     isChanged ? ((await buildOld(failed))?.answers ?? []) : build.answers
   const answers = callsAnswers ? await checkAnswers(context, query, { build, callOld }) : []
+  const ofBuild = [...answers, ...findUnscrubbed(context, query, build)]
   if (build.failures.size > 0)
     return [
       describeFailures(context, query, { build, old: await buildOld(), isKept }),
-      ...answers,
+      ...ofBuild,
       ...rebuild,
     ]
   if (build.events === 0 && context.isPartial)
     return [
       finding('skipped', 'query', query, 'none of its events is in the checked part of the history'),
-      ...answers,
+      ...ofBuild,
       ...rebuild,
     ]
   const tables = mayDiffer ? await compareTables(query, build, buildOld) : []
-  if (tables.length > 0) return [...tables, ...answers]
+  if (tables.length > 0) return [...tables, ...ofBuild]
   return [
     finding('ok', 'query', query, `built from ${plural(build.events, 'event')}`),
-    ...answers,
+    ...ofBuild,
     ...rebuild,
+  ]
+}
+
+function findUnscrubbed(
+  { next }: CheckContext,
+  query: Query,
+  { unscrubbed }: Built,
+): readonly ReleaseFinding[] {
+  const types = query.definition.definition?.filter?.aggregateTypes ?? [...next.aggregates.keys()]
+  const readsSubjects = types.some(type => next.aggregates.get(type)?.definition.subject !== undefined)
+  if (!readsSubjects || unscrubbed.length === 0) return []
+  return [
+    finding('warning', 'tables', query, describeUnscrubbed(unscrubbed), `${capitalized(unscrubbedAdvice)}.`),
   ]
 }
 

@@ -10,7 +10,8 @@ import {
   slowLinkAdvice,
 } from '../../api/reader-health.ts'
 import { describeQueryStall } from '../../readers/query/host/version-status.ts'
-import type { QueryStatus } from '../../readers/query/query.ts'
+import type { QueryStatus, ScrubState } from '../../readers/query/query.ts'
+import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread/scrub/virtual-tables.ts'
 
 /** A short history is built within this time, and the callers that wait for it notice no failure. */
 const incompleteMsMax = 5000
@@ -18,9 +19,10 @@ const incompleteMsMax = 5000
 export interface QueryHealthSources {
   readonly queries: readonly QueryStatus[]
   readonly slowLinks: readonly SlowMemberLink[]
+  readonly scrubs: readonly ({ readonly name: string } & ScrubState)[]
 }
 
-const checkQueryHealth = ({ queries, slowLinks }: QueryHealthSources): Finding[] => [
+const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): Finding[] => [
   ...queries.flatMap(query => {
     const problem = findQueryProblem(query)
     const link = slowLinks.find(({ direction }) => direction === 'from')
@@ -28,6 +30,7 @@ const checkQueryHealth = ({ queries, slowLinks }: QueryHealthSources): Finding[]
     return { ...problem, because: describeSlowLink(link), todo: slowLinkAdvice }
   }),
   ...queries.flatMap(query => findBuild(query) ?? []),
+  ...scrubs.flatMap(findErasedData),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []
     const behind = held === 0 ? '' : `, and is holding back ${held} more`
@@ -40,6 +43,32 @@ const checkQueryHealth = ({ queries, slowLinks }: QueryHealthSources): Finding[]
     ]
   }),
 ]
+
+/** A pass over a large file takes long without any fault, so only one that is stuck is a problem. */
+function findErasedData({
+  name,
+  isOverdue,
+  obstacle,
+  tables,
+}: QueryHealthSources['scrubs'][number]): Finding[] {
+  const found: Finding[] = []
+  const overdue = {
+    id: `${name} scrub`,
+    what: `query ${name} has not finished removing erased data from its files`,
+  }
+  if (obstacle !== undefined)
+    found.push({ ...overdue, because: obstacle, todo: 'the pass is retried automatically' })
+  else if (isOverdue)
+    found.push({ ...overdue, todo: 'the pass is making progress, and reads the whole file', tone: 'note' })
+  if (tables.length > 0)
+    found.push({
+      id: `${name} tables`,
+      what: `query ${name} ${describeUnscrubbed(tables)}`,
+      todo: unscrubbedAdvice,
+      tone: 'note',
+    })
+  return found
+}
 
 /** A build that makes progress needs no action. As a note it reaches the `status` of the other members, too. */
 function findBuild(query: QueryStatus): Finding | null {

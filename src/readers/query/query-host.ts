@@ -31,7 +31,7 @@ import { type SpawnRunner, spawnInline, spawnInThread } from './host/spawn-runne
 import { openCodeStore } from './host/stored-code.ts'
 import type { BatchTracing, ClaimedPaths } from './host/supervisor-types.ts'
 import type { QueryPlugin } from './load-queries.ts'
-import type { EventSource, QueryStatus } from './query.ts'
+import type { EventSource, QueryStatus, ScrubState } from './query.ts'
 import { createQueryCopies, type QueryCopies } from './query-copies.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
 import { hashFunctions } from './rebuild-rule.ts'
@@ -119,6 +119,8 @@ export interface QueryHost {
   undeployed(): readonly string[]
   /** Whether the file of `readModelOf` is, or may be about to become, an incomplete read model. Throws UNKNOWN_QUERY. */
   mayBeIncomplete(name: string): boolean
+  /** The queries that have reported on the scrubbing of their files. */
+  scrubs(): readonly ({ readonly name: string } & ScrubState)[]
   /** The failing partitions of all queries. */
   failing(): readonly ({ readonly name: string } & FailingPartition)[]
   /** See {@link QueryLifecycle.skipBackoff}. Throws UNKNOWN_QUERY. */
@@ -437,6 +439,11 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
             : [{ name: lifecycle.name, ...reads, ...(next === null ? {} : { next }) }]
         })
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
+    scrubs: () =>
+      [...lifecycles].flatMap(lifecycle => {
+        const state = lifecycle.scrub()
+        return state === undefined ? [] : { name: lifecycle.name, ...state }
+      }),
     undeployed: () => [...lifecycles].filter(lifecycle => lifecycle.isUndeployed()).map(({ name }) => name),
     mayBeIncomplete(name) {
       const lifecycle = find(name)

@@ -283,6 +283,16 @@ export interface QueryStatus extends Partial<ReaderCost> {
   readonly failedAnswers?: readonly FailedAnswer[]
 }
 
+/** What may keep erased values in the files of a read model. */
+export interface ScrubState {
+  /** True if an erasure has waited for minutes. */
+  readonly isOverdue: boolean
+  /** Why an overdue pass makes no progress. Undefined if it does. */
+  readonly obstacle?: string | undefined
+  /** The virtual tables that a pass cannot clear. */
+  readonly tables: readonly string[]
+}
+
 /** The source of events for queries. The node implements it on top of its feed. */
 export interface EventSource {
   /** The highest index known to be committed, by partition. */

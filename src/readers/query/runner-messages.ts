@@ -1,10 +1,12 @@
 // The messages between the host and the runner of one query, across threads or within one.
+
 import type { ErrorBody } from '../../core/errors.ts'
 import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { QueryReads } from './define-query.ts'
+import type { ScrubState } from './query.ts'
 import type { BuildingMark } from './thread/building-mark.ts'
 import type { ParkedCounts, ParkedFailure } from './thread/parked-entries.ts'
 
@@ -165,6 +167,7 @@ export type FromRunner =
   | { readonly type: 'mark-failed'; readonly error: ErrorText }
   /** Deleted text could not be removed from the files of the read model. The runner retries. */
   | { readonly type: 'scrub-failed'; readonly error: ErrorText }
+  | { readonly type: 'scrub-state'; readonly state: ScrubState }
   /** The runner is about to call the plugin's code, so the host starts a deadline. */
   | {
       readonly type: 'begin'

@@ -11,3 +11,20 @@ t.test('a filter that excludes glyn.Forgotten is a warning', async t => {
   const corrected = await check(edited(personal, ['queries', "'Opened'", "'Opened', 'glyn.Forgotten'"]))
   t.notMatch(textsOf(corrected, 'warning').join(), warning)
 })
+
+t.test(
+  'a virtual table that cannot be scrubbed is a warning, if the query can receive personal data',
+  async t => {
+    const withIndex = edited(shop, [
+      'queries',
+      'create table',
+      'create virtual table if not exists words using fts4 (text); create table',
+    ])
+    const personal = edited(withIndex, ['aggregates', 'events:', 'subject: (_, id) => id, events:'])
+    const { check } = await runShop(t, personal, { orders: 0 })
+    const warning = /query orders: may keep erased values in the virtual table words/
+    const report = await check(personal, '--fail-on-risk', '--strict')
+    t.match([report.code, textsOf(report, 'warning').join()], [0, warning])
+    t.notMatch(textsOf(await check(withIndex), 'warning').join(), warning)
+  },
+)

@@ -112,9 +112,28 @@ t.test('a program that keeps reading the file is reported, and delays no answer'
       { state: 'running', lastError: { message: /^erased data may remain .* close that program$/ } },
     ])
     t.same(await rows(), [[2, 'ada']])
+    const problems = async () => (await node.status()).problems.join()
+    await world.advance(110_000)
+    t.match(await problems(), /query names has not finished removing erased data .*: another program keeps/)
     other.close()
     await untilGone()
+    await world.advance(10_000)
+    t.equal(await problems(), '')
   }),
+)
+
+t.test(
+  'status notes a virtual table that cannot be scrubbed, if the query can receive personal data',
+  async t => {
+    const init = db => void db.exec('create virtual table if not exists names using fts4 (id, name)')
+    for (const subject of [customer.subject, undefined])
+      await onVirtualTime(t, async world => {
+        const node = await setUp(t, world, { init }).fill([{ ...customer, subject }])
+        const { notes, problems } = await node.status()
+        const note = /query names may keep erased values in the virtual table names/
+        t.same([note.test(JSON.stringify(notes)), problems], [subject !== undefined, []])
+      })
+  },
 )
 
 t.test('only a query that can receive personal data pays for erasure', async t => {

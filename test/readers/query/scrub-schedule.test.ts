@@ -9,6 +9,7 @@ function setUp(outcomes: (string | Error)[]) {
   const seen = { stepsAtMs: [], passes: 0, errors: [] }
   const scrubber = {
     isDue: true,
+    unscrubbedTables: () => [],
     *pass() {
       seen.passes += 1
       for (;;) {
@@ -22,13 +23,16 @@ function setUp(outcomes: (string | Error)[]) {
     },
   }
   const onFailed = error => seen.errors.push(error.message)
-  const schedule = new ScrubSchedule({ ...clock, scrubber: () => scrubber, onFailed })
+  const states = []
+  const onState = ({ isOverdue, obstacle }) =>
+    states.push([Math.floor(clock.now() / 1000), isOverdue, obstacle])
+  const schedule = new ScrubSchedule({ ...clock, scrubber: () => scrubber, onFailed, onState })
   schedule.follow(scrubber)
   const erase = () => {
     scrubber.isDue = true
     scrubber.onDue()
   }
-  return { clock, seen, schedule, erase }
+  return { clock, seen, schedule, erase, states }
 }
 
 t.test('erasures share a pass, which pauses between its steps and before the next pass', async t => {
@@ -54,6 +58,27 @@ t.test('only a long block is reported, and only once', async t => {
   await clock.advance(60_000)
   t.match(seen.errors, { length: 1, 0: /another program/ })
 })
+
+for (const [pass, outcomes, obstacle, overdueAt, endsAt] of [
+  ['a long pass', Array(6000).fill('progressed'), undefined, 120, 152],
+  [
+    'a pass that keeps failing',
+    Array(8)
+      .fill(['progressed', new Error('no space')])
+      .flat(),
+    'no space',
+    122,
+    162,
+  ],
+])
+  t.test(`${pass} is overdue after two minutes, until it ends`, async t => {
+    const { clock, states } = setUp(outcomes)
+    await clock.advance(200_000)
+    t.same(states, [
+      [overdueAt, true, obstacle],
+      [endsAt, false, undefined],
+    ])
+  })
 
 t.test('no step runs after a stop', async t => {
   const { clock, seen, schedule } = setUp(['progressed'])

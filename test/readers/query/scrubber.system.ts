@@ -1,10 +1,13 @@
 // A pass removes deleted text from the files of a read model, and changes nothing that SQL can see.
-import { readFileSync, writeFileSync } from 'node:fs'
+import fs, { readFileSync, writeFileSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'
 import t from 'tap'
 import { hash32 } from '../../../src/core/hash.ts'
+import { ScrubSchedule } from '../../../src/readers/query/thread/scrub/scrub-schedule.ts'
 import { Scrubber } from '../../../src/readers/query/thread/scrub/scrubber.ts'
+import { createManualClock } from '../../mesh/manual-clock.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { seed } from '../../support/seed.ts'
 
@@ -112,7 +115,7 @@ for (const options of ['', ', detail = none', ', content = names', `, content = 
     })
 
 t.test('an index of some rows of a table, or of no table, keeps its answers', async t => {
-  const { db, scrub } = open(t)
+  const { db, scrub, scrubber } = open(t)
   db.exec(`create table names (name); insert into names values ${Array(40).fill(`('ann')`)};
     create virtual table some using fts5 (name, content = names); create virtual table bare using fts5 (name, content = '')`)
   for (const table of ['some', 'bare']) {
@@ -129,6 +132,7 @@ t.test('an index of some rows of a table, or of no table, keeps its answers', as
     scrub()
     t.same(db.prepare(`select rowid from ${table} ('ann')`).pluck().all(), [2, 3])
   }
+  t.same(scrubber.unscrubbedTables(), ['bare', 'some'], 'both are named, because they may keep words')
 })
 
 t.test('an index that has shrunk to one page loses its deleted words', async t => {
@@ -144,6 +148,128 @@ t.test('an index that has shrunk to one page loses its deleted words', async t =
   }
   t.same(onDisk([2, 3]), [3])
 })
+
+for (const options of ['', ', detail = none', ', content = names', `, content = ''`])
+  t.test(
+    `fts5 (name${options}) with its own secure-delete loses the words that are keys of pages`,
+    async t => {
+      const { db, scrub, scrubber } = open(t, 'pragma secure_delete = on')
+      db.exec(`create table names (name); create virtual table words using fts5 (name${options});
+      insert into words (words, rank) values ('secure-delete', 1), ('pgsz', 128)`)
+      const phone = (id: number): string => `${491_700_000_000 + id}`
+      for (const table of ['names', 'words'])
+        db.exec(
+          `insert into ${table} (rowid, name) values ${Array.from({ length: 600 }, (_, id) => `(${id}, '${phone(id)}')`)}`,
+        )
+      scrub()
+      const keys = db.prepare('select substr(cast(term as text), 2) from words_idx').pluck()
+      const erased = keys.all().find(key => key.length === 12)
+      const id = Number(erased) - Number(phone(0))
+      db.exec(
+        options.includes('content')
+          ? `insert into words (words, rowid, name) values ('delete', ${id}, '${erased}')`
+          : `delete from words where rowid = ${id}`,
+      )
+      db.exec(`delete from names where rowid = ${id}`)
+      t.ok(keys.all().includes(erased), 'FTS5 alone keeps the word')
+      scrub(undefined, 2)
+      t.notOk(readFileSync(db.name).includes(erased))
+      t.same(scrubber.unscrubbedTables(), [])
+      const count = (query: string) => db.prepare('select count(*) from words (?)').pluck().get(query)
+      t.same([count('4917*'), count('glyn'), db.pragma('integrity_check', { simple: true })], [599, 0, 'ok'])
+      t.equal(db.prepare(`select v from words_config where k = 'secure-delete'`).pluck().get(), 1)
+    },
+  )
+
+for (const columns of ['rtree (id, a, b)', 'rtree_i32 (id, a, b, c, d, +label)'])
+  t.test(`${columns} loses its deleted cells, and keeps the others`, async t => {
+    const { db, below, scrub } = open(t, 'pragma secure_delete = on')
+    db.exec(`create virtual table "my boxes" using ${columns}`)
+    // A cell begins with its id, in eight big-endian bytes.
+    const idOf = (number: number): bigint => 0x7a71_7a71_0000_0000n + BigInt(number)
+    const cellOf = (number: number): Buffer => Buffer.from(idOf(number).toString(16), 'hex')
+    const more = columns.includes('label') ? `, 1, 2, 'label'` : ''
+    const numbers = Array.from({ length: 3000 }, (_, number) => number)
+    const deleted = numbers.filter(() => below(3) === 0).reverse()
+    db.transaction(() => {
+      for (const number of numbers)
+        db.exec(`insert into "my boxes" values (${idOf(number)}, ${number}, ${number + 1}${more})`)
+      for (const number of deleted) db.exec(`delete from "my boxes" where id = ${idOf(number)}`)
+    })()
+    const rows = () =>
+      JSON.stringify(db.prepare('select *, cast(id as text) from "my boxes" where a >= 0').raw().all())
+    const before = rows()
+    const nodes = Buffer.concat(db.prepare('select data from "my boxes_node"').pluck().all())
+    t.ok(
+      deleted.some(number => nodes.includes(cellOf(number))),
+      'SQLite alone keeps cells',
+    )
+    scrub(undefined, 2)
+    const file = readFileSync(db.name)
+    t.same(
+      deleted.filter(number => file.includes(cellOf(number))),
+      [],
+    )
+    t.ok(rows() === before, 'the rows are unchanged')
+    t.equal(db.pragma('integrity_check', { simple: true }), 'ok')
+    t.throws(() => db.exec('delete from "my boxes_node"'), /may not be modified/)
+  })
+
+t.test('a page that auto_vacuum moves during the pass is cleared too', async t => {
+  const { db, onDisk, scrub } = open(t, 'pragma auto_vacuum = full')
+  const ids = Array.from({ length: 2000 }, (_, id) => id)
+  db.exec(`create table filler (bytes); create table names (name);
+    insert into filler values ${Array(100).fill('(zeroblob(4000))')};
+    insert into names (rowid, name) values ${ids.map(id => `(${id}, '${word(id)}')`)};
+    delete from names where rowid % 5 = 0`)
+  const deleted = ids.filter(id => id % 5 === 0)
+  t.not(onDisk(deleted).length, 0)
+  // Each deletion frees an early page, into which the last page moves.
+  scrub(() => db.exec('delete from filler where rowid = (select min(rowid) from filler)'), 5)
+  t.same([onDisk(deleted), db.pragma('integrity_check', { simple: true })], [[], 'ok'])
+})
+
+t.test('virtual tables of other kinds are named', async t => {
+  const { db, scrubber } = open(t)
+  db.exec(`create virtual table "using fts5" using fts4 (name); create virtual table [a b] /* ! */ using FTS3 (name);
+    create virtual table main.words using "fts5" (name); create virtual table terms using fts5vocab (words, row);
+    create virtual table if not exists boxes using rtree (id, a, b)`)
+  t.same(scrubber.unscrubbedTables(), ['a b', 'using fts5'])
+})
+
+for (const freePages of [500, 10_000])
+  t.test(`a step clears as many pages on a slow disk with ${freePages} free pages`, async t => {
+    const { db, scrubber } = open(t, 'pragma page_size = 512')
+    db.exec(`create table filler as select zeroblob(${508 * freePages}); drop table filler`)
+    scrubber.noteForgottenSubjects(1)
+    // A read takes a millisecond, so a step has time for 50 pages. The long list alone takes more reads than that.
+    const { readSync } = fs
+    let reads = 0
+    const use = replacement => {
+      fs.readSync = replacement
+      syncBuiltinESMExports()
+    }
+    t.teardown(() => use(readSync))
+    use((...args) => {
+      reads += 1
+      return readSync(...args)
+    })
+    const clock = createManualClock()
+    let steps = 0
+    new ScrubSchedule({
+      after: clock.after,
+      now: () => clock.now() + reads,
+      scrubber() {
+        steps += 1
+        return scrubber
+      },
+      onFailed: t.threw,
+      onState() {},
+    }).follow(scrubber)
+    await clock.advance(10_000)
+    t.notOk(scrubber.isDue)
+    t.ok(steps <= 3 + freePages / 50, `${steps} steps`)
+  })
 
 t.test('an erasure during a pass leaves another one due, also after a restart', async t => {
   const { db, scrubber, scrub } = open(t)

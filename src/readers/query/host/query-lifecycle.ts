@@ -1,4 +1,5 @@
 // One query as its host sees it. Each call goes to the version that it concerns: the serving one, the next one, or both.
+
 import { GlynError } from '../../../core/errors.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { within } from '../../../time/waiting.ts'
@@ -6,7 +7,7 @@ import { WorkMeter } from '../../../time/work-meter.ts'
 import type { CopyState } from '../copy-state.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
-import type { QueryStatus } from '../query.ts'
+import type { QueryStatus, ScrubState } from '../query.ts'
 import { type AskOptions, isOperation } from './ask-queue.ts'
 import { FailedAnswers } from './failed-answers.ts'
 import { isChanging } from './lifecycle-state.ts'
@@ -123,6 +124,11 @@ export class QueryLifecycle implements QueryNames {
   /** What the serving version reads. Null until it is loaded. */
   reads(): QueryReads | null {
     return this.#serving.identity.reads
+  }
+
+  /** The scrubbing of the serving version. */
+  scrub(): ScrubState | undefined {
+    return this.#serving.scrub
   }
 
   nextReads(): QueryReads | null {

@@ -1,10 +1,12 @@
 // Supervises one query version from the main thread. It sends events, questions and messages to the runner.
 // `runner-reports.ts` handles what the runner sends back.
+
 import { GlynError } from '../../../core/errors.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { createErrorMemory, type ErrorMemory } from '../../../plugin/error-text.ts'
 import { createPluginThread, type PluginThread } from '../../../plugin/plugin-thread.ts'
 import { within } from '../../../time/waiting.ts'
+import type { ScrubState } from '../query.ts'
 import type { AskKind, FromRunner, ToRunner } from '../runner-messages.ts'
 import { type AskOptions, type AskQueue, createAskQueue } from './ask-queue.ts'
 import { createMessageQueue, type MessageQueue } from './message-queue.ts'
@@ -160,6 +162,10 @@ class Supervisor implements QuerySupervisor {
 
   status(): VersionStatus {
     return versionStatus(this.#aspects(), { parked: this.#reports.parked, messages: this.#messages })
+  }
+
+  get scrub(): ScrubState | undefined {
+    return this.#reports.scrub
   }
 
   get name(): string {

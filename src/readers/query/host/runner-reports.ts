@@ -1,11 +1,12 @@
 // Handles the reports of a query version's runner, from loading its code and opening its read model to its exit.
+
 import { invariant } from '../../../core/assert.ts'
 import { fromErrorBody } from '../../../core/errors.ts'
 import { noOrder } from '../../../core/event-order.ts'
 import { type ErrorMemory, toErrorText } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import { Alarm } from '../../../time/alarm.ts'
-import type { SeedReadModel } from '../query.ts'
+import type { ScrubState, SeedReadModel } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
 import type { AskQueue } from './ask-queue.ts'
@@ -56,6 +57,8 @@ export class RunnerReports {
   hasNext = false
   isTruncated = false
   parked: ParkedCounts = { failed: 0, held: 0 }
+  /** Undefined until the current runner has reported something. */
+  scrub: ScrubState | undefined
   /** Limits how long questions wait for the initial catch-up. */
   readonly #firstWait: Alarm
 
@@ -71,6 +74,7 @@ export class RunnerReports {
     if (revisingMessages.has(message.type)) this.revision = Symbol()
     switch (message.type) {
       case 'loaded':
+        this.scrub = undefined
         this.#onLoaded(message)
         return
       case 'load-failed':
@@ -119,6 +123,9 @@ export class RunnerReports {
         return
       case 'mark-failed':
         this.#log('warn', `its read model cannot be marked as complete: ${message.error.message}`)
+        return
+      case 'scrub-state':
+        this.scrub = message.state
         return
       case 'scrub-failed': {
         const text = `erased data may remain in the files of its read model: ${message.error.message}`

@@ -1,4 +1,5 @@
 // What the supervisor of a query version needs from its host, and what it offers.
+
 import type { Clock } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
@@ -7,7 +8,7 @@ import type { PluginThreadInit } from '../../../plugin/plugin-thread.ts'
 import type { HeadHistory } from '../../../time/head-history.ts'
 import type { WorkMeter } from '../../../time/work-meter.ts'
 import type { QueryNames } from '../define-query.ts'
-import type { EventSource } from '../query.ts'
+import type { EventSource, ScrubState } from '../query.ts'
 import type { QueryLimits } from '../query-limits.ts'
 import type { BatchTraces, FromRunner, ToRunner } from '../runner-messages.ts'
 import type { AskOptions, AskQueue } from './ask-queue.ts'
@@ -99,6 +100,8 @@ export interface QuerySupervisor extends QueryNames {
   skipBackoff(partition: number, action: 'retry' | 'park'): boolean
   /** Whether this version has processed events that the store has since lost. Only a rebuild fixes that. */
   readonly isTruncated: boolean
+  /** Undefined until the runner has reported on the scrubbing of its files. */
+  readonly scrub: ScrubState | undefined
   /** Whether a rebuild of the same version was in progress when the node exited. */
   readonly hasNext: boolean
   /** Stops starting batches for this reason, but keeps answering. Resolves when no batch is in progress. */

@@ -93,6 +93,8 @@ export class QueryRunner {
       after: init.after,
       scrubber: () => this.#committedModel()?.scrubber,
       onFailed: error => post({ type: 'scrub-failed', error: toErrorText(error) }),
+      readsSubjects: settings.readsSubjects,
+      onState: state => post({ type: 'scrub-state', state }),
     })
     this.#model = createRunnerModel({
       query,

@@ -2,26 +2,76 @@
 // `secure-delete` option covers neither earlier deletions nor the words that are keys of index pages.
 import type { Database } from 'better-sqlite3'
 import { hasTable } from '../building-mark.ts'
+import { quoted, type VirtualTable, virtualTables } from './virtual-tables.ts'
 
 /** The number of index pages that one step writes. */
 const mergePages = 64
 
-const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`
-
-/** Yields after each short transaction. The query may write in between. */
-export function* purgeFullTextIndexes(db: Database): Generator<void> {
-  const tables = db
-    .prepare<[], { readonly name: string; readonly sql: string }>(
-      `select name, sql from sqlite_master where type = 'table' and rootpage = 0`,
-    )
-    .all()
-  for (const { name, sql } of tables) {
-    if (!/\busing\W+fts5\b/i.test(sql)) continue
+/** Yields after each short transaction. The query may write in between. Returns the indexes that may still keep words. */
+export function* purgeFullTextIndexes(db: Database): Generator<void, readonly string[]> {
+  const unclean: string[] = []
+  for (const table of virtualTables(db)) {
+    const { name, sql, kind } = table
+    if (kind !== 'fts5') continue
+    const willMerge = !hasLoneEditedSegment(db, name) || addSegment(db, table)
     yield* mergeSegments(db, name)
+    if (willMerge && !mayKeepDeletions(db, name)) continue
     const isContentless = /\bcontent\s*=\s*(''|"")?\s*[,)]/i.test(sql)
-    if (!isContentless && mayKeepDeletions(db, name) && indexesAllRows(db, name))
+    if (!isContentless && indexesAllRows(db, name))
       db.exec(`insert into ${quoted(name)} (${quoted(name)}) values ('rebuild')`)
+    else if (countSegments(db, name) > 0 && !(willMerge && usesTombstones(table))) unclean.push(name)
   }
+  return unclean
+}
+
+/** Such an index records a deletion by rowid, without its words. */
+const usesTombstones = ({ sql }: VirtualTable): boolean => /\bcontentless_delete\s*=\W*1/i.test(sql)
+
+const settingOf = (db: Database, name: string, key: string): number =>
+  Number(
+    db
+      .prepare(`select v from ${quoted(`${name}_config`)} where k = ?`)
+      .pluck()
+      .get(key) ?? 0,
+  )
+
+const countSegments = (db: Database, name: string): number =>
+  Number(
+    db
+      .prepare(`select count(distinct segid) from ${quoted(`${name}_idx`)}`)
+      .pluck()
+      .get(),
+  )
+
+/**
+ * With `secure-delete`, FTS5 edits a segment in place and raises the version to 5. The deleted word may remain the key of
+ * a page, and a merge does nothing for a single segment.
+ */
+const hasLoneEditedSegment = (db: Database, name: string): boolean =>
+  settingOf(db, name, 'version') >= 5 && countSegments(db, name) === 1
+
+/** Gives a merge something to do, by adding a row and deleting it. Returns false if that has left no segment. */
+function addSegment(db: Database, table: VirtualTable): boolean {
+  const { name } = table
+  const index = quoted(name)
+  const rowid = '-9223372036854775807'
+  if (db.prepare(`select 1 from ${index} where rowid = ${rowid}`).get() !== undefined) return false
+  const columns = db.prepare(`select * from ${index}`).columns()
+  const names = columns.map(column => quoted(column.name)).join()
+  const values = columns.map(() => `'glyn'`).join()
+  const setSecure = (value: number): string =>
+    `insert into ${index} (${index}, rank) values ('secure-delete', ${value})`
+  const deletion =
+    hasTable(db, `${name}_content`) || usesTombstones(table)
+      ? `delete from ${index} where rowid = ${rowid}`
+      : `insert into ${index} (${index}, rowid, ${names}) values ('delete', ${rowid}, ${values})`
+  const restore = setSecure(settingOf(db, name, 'secure-delete'))
+  db.transaction(() =>
+    db.exec(
+      `${setSecure(0)}; insert into ${index} (rowid, ${names}) values (${rowid}, ${values}); ${deletion}; ${restore}`,
+    ),
+  )()
+  return countSegments(db, name) > 1
 }
 
 /** Ends when the present segments are gone, so that new ones cannot keep it running. */

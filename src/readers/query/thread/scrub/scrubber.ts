@@ -6,7 +6,9 @@ import type { EventEnvelope } from '../../../../core/event.ts'
 import { forgottenEventType } from '../../../../core/system-types.ts'
 import { hasTable } from '../building-mark.ts'
 import { purgeFullTextIndexes } from './full-text.ts'
+import { purgeRTrees } from './r-trees.ts'
 import { clearUnusedSpace } from './unused-space.ts'
+import { unknownTables } from './virtual-tables.ts'
 
 /** Questions wait while a step waits for another program's lock. */
 const lockWaitMs = 50
@@ -24,6 +26,8 @@ export class Scrubber {
   #requests = 0
   /** The number of requests that had been made when the last complete pass began. */
   #served = 0
+  /** The FTS5 indexes that the last pass could not clear. */
+  #uncleanIndexes: readonly string[] = []
   /** Called for each request, possibly inside a transaction. */
   onDue: () => void = () => {}
 
@@ -38,6 +42,11 @@ export class Scrubber {
 
   get isDue(): boolean {
     return this.#served < this.#requests
+  }
+
+  /** Returns the names of the virtual tables in which erased values may remain after a pass. */
+  unscrubbedTables(): readonly string[] {
+    return [...unknownTables(this.#db), ...this.#uncleanIndexes]
   }
 
   /** Call this in the transaction that handles the events. */
@@ -65,7 +74,7 @@ export class Scrubber {
       rmSync(`${db.name.replace(/(\.next)?\.db$/, '')}${ending}`, { force: true })
     // ANALYZE stores samples of index keys.
     if (hasTable(db, 'sqlite_stat4')) db.exec('delete from sqlite_stat4')
-    for (const _ of purgeFullTextIndexes(db)) if (isTimeUp()) yield 'progressed'
+    for (const _ of this.#purgeVirtualTables()) if (isTimeUp()) yield 'progressed'
     for (let page: number | null = 1; page !== null; ) {
       yield 'progressed'
       while (!this.#emptyLog()) yield 'blocked'
@@ -79,6 +88,11 @@ export class Scrubber {
   close(): void {
     if (this.#descriptor !== undefined) closeSync(this.#descriptor)
     this.#descriptor = undefined
+  }
+
+  *#purgeVirtualTables(): Generator<void> {
+    this.#uncleanIndexes = yield* purgeFullTextIndexes(this.#db)
+    yield* purgeRTrees(this.#db)
   }
 
   #request(forgottenSubjects: number): void {

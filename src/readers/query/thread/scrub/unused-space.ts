@@ -19,8 +19,9 @@ const pagesMax = 2 ** 25
 type Range = readonly [start: number, end: number]
 
 /**
- * Clears the pages from `firstPage` on, until `isTimeUp`. Returns the page to continue with, or null at the end of the
- * file. The caller must hold the write lock, and the write-ahead log must be empty. Throws if a page is malformed.
+ * Clears the pages from `firstPage` on, until `isTimeUp`. Returns the page to continue with, or null after the last one.
+ * A pass begins with page 1. The caller must hold the write lock, and the write-ahead log must be empty. Throws if a page
+ * is malformed.
  */
 export function clearUnusedSpace(
   descriptor: number,
@@ -29,16 +30,18 @@ export function clearUnusedSpace(
 ): number | null {
   const file = new PageFile(descriptor)
   const free = readFreePages(file)
-  let number = firstPage
-  for (; number <= file.pages && (number === firstPage || !isTimeUp()); number += 1) {
-    if (file.isReserved(number)) continue
-    const page = file.read(number)
-    const usedBytes = free.get(number)
-    if (usedBytes === undefined) clearTreePage(file, number, page)
-    else file.clear(number, page, [[usedBytes, file.usableBytes]])
-  }
+  // The file may have shrunk since the last step.
+  let number: number | null = Math.min(firstPage, file.pages)
+  do {
+    if (!file.isReserved(number)) {
+      const page = file.read(number)
+      if (free.flags[number] === 0) clearTreePage(file, number, page)
+      else file.clear(number, page, [[free.trunks.get(number) ?? 0, file.usableBytes]])
+    }
+    number = file.pageAfter(number)
+  } while (number !== null && !isTimeUp())
   if (file.isChanged) fdatasyncSync(descriptor)
-  return number > file.pages ? null : number
+  return number
 }
 
 class PageFile {
@@ -62,6 +65,15 @@ class PageFile {
     this.#hasPointerMaps = header.readUInt32BE(52) !== 0
     this.#zeros = Buffer.alloc(this.#pageBytes)
     if (this.pages >= pagesMax) throw new Error(`it has ${pagesMax} pages or more; rebuild the query instead`)
+  }
+
+  /**
+   * `auto_vacuum` moves the last pages into free ones, with all their unused bytes. Such a file is cleared from its end, so
+   * that no page moves to where the pass has already been.
+   */
+  pageAfter(number: number): number | null {
+    const next = !this.#hasPointerMaps ? number + 1 : number === 1 ? this.pages : number - 1
+    return next > 1 && next <= this.pages ? next : null
   }
 
   /** Whether this is the lock page, or a pointer map of `auto_vacuum`. A map moves if it falls on the lock page. */
@@ -106,18 +118,26 @@ function checkPage(number: number, isSound: boolean): void {
   if (!isSound) throw new Error(`page ${number} is damaged; rebuild the query`)
 }
 
-/** Returns the free pages, each with the number of bytes that the list itself uses at its start. */
-function readFreePages(file: PageFile): ReadonlyMap<number, number> {
-  const free = new Map<number, number>()
+interface FreePages {
+  /** 1 for a free page, by its number. Every step reads the list, and a set of all its pages would take too long to fill. */
+  readonly flags: Uint8Array
+  /** The pages that hold the list itself, with the number of bytes that it uses at their start. */
+  readonly trunks: ReadonlyMap<number, number>
+}
+
+function readFreePages(file: PageFile): FreePages {
+  const flags = new Uint8Array(file.pages + 1)
+  const trunks = new Map<number, number>()
   for (let trunk = file.firstFreePage; trunk !== 0; ) {
     const page = file.read(trunk)
     const end = 8 + 4 * page.readUInt32BE(4)
-    checkPage(trunk, !free.has(trunk) && end <= file.usableBytes)
-    free.set(trunk, end)
-    for (let at = 8; at < end; at += 4) free.set(page.readUInt32BE(at), 0)
+    checkPage(trunk, flags[trunk] === 0 && end <= file.usableBytes)
+    flags[trunk] = 1
+    trunks.set(trunk, end)
+    for (let at = 8; at < end; at += 4) flags[page.readUInt32BE(at)] = 1
     trunk = page.readUInt32BE(0)
   }
-  return free
+  return { flags, trunks }
 }
 
 /** Clears the gap before the cells, and the free blocks between them. An overflow page is cleared through its cell. */

@@ -1,0 +1,43 @@
+// The virtual tables of a read model. Each kind keeps deleted values in its own way, inside rows that SQLite regards as live.
+import type { Database } from 'better-sqlite3'
+
+export interface VirtualTable {
+  readonly name: string
+  readonly sql: string
+  /** The name of its module, in lower case. */
+  readonly kind: string
+}
+
+/** The kinds that a pass clears, and those that store nothing of their own. */
+const knownKinds: ReadonlySet<string> = new Set([
+  'fts5',
+  'rtree',
+  'rtree_i32',
+  'fts5vocab',
+  'fts4aux',
+  'fts3tokenize',
+  'dbstat',
+])
+
+export const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`
+
+/** SQLite stores the statement with this beginning, and the table's name may be quoted in four ways. */
+const kindPattern =
+  /^create virtual table (?:(?:"[^"]*")+|(?:'[^']*')+|(?:`[^`]*`)+|\[[^\]]*\]|\S+).*?\busing\W+(\w+)/is
+
+export const virtualTables = (db: Database): readonly VirtualTable[] =>
+  db
+    .prepare<[], Omit<VirtualTable, 'kind'>>(
+      `select name, sql from sqlite_master where type = 'table' and rootpage = 0 order by name`,
+    )
+    .all()
+    .map(table => ({ ...table, kind: kindPattern.exec(table.sql)?.[1]?.toLowerCase() ?? '' }))
+
+/** Returns the names of the tables whose kind a pass cannot clear. */
+export const unknownTables = (db: Database): readonly string[] =>
+  virtualTables(db).flatMap(({ name, kind }) => (knownKinds.has(kind) ? [] : name))
+
+/** The same words for `status` and `check`. */
+export const describeUnscrubbed = (tables: readonly string[]): string =>
+  `may keep erased values in the virtual table ${tables.join(', ')}, which cannot be scrubbed`
+export const unscrubbedAdvice = 'keep personal data out of that table, or rebuild the query after a forget'
