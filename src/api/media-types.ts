@@ -33,3 +33,12 @@ export const inOrder = 'in-order'
 /** Returns whether the `Prefer` header contains the preference. */
 export const prefers = (prefer: string | readonly string[] | undefined, preference: string): boolean =>
   `${prefer ?? ''}`.split(',').some(one => one.trim() === preference)
+
+/**
+ * A client with several addresses sends `Prefer: cluster`, and `Prefer: cluster=<id>` once it has chosen one. The node
+ * names its cluster in this response header, and refuses a call for another. Releases up to 0.7.0 do neither. A request
+ * header of its own would fail their CORS preflight.
+ */
+export const clusterHeader = 'glyn-cluster'
+/** Precedes the id of a second cluster that was formed by mistake. */
+export const mistakenMark = 'mistaken'

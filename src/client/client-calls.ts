@@ -129,6 +129,8 @@ export function serveClients(
   attach(node: ServedNode): void
   /** Ends the watches and subscriptions of a client that has disconnected. */
   onPeerChange(peerId: string, isConnected: boolean): void
+  /** Ends the watches and subscriptions of all clients, which then ask again. */
+  endStreams(): void
   close(): void
 } {
   let attached: ServedNode | undefined
@@ -174,6 +176,10 @@ export function serveClients(
       if (isConnected) return
       endWatches(peerId)
       pageWaits.endAll(peerId)
+    },
+    endStreams() {
+      endWatches()
+      pageWaits.endAll()
     },
     close: () => endWatches(),
   }

@@ -13,7 +13,8 @@ export interface PageWaits {
     id: number | undefined,
     read: (leaving: AbortController) => Promise<Page>,
   ): Promise<Page>
-  endAll(peerId: string): void
+  /** Ends the waits of one client, or of all. */
+  endAll(peerId?: string): void
 }
 
 /** The member's side. */
@@ -38,7 +39,8 @@ export function createPageWaits(rpc: Pick<Rpc, 'serve'>): PageWaits {
       }
     },
     endAll(peerId) {
-      for (const leaving of waitsByPeer.get(peerId)?.keys() ?? []) leaving.abort()
+      for (const one of peerId === undefined ? waitsByPeer.keys() : [peerId])
+        for (const leaving of waitsByPeer.get(one)?.keys() ?? []) leaving.abort()
     },
   }
 }

@@ -17,6 +17,8 @@ export function serveAdmission(init: {
   readonly self: () => ClusterNode
   /** Undefined until this node belongs to a cluster. */
   readonly settings: () => ClusterSettings | undefined
+  /** Whether this node formed a second cluster by mistake. */
+  readonly isMistaken: () => boolean
 }): void {
   const { rpc, controller, outdated } = init
 
@@ -86,6 +88,7 @@ export function serveAdmission(init: {
     return encodeJson({
       settings: current(settings),
       nodes: [...controller.state().nodes.values()],
+      ...(init.isMistaken() && { isMistaken: true }),
     } satisfies ClusterDescription)
   })
 }

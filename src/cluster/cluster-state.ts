@@ -93,6 +93,8 @@ export const isGroupedType = ({ groupedTypes }: ClusterSettings, type: string): 
 export interface ClusterDescription {
   readonly settings: ClusterSettings
   readonly nodes: readonly ClusterNode[]
+  /** Set if the member knows that it formed a second cluster by mistake. */
+  readonly isMistaken?: true
 }
 
 /** The settings that a node without a cluster expects its cluster to have. */

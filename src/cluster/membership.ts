@@ -79,6 +79,8 @@ export interface Membership extends Omit<Goodbyes, 'peerChanged'> {
    * them.
    */
   refusal(): GlynError | null
+  /** Calls the listener when this node finds out that it must refuse. */
+  onRefusal(listener: () => void): void
   /** Confirms that this cluster is intended, so that it accepts commands again. Resolves when that is stored. */
   keepCluster(): Promise<void>
   /** How many milliseconds a member's clock is ahead of this node's. Null if unknown. */
@@ -245,7 +247,8 @@ export function createMembership(init: MembershipInit): Membership {
     return true
   }
 
-  serveAdmission({ rpc, controller, outdated, self: init.self, settings: init.settings })
+  const isMistaken = (): boolean => otherClusters.refusal() !== null
+  serveAdmission({ rpc, controller, outdated, self: init.self, settings: init.settings, isMistaken })
 
   rpc.serve(helloMethod, (from, body) => {
     const { clusterId, node, replaced } = decodeJson<Hello>(body)
@@ -314,6 +317,7 @@ export function createMembership(init: MembershipInit): Membership {
     maySpeak: peerId => known.maySpeak(peerId) && !outdated.has(peerId),
     others: () => known.addresses().map(({ peerId }) => peerId),
     refusal: () => otherClusters.refusal(),
+    onRefusal: listener => otherClusters.onRefusal(listener),
     keepCluster: () => otherClusters.keep(),
     undialable,
     stop() {

@@ -34,6 +34,8 @@ export interface OtherClusters {
   }): GlynError
   /** The error with which this cluster refuses commands, or null if it accepts them. */
   refusal(): GlynError | null
+  /** Calls the listener when this node finds out that it must refuse. */
+  onRefusal(listener: () => void): void
   /** Confirms that this cluster is intended, so that it accepts commands again. Resolves when that is stored. */
   keep(): Promise<void>
 }
@@ -68,6 +70,7 @@ export function createOtherClusters(init: {
   const reason = init.secondCluster.reason()
   let refusal = reason === undefined ? null : new GlynError('CLUSTER_MISMATCH', reason)
   if (refusal !== null) log.error({}, `cluster: ${refusal.message}`)
+  const listeners: (() => void)[] = []
   let stop = (): void => {}
 
   async function notify(peerId: string, { peerId: missing, name }: ClusterNode): Promise<void> {
@@ -136,6 +139,7 @@ export function createOtherClusters(init: {
             'cluster: could not save that this node has formed a second cluster; after a restart it accepts commands until the older cluster contacts it',
           )
         })
+        for (const listener of listeners) listener()
       } else if (!logged.has(theirs) && logged.size < loggedMax) {
         logged.add(theirs)
         log.warn(
@@ -150,6 +154,7 @@ export function createOtherClusters(init: {
       )
     },
     refusal: () => refusal,
+    onRefusal: listener => void listeners.push(listener),
     async keep() {
       await init.secondCluster.keep()
       refusal = null

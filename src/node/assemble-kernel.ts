@@ -56,7 +56,11 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     ways: peerId => memberContacts.reachedBy(peerId),
     onChange: peerId => memberContacts.changed(peerId),
   })
-  const rpc = guardRpc(detours, () => logEngine)
+  const rpc = guardRpc(
+    detours,
+    () => logEngine,
+    () => later().cluster.membership.refusal() !== null,
+  )
   const memberContacts = createMemberContacts({
     mesh,
     rpc: init.rpc,

@@ -1,5 +1,7 @@
 // A node that is out of touch with its database may have missed an erasure, so it must not answer from its own copies.
+// Nor must a node that formed a second cluster by mistake: it would report that existing data does not exist.
 // Requests enter a node through its API or as calls of members. Both refuse whatever this file does not exempt.
+import { mistakenClusterError } from '../api/cluster-standing.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import type { LogEngine } from '../log-engine/log-engine.ts'
 import type { Rpc } from '../mesh/rpc.ts'
@@ -39,7 +41,18 @@ const openCalls: ReadonlySet<string> = new Set([
   ...(['forget', 'forgetStatus', 'deleteAggregate', 'removeMember', 'leave', 'cancelLeave'] as const),
 ] satisfies readonly (keyof NodeApi | `${keyof NodeApi}.${string}`)[])
 
-/** The same for the calls of members. A node that does not lead must still redirect those that are meant for a leader. */
+/** A mistaken cluster has leaders of its own, so their answers are wrong too. They refuse commands themselves. */
+const closedWhenMistaken: readonly string[] = [
+  ...['loadAggregate', 'loadEvents', 'heads', 'consumers.list'],
+  ...['publish', 'forget', 'forgetStatus', 'deleteAggregate'],
+]
+const openWhenMistaken: ReadonlySet<string> = new Set(
+  [...openCalls, 'keepCluster'].filter(name => !closedWhenMistaken.includes(name)),
+)
+/** What libp2p clients read from leaders directly. */
+const leaderReads = /^aggregate\.(load|events)$/
+
+/** The calls of members that return no such data. A node that does not lead must still redirect those that are meant for a leader. */
 const openMethods: readonly RegExp[] = [
   /^(cluster|controller|node|subject|removals|reactions|order)\./,
   /^aggregate\.(execute|append|delete|load|events|sequence|command)/,
@@ -47,9 +60,23 @@ const openMethods: readonly RegExp[] = [
   /^(log\.rows|log\.head|feed\.heads)$/,
 ]
 
+export const guardApi = <Api extends object>(api: Api, engine: Engine): Api =>
+  engine === undefined ? api : guardCalls(api, engine, openCalls)
+
+export function guardMistaken<Api extends object>(api: Api, isMistaken: () => boolean): Api {
+  const checkCurrent = (): void => {
+    if (isMistaken()) throw mistakenClusterError()
+  }
+  return guardCalls(api, { isCurrent: () => !isMistaken(), checkCurrent }, openWhenMistaken)
+}
+
 /** A refusal has the form of the call's other errors: `subscribe` throws, a stream fails when read, and the rest rejects. */
-export function guardApi<Api extends object>(api: Api, engine: Engine, group = ''): Api {
-  if (engine === undefined) return api
+function guardCalls<Api extends object>(
+  api: Api,
+  engine: NonNullable<Engine>,
+  open: ReadonlySet<string>,
+  group = '',
+): Api {
   const guard = (name: string, call: Call): Call => {
     const checked: Call = (...input) => {
       engine.checkCurrent()
@@ -65,19 +92,27 @@ export function guardApi<Api extends object>(api: Api, engine: Engine, group = '
   }
   const guarded = Object.entries(api).flatMap(([key, value]: [string, unknown]) => {
     const name = `${group}${key}`
-    if (openCalls.has(name)) return []
+    if (open.has(name)) return []
     if (typeof value === 'function') return [[key, guard(name, value as Call)]]
-    return typeof value === 'object' && value !== null ? [[key, guardApi(value, engine, `${name}.`)]] : []
+    return typeof value === 'object' && value !== null
+      ? [[key, guardCalls(value, engine, open, `${name}.`)]]
+      : []
   })
   return { ...api, ...Object.fromEntries(guarded) }
 }
 
 /** `engine` is a function, because the engine is built on this channel. */
-export const guardRpc = <Channel extends Rpc>(rpc: Channel, engine: () => Engine): Channel => ({
+export const guardRpc = <Channel extends Rpc>(
+  rpc: Channel,
+  engine: () => Engine,
+  isMistaken: () => boolean,
+): Channel => ({
   ...rpc,
   serve(...[method, handle]: Parameters<Rpc['serve']>) {
     const isOpen = openMethods.some(pattern => pattern.test(method))
+    const isLeaderRead = leaderReads.test(method)
     rpc.serve(method, (...request) => {
+      if (isLeaderRead && isMistaken()) throw mistakenClusterError()
       if (!isOpen) engine()?.checkCurrent()
       return handle(...request)
     })

@@ -2,6 +2,7 @@
 // parts, enter the cluster, and start the features. Each resource is registered with `shutdown`, which closes them in reverse order.
 
 import { checkPositive, checkSharedSettings } from '../api/check-arguments.ts'
+import { type ClusterStanding, nameCluster, standingField } from '../api/cluster-standing.ts'
 import { type GlynNode, withDefinitions } from '../api/glyn-node.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import { serveClients } from '../client/client-calls.ts'
@@ -56,7 +57,7 @@ import type { NodeParts } from './node-parts.ts'
 import { type NodePorts, systemPorts } from './node-ports.ts'
 import { createNodeShutdown, finishWork, type NodeShutdown, storeCommitIndexes } from './node-shutdown.ts'
 import type { NodeTuning } from './node-tuning.ts'
-import { guardApi } from './read-guard.ts'
+import { guardApi, guardMistaken } from './read-guard.ts'
 import { type BaseContext, startFeatures } from './start-features.ts'
 import { refuseCache, type StartedLog, startLog } from './start-log.ts'
 import { startUnsentBytes } from './start-unsent-bytes.ts'
@@ -147,10 +148,13 @@ async function attemptStart(
     const { api, finish, retryProcess } = serve(start, storage, context, unknownHeads)
     if (wrapper !== undefined)
       shutdown.onClose(
-        attachStore(wrapper, { ...context, append: api.append }, store => guardApi(store, parts.logEngine)),
+        attachStore(wrapper, { ...context, append: api.append }, store =>
+          guardMistaken(guardApi(store, parts.logEngine), () => parts.membership.refusal() !== null),
+        ),
       )
     shutdown.started(finish)
     clients.attach(api)
+    parts.membership.onRefusal(clients.endStreams)
     ports.onStarted?.({ parts, queries: context.queries })
     parts.reactions.holds.onResumed(retryProcess)
     for (const { name } of parts.reactions.processNames()) retryProcess(name)
@@ -475,7 +479,16 @@ function serve(
     const written = (): number => [...feed.heads().values()].reduce((sum, head) => sum + head, 0)
     shutdown.onClose(releaseMemoryWhenIdle({ log, written }))
   }
-  const guarded = guardApi(api, context.logEngine)
+  const forOperator = guardApi(api, context.logEngine)
+  const isMistaken = (): boolean => context.membership.refusal() !== null
+  const name = nameCluster(context.settings, false)
+  const standing: ClusterStanding = {
+    name: () => (isMistaken() ? nameCluster(context.settings, true) : name),
+    isMistaken,
+    onMistaken: context.membership.onRefusal,
+    forOperator,
+  }
+  const guarded = { ...guardMistaken(forOperator, isMistaken), [standingField]: standing }
   return {
     api: { ...guarded, unsentBytes: () => start.unsent, close: () => shutdown.close() },
     async finish() {

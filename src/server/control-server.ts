@@ -5,12 +5,14 @@ import type { Server } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
+import { standingOf } from '../api/cluster-standing.ts'
 import { parseJson } from '../api/command-request.ts'
 import { bindSocket } from '../api/control-socket.ts'
 import { decodeText } from '../api/decode-text.ts'
 import type { NodeApi } from '../api/node-api.ts'
 import { statusOfError } from '../api/status-of-error.ts'
 import { GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
+import { concealIdentity } from '../core/history-identity.ts'
 import { mayBeRounded } from '../core/json.ts'
 import { limits } from '../core/limits.ts'
 import type { Log } from '../core/log.ts'
@@ -42,6 +44,7 @@ import { addClusterRoutes } from './cluster-routes.ts'
 import { addCommandsRoute } from './commands-route.ts'
 import { addDashboardRoute } from './dashboard/dashboard-route.ts'
 import { addEventRoutes } from './event-routes.ts'
+import { refuseOtherCluster } from './expected-cluster.ts'
 import { watchIdleSockets } from './idle-sockets.ts'
 import { countLongResponses } from './long-responses.ts'
 import { isLoopback } from './loopback.ts'
@@ -160,7 +163,8 @@ export async function createControlServer(options: ControlServerOptions): Promis
     callers,
     node() {
       if (node !== null) return node
-      throw new GlynError('UNAVAILABLE', `the node is not ready yet: ${progress}`)
+      // Callers without credentials see this, and the progress may name the cluster.
+      throw new GlynError('UNAVAILABLE', `the node is not ready yet: ${concealIdentity(progress)}`)
     },
     attached: () => node,
     closing: stop.signal,
@@ -174,9 +178,17 @@ export async function createControlServer(options: ControlServerOptions): Promis
   const users = options.users === undefined ? undefined : createServerUsers(options.users, context)
   const shared = { tickets, restrictedTickets, ticketOrigins, callers, users }
   const apps: FastifyInstance[] = []
+  const nodeForOperator = (): NodeApi => {
+    const standing = standingOf(node)
+    return standing?.isMistaken() === true ? { ...context.node(), ...standing.forOperator } : context.node()
+  }
+  /** Ends open streams, which would otherwise keep their clients on the mistaken cluster. */
+  let releaseClients = (): void => {}
+  const watchStanding = (): void => standingOf(node)?.onMistaken(() => releaseClients())
+  watchStanding()
   const open = (access: Omit<Access, keyof typeof shared>, tls?: SecureContextOptions): FastifyInstance => {
     const app = createApp(
-      context,
+      access.isTcp ? context : { ...context, node: nodeForOperator },
       { ...access, ...shared, isLogged: options.accessLog === true, keepAliveMs: options.keepAliveMs },
       tls,
     )
@@ -223,6 +235,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
       }
       const tls = tcp.tls === undefined ? undefined : await readTlsFiles(tcp.tls)
       const app = open(access, tls)
+      releaseClients = () => app.server.closeAllConnections()
       if (token === undefined) proxyNote = watchForProxy(app, log)
       if (tls !== undefined && tcp.tls !== undefined) {
         certificate = watchTlsFiles(app.server as Server, { files: tcp.tls, first: tls, log })
@@ -242,6 +255,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
     url,
     attach(attached) {
       node = attached
+      watchStanding()
     },
     progress(text) {
       progress = text
@@ -324,6 +338,7 @@ function createApp(
       const isKept = access.isTcp && !late.has(request.raw.socket)
       if (!isProbe(request) && !isKept) throw context.closing.reason
     }
+    if (access.isTcp && refuseOtherCluster(request, reply, context)) return
     const check = whenReady(checkAccess(request, access), () => {
       refuseUnknownParameters(request)
       refuseOtherType(request)

@@ -45,7 +45,7 @@ t.test('a newer cluster of one node refuses commands and explains what to do', t
     const message =
       /it replaces gone \(gone\) of the older cluster 01900000.*--bootstrap \/memory\/stays.*glyn-node keep-cluster/
     await t.rejects(comes.execute(counter, 'a', add(1)), { code: 'CLUSTER_MISMATCH', message })
-    t.match((await comes.loadAggregate(counter, 'a')).state, { total: 1 }, 'what it has can be read')
+    await t.rejects(comes.loadAggregate(counter, 'a'), { code: 'UNAVAILABLE', message: /second cluster/ })
     t.match(logOf(world, 'comes'), message)
     const told = /two clusters do not merge.*comes was started alone, and no longer accepts commands/
     await world.until(() => told.test(logOf(world, 'stays')), 'the older one says so, too')
@@ -58,6 +58,7 @@ t.test('a newer cluster of one node refuses commands and explains what to do', t
     await back.keepCluster()
     await settle(world)
     t.match(await back.execute(counter, 'a', add(1)), { type: 'accepted' }, 'it was no mistake')
+    t.match((await back.loadAggregate(counter, 'a')).state, { total: 2 })
     world.kill(back.peerId)
     const kept = await startMember(world, 'comes')
     t.equal(kept.parts.membership.refusal(), null, 'and that is remembered')

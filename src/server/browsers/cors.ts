@@ -73,7 +73,10 @@ export function applyCors(
     return false
   }
   reply.header('access-control-allow-origin', origin)
-  reply.header('access-control-expose-headers', 'etag, preference-applied, retry-after, x-request-id')
+  reply.header(
+    'access-control-expose-headers',
+    'etag, glyn-cluster, preference-applied, retry-after, x-request-id',
+  )
   reply.header('vary', 'origin')
   if (preflight !== undefined)
     void reply
