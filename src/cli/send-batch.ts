@@ -20,7 +20,7 @@ import { createPaint, type Io, writeJson, writeLine } from './io.ts'
 import { parseCount, parseDuration, parseMetadata } from './parse-arguments.ts'
 import { type JsonItem, readJsonItems } from './read-json-items.ts'
 import { showText } from './show-value.ts'
-import { openControlClients, openPeer, type TargetFlags } from './target.ts'
+import { openClientsOfOneCluster, openPeer, type TargetFlags } from './target.ts'
 import { createUnexecutedLines } from './unexecuted-lines.ts'
 
 /** The options of `send-command`. */
@@ -82,7 +82,7 @@ export async function sendBatch(io: Io, file: string, flags: SendFlags): Promise
 async function openTargets(io: Io, flags: SendFlags): Promise<BatchTarget[]> {
   const peer = await openPeer(io, flags)
   if (peer !== null) return [createPeerTarget(flags.peer ?? 'the peer', peer)]
-  return (await openControlClients(io, flags)).map(createControlTarget)
+  return (await openClientsOfOneCluster(io, flags)).map(createControlTarget)
 }
 
 async function* readFile(path: string, shown: string): AsyncGenerator<Uint8Array> {

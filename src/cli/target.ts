@@ -2,10 +2,11 @@
 import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { controlSocketName } from '../api/control-socket.ts'
+import { chooseAmong } from '../client/cluster-choice.ts'
 import { type ControlClient, createControlClient } from '../client/control-client.ts'
 import type { PeerClient } from '../client/peer-client.ts'
 import { executeRetrying } from '../client/retrying.ts'
-import { GlynError } from '../core/errors.ts'
+import { GlynError, isGlynError } from '../core/errors.ts'
 import { findPath } from './clean-value.ts'
 import type { Io } from './io.ts'
 import { readClientTls, readSecret, readToken } from './secret-files.ts'
@@ -52,6 +53,9 @@ export const addTargetOptions = (command: Command): Command =>
     new Option('--config <dir>', 'the directory with glyn.yaml (default: ./config)'),
   ])
 
+/** How long a batch waits for one address before it lets the next one name its cluster. */
+const firstAnswerMs = 2000
+
 /** Adds `--peer` and the options for joining the mesh, for commands that any member can serve. */
 export const addPeerOptions = (command: Command): Command =>
   addConnectionOptions(command, [
@@ -66,17 +70,37 @@ export const addPeerOptions = (command: Command): Command =>
 /**
  * Opens a client for each node that the flags name, and at least one. Throws INVALID_ARGUMENT for conflicting flags.
  */
-export async function openControlClients(io: Io, flags: TargetFlags): Promise<ControlClient[]> {
+async function openControlClients(io: Io, flags: TargetFlags): Promise<ControlClient[]> {
   const { urls, dataDirectories, tokenFile, cert, key } = findTargets(io, flags)
   const token = await readToken(io, tokenFile)
   const tls = urls.length === 0 ? undefined : await readClientTls(io, { cert, key })
+  const cluster = chooseAmong(urls)
   const caller = { ...(token === undefined ? {} : { token }), ...(tls === undefined ? {} : { tls }) }
   return [
     ...dataDirectories.map(folder =>
       createControlClient({ socketPath: join(resolve(io.cwd, findPath(folder, io)), controlSocketName) }),
     ),
-    ...urls.map(url => createControlClient({ url, ...caller })),
+    ...urls.map(url => createControlClient({ url, cluster, ...caller })),
   ]
+}
+
+/**
+ * Opens the clients of a batch, which sends to all of them at once. Asking them in order first gives the batch its cluster,
+ * so that a node of another one refuses its commands.
+ */
+export async function openClientsOfOneCluster(io: Io, flags: TargetFlags): Promise<ControlClient[]> {
+  const clients = await openControlClients(io, flags)
+  const { urls } = findTargets(io, flags)
+  for (const client of urls.length > 1 ? clients.slice(-urls.length) : []) {
+    try {
+      await client.call({ method: 'GET', path: '/healthz', timeoutMs: firstAnswerMs })
+      break
+    } catch (error) {
+      // The commands report the failure of an address.
+      if (!isGlynError(error)) throw error
+    }
+  }
+  return clients
 }
 
 /** Opens a client for the node that the flags name. Throws INVALID_ARGUMENT if they name several. */

@@ -118,8 +118,12 @@ export function createControlClient(
     loadEvents: (type, id, options = {}) =>
       requestEvents(systemClock, calls, aggregatePath(type, id), options),
     rebuildSnapshots: (type, options) => rebuildSnapshots(calls, type, options),
-    subscribe: options =>
-      subscribeResuming(systemClock, createHttpSource(calls, options), options, closed.signal),
+    subscribe(options) {
+      // With several addresses, the first one may not be the right one.
+      const patience = target.cluster && { openMsMax: defaultTimeoutMs }
+      const source = { ...createHttpSource(calls, options), ...patience }
+      return subscribeResuming(systemClock, source, options, closed.signal)
+    },
     backup: ({ signal } = {}) =>
       interruptible(left =>
         readBackupBytes(calls, signal === undefined ? left : AbortSignal.any([signal, left])),

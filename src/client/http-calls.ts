@@ -3,9 +3,11 @@ import { createSecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
 import { reachSocket } from '../api/control-socket.ts'
 import { toKeyPair } from '../api/key-pair.ts'
+import { clusterHeader } from '../api/media-types.ts'
 import { GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
+import type { ClusterChoice } from './cluster-choice.ts'
 import { guardPaths } from './decoding-proxy.ts'
 import {
   type Endpoint,
@@ -40,6 +42,8 @@ export interface HttpTarget {
   readonly url?: string | readonly string[]
   readonly token?: string
   readonly tls?: ClientTls
+  /** Shared by all connections of a client with several addresses. */
+  readonly cluster?: ClusterChoice | undefined
 }
 
 export interface HttpCall {
@@ -146,6 +150,7 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     target.socketPath === undefined
       ? [target.url ?? ''].flat().map(parseUrl)
       : [{ name: target.socketPath, origin: 'http://localhost', prefix: '' }]
+  const { cluster } = target
   let turn = 0
   const current = (): Endpoint => endpoints[turn % endpoints.length] as Endpoint
   const authorization: Record<string, string> =
@@ -212,7 +217,25 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
   const failed = (error: unknown, endpoint: Endpoint): unknown => {
     const found = explain(error, endpoint)
     if (mayFailOver(found)) failOver(endpoint)
-    return found
+    return cluster?.explain(found) ?? found
+  }
+
+  /** Throws NODE_NOT_RUNNING if another cluster has answered. */
+  async function request(
+    { name, prefix }: Endpoint,
+    options: Omit<Dispatcher.RequestOptions, 'headers'> & { readonly headers: Record<string, string> },
+  ): Promise<Dispatcher.ResponseData> {
+    const headers = { ...authorization, ...(cluster?.headers(options.headers) ?? options.headers) }
+    const response = await pool().request({ ...options, path: `${prefix}${options.path}`, headers })
+    hasAnswered = true
+    try {
+      cluster?.admit(name, response.headers[clusterHeader])
+    } catch (error) {
+      // This frees the connection, and never rejects.
+      void response.body.dump({ limit: 1 })
+      throw error
+    }
+    return response
   }
 
   const beginAttempt = (): HttpAttempt => {
@@ -236,20 +259,19 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     onSilence: target.socketPath === undefined ? onSilence : undefined,
     call(call, alsoFine = []) {
       const attempt = beginAttempt()
-      const { name, prefix } = current()
+      const endpoint = current()
+      const { name } = endpoint
       const send = async (signal: AbortSignal): Promise<unknown> => {
-        const response = await pool().request({
+        const response = await request(endpoint, {
           method: call.method,
-          path: `${prefix}${call.path}`,
+          path: call.path,
           headers: {
-            ...authorization,
             ...call.headers,
             ...(call.body === undefined ? {} : { 'content-type': 'application/json' }),
           },
           ...(call.body === undefined ? {} : { body: JSON.stringify(call.body) }),
           signal,
         })
-        hasAnswered = true
         const isJson = String(response.headers['content-type']).startsWith('application/json')
         if (call.isRaw === true && isJson && response.statusCode < 300) return await response.body.bytes()
         const answer = parseAnswer(await response.body.text(), response.statusCode, name)
@@ -267,18 +289,17 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     async stream(call) {
       const sentMs = systemClock.now()
       const endpoint = current()
-      const { name, prefix } = endpoint
+      const { name } = endpoint
       try {
-        const response = await pool().request({
+        const response = await request(endpoint, {
           method: call.method,
-          path: `${prefix}${call.path}`,
-          headers: { ...authorization, ...call.headers },
+          path: call.path,
+          headers: call.headers,
           ...(call.body === undefined ? {} : { body: call.body }),
           headersTimeout: call.beginMsMax ?? call.silenceMsMax,
           bodyTimeout: call.silenceMsMax,
           signal: call.signal,
         })
-        hasAnswered = true
         if (isStream(response.statusCode, String(response.headers['content-type'])))
           return Object.assign(response.body, preferencesOf(response.headers['preference-applied']))
         const answer = parseAnswer(await response.body.text(), response.statusCode, name)

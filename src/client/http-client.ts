@@ -8,6 +8,7 @@ import type { OwnAccess } from '../api/tokens-api.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { typeOf } from './call-arguments.ts'
+import { type ClusterChoice, chooseAmong } from './cluster-choice.ts'
 import { type ControlClient, type ControlOptions, createControlClient } from './control-client.ts'
 import type { HttpTarget } from './http-calls.ts'
 import type { HttpOnlyCalls } from './http-only-calls.ts'
@@ -57,22 +58,37 @@ const withPermittedStatus = (node: ControlClient): ControlClient => ({
 
 /** Connects on first use. Throws INVALID_ARGUMENT for an invalid URL. */
 export function createHttpClient(target: HttpTarget, options: ControlOptions = {}): HttpClient {
-  const node = createControlClient(target, options)
   const urls = [...new Set([target.url ?? []].flat())]
+  const choice = chooseAmong(urls)
+  // The search for leaders asks all addresses at once. It follows the usual route's choice, and so waits for its first answer.
+  let hasAnswered = false
+  const cluster: ClusterChoice | undefined = choice && {
+    ...choice,
+    admit(address, name) {
+      choice.admit(address, name)
+      hasAnswered = true
+    },
+  }
+  const following: ClusterChoice | undefined = choice && {
+    ...choice,
+    admit: (address, name) => choice.admit(address, name, true),
+  }
+  const node = createControlClient({ ...target, cluster }, options)
   const leading =
-    urls.length < 2
-      ? undefined
-      : createLeadingNodes({
-          nodes: urls.map(url => withPermittedStatus(createControlClient({ ...target, url }, options))),
-          usual: node,
-          clock: systemClock,
-        })
+    following &&
+    createLeadingNodes({
+      nodes: urls.map(url =>
+        withPermittedStatus(createControlClient({ ...target, url, cluster: following }, options)),
+      ),
+      usual: node,
+      clock: systemClock,
+    })
   const mayRetry = ({ retryable }: GlynError): boolean => retryable && !node.isClosed()
   const { onSilence } = node
   const hooks = { mayRetry, onSilence }
   return {
     ...createRetryingCalls(node),
-    execute: executeRetrying(leading?.execute ?? node.execute, hooks),
+    execute: executeRetrying((...call) => ((hasAnswered && leading) || node).execute(...call), hooks),
     loadAggregate: (type, id, options = {}) =>
       retryRead(systemClock, options, own => node.loadAggregate(type, id, own), hooks),
     loadEvents: (type, id, options = {}) =>

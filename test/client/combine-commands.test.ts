@@ -4,7 +4,7 @@ import { createServer, request as forward, type ServerResponse } from 'node:http
 import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
-import type { ExecuteOptions } from '../../src/api/node-api.ts'
+import type { ExecuteOptions, NodeApi } from '../../src/api/node-api.ts'
 import { combineCommands } from '../../src/client/combine-commands.ts'
 import { type Client, type ConnectOptions, connect } from '../../src/client/connect.ts'
 import { createHttpCalls } from '../../src/client/http-calls.ts'
@@ -12,7 +12,7 @@ import { GlynError, toErrorBody } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
 import { eventually } from '../support/eventually.ts'
-import { startMemoryNode } from '../support/memory-node.ts'
+import { observeCommands, startMemoryNode } from '../support/memory-node.ts'
 import { connected } from './bank-node.ts'
 
 const add = (by = 1) => ({ type: 'Add', data: { by } })
@@ -21,8 +21,8 @@ const addTo = (client: Client, id: string, options: ExecuteOptions = {}) =>
 const never = new Promise<void>(() => {})
 
 /** Starts a node behind a proxy that buffers requests, and records how many commands each one carries. */
-async function serve(t: Test) {
-  const node = await startMemoryNode(t)
+async function serve(t: Test, shared?: NodeApi) {
+  const node = shared === undefined ? await startMemoryNode(t) : observeCommands(shared)
   const server = await createControlServer({ node, tcp: { host: '127.0.0.1', port: 0 }, log: silentLog })
   const sent: (number | 'single')[] = []
   const proxied = {
@@ -250,7 +250,8 @@ t.test('commands pass a gateway that knows only the route of single commands', a
 })
 
 t.test('a failed command of a batch makes the client fail over', async t => {
-  const [stopping, other] = [await serve(t), await serve(t)]
+  const shared = await startMemoryNode(t)
+  const [stopping, other] = [await serve(t, shared), await serve(t, shared)]
   stopping.node.before(() => {
     throw new GlynError('SHUTTING_DOWN', 'this node is stopping')
   })

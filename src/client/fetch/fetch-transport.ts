@@ -1,6 +1,8 @@
 // HTTP calls with `fetch`. Every call has a deadline, and every connection failure becomes a GlynError.
+import { clusterHeader } from '../../api/media-types.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
+import { chooseAmong } from '../cluster-choice.ts'
 import { guardPaths } from '../decoding-proxy.ts'
 import type { HttpCall, HttpTransport } from '../http-calls.ts'
 import {
@@ -40,6 +42,7 @@ function toEndpoint(url: string): Endpoint {
 
 export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNodes {
   const endpoints = urls.map(toEndpoint)
+  const cluster = chooseAmong(endpoints.map(({ name }) => name))
   /** The origins that have responded, or for which the console already has advice. */
   const known = new Set<string>()
   let turn = 0
@@ -62,7 +65,7 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
       return await withHardDeadline(clock, timeoutMs, act, { late, outer: signal })
     } catch (error) {
       if (signal?.aborted !== true && mayFailOver(error) && name === current().name) failOver(clock.now())
-      throw error
+      throw cluster?.explain(error) ?? error
     }
   }
 
@@ -104,12 +107,18 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
       throw new GlynError('INVALID_ARGUMENT', 'fetch cannot send the names "." and ".."; use another name')
     const bearer = await credential.get(signal)
     const headers = {
-      ...request.headers,
+      ...(cluster?.headers(request.headers) ?? request.headers),
       ...(bearer !== undefined && { authorization: `Bearer ${bearer}` }),
       ...(body !== undefined && { 'content-type': 'application/json' }),
     }
     const init = { method, headers, body: body === undefined ? null : JSON.stringify(body), signal }
     const response = await overNetwork(endpoint, fetchFrom(endpoint, path, init))
+    try {
+      cluster?.admit(endpoint.name, response.headers.get(clusterHeader))
+    } catch (error) {
+      await response.body?.cancel()
+      throw error
+    }
     if (response.status !== 401 || credential.discard === undefined) return response
     credential.discard()
     if (isRenewed) return response
