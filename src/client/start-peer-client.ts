@@ -3,13 +3,14 @@
 
 import { collectPages, createRemoteAggregates, inPartition } from '../aggregates/remote-aggregates.ts'
 import { checkPositive } from '../api/check-arguments.ts'
+import { isFromMistakenCluster } from '../api/cluster-standing.ts'
 import { defaultEventsLimit } from '../api/glyn-node.ts'
 import { suggesting } from '../api/suggest.ts'
 import { toEnvelope } from '../api/to-envelope.ts'
 import { type ClusterDescription, type ClusterNode, isGroupedType } from '../cluster/cluster-state.ts'
 import { describeMethod } from '../cluster/known-peers.ts'
 import { asRetry } from '../core/command.ts'
-import { GlynError, hasCode } from '../core/errors.ts'
+import { GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import { decodeJson } from '../core/json.ts'
 import { limits } from '../core/limits.ts'
 import { checkAggregateKey } from '../core/names.ts'
@@ -18,21 +19,20 @@ import { createRpc } from '../mesh/create-rpc.ts'
 import { createDetours } from '../mesh/detours.ts'
 import { createEphemeralIdentity } from '../mesh/libp2p/identity.ts'
 import { createLibp2pMesh } from '../mesh/libp2p/libp2p-mesh.ts'
-import { parseContactAddress } from '../mesh/listen-address.ts'
-import type { Mesh } from '../mesh/mesh.ts'
+import type { Rpc } from '../mesh/rpc.ts'
 import { systemClock } from '../platform/system-clock.ts'
-import { createLeaderTable } from '../registry/leader-table.ts'
+import { createLeaderTable, type LeaderTable } from '../registry/leader-table.ts'
 import { openPlacementRecord, placementKey, placementRecordRules } from '../registry/placement-record.ts'
-import { createRouter } from '../registry/router.ts'
+import { createRouter, type Router } from '../registry/router.ts'
 import { toExactEnvelope } from '../store/event-envelope.ts'
 import { type Attempt, pause, withDeadline } from '../time/waiting.ts'
 import { createClientCalls } from './client-calls.ts'
+import { connectTimeoutMs, createContactAddresses } from './contact-addresses.ts'
 import { createMeshWatch } from './mesh-watch.ts'
 import { createPeerCalls } from './peer-calls.ts'
 import type { PeerClient, PeerClientOptions } from './peer-client.ts'
 import { createReachMembers } from './reach-members.ts'
 
-const connectTimeoutMs = 5000
 const lookupTimeoutMs = 2000
 const lookupAttemptsMax = 4
 const lookupPauseMs = 100
@@ -41,24 +41,8 @@ const learnMembersMs = 10_000
 /** A restarted member may have a new address. This is the minimum interval for asking other members about it. */
 const learnAddressMs = 500
 const learnTimeoutMs = 2000
-
-/** Connects to the first host that responds. A name may resolve to several hosts. Throws PEER_UNREACHABLE. */
-async function connectFirst(mesh: Mesh, peers: readonly string[], signal: AbortSignal): Promise<string> {
-  const connectTo = async (peer: string): Promise<string> => {
-    const hosts = await mesh.resolve(peer.startsWith('/') ? peer : parseContactAddress(peer))
-    return await anyOf(hosts.map(host => mesh.connect(host, { signal })))
-  }
-  return await anyOf(peers.map(connectTo))
-}
-
-/** Returns the first success, or throws the first attempt's error. */
-async function anyOf<Result>(attempts: readonly Promise<Result>[]): Promise<Result> {
-  try {
-    return await Promise.any(attempts)
-  } catch (cause) {
-    throw cause instanceof AggregateError && cause.errors.length > 0 ? cause.errors[0] : cause
-  }
-}
+/** The minimum interval for dialling the given addresses again. */
+const redialMs = 500
 
 /** Implements `createPeerClient`. */
 export async function startPeerClient(options: PeerClientOptions): Promise<PeerClient> {
@@ -86,15 +70,14 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
     await mesh.stop()
   }
   try {
-    const contact = await withDeadline(clock, connectTimeoutMs, signal =>
-      connectFirst(mesh, [options.peer].flat(), signal),
-    )
     const describe = async (peerId: string, timeoutMs = connectTimeoutMs): Promise<ClusterDescription> =>
       decodeJson<ClusterDescription>(
         await rpc.request(peerId, describeMethod, new Uint8Array(), { timeoutMs }),
       )
-    const described = await describe(contact)
-    let { settings } = described
+    const addresses = [options.peer].flat()
+    const contacts = createContactAddresses({ addresses, mesh, clock, describe, closed: closed.signal })
+    const described = await contacts.dial()
+    let { settings, peerId: contact } = described
     let nodes: readonly ClusterNode[] = described.nodes
     let describedAtMs = clock.now()
     const addressesOf = new Map(nodes.map(node => [node.peerId, node.addresses]))
@@ -126,18 +109,54 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       return learning
     }
     const lookedUpAtMs = new Map<number, number>()
-    const table = createLeaderTable({ fromConsensus: () => undefined })
-    const router = createRouter({
-      self: '',
-      table,
-      clock,
-      random: Math.random,
-      candidates: members,
-    })
-    stopRouter = () => router.stop()
+    const createRouting = (): { table: LeaderTable; router: Router } => {
+      const table = createLeaderTable({ fromConsensus: () => undefined })
+      return {
+        table,
+        router: createRouter({ self: '', table, clock, random: Math.random, candidates: members }),
+      }
+    }
+    /** Replaced when the client changes its cluster, because the leaders and terms of one say nothing about another. */
+    let routing = createRouting()
+    stopRouter = () => routing.router.stop()
+
+    let redialling: Promise<void> | undefined
+    let redialledAtMs = Number.NEGATIVE_INFINITY
+    /** Replaces the known members with those that the given addresses lead to. */
+    async function redial(): Promise<void> {
+      try {
+        const found = await contacts.dial()
+        if (found.settings.clusterId !== settings.clusterId) {
+          log.warn({ from: settings.clusterId, to: found.settings.clusterId }, 'client: changed its cluster')
+          routing.router.stop()
+          routing = createRouting()
+        }
+        contact = found.peerId
+        settings = found.settings
+        nodes = found.nodes
+        for (const node of nodes) addressesOf.set(node.peerId, node.addresses)
+      } catch (error) {
+        log.debug({ error: String(error) }, 'client: no member answers at the given addresses')
+      }
+      redialling = undefined
+      redialledAtMs = clock.now()
+    }
+    function maybeRedial(): Promise<void> | undefined {
+      if (clock.now() - redialledAtMs >= redialMs) redialling ??= redial()
+      return redialling
+    }
+    /** A refusal by a mistaken cluster reaches its caller after the search for another, so that a retry goes there. */
+    const calling: Rpc = {
+      ...rpc,
+      request: (...request) =>
+        rpc.request(...request).catch(async (error: unknown) => {
+          if (isFromMistakenCluster(error)) await maybeRedial()
+          throw error
+        }),
+    }
     /** If this client cannot reach the leader, other members may relay the call. */
     const detours = createDetours({
-      rpc,
+      rpc: calling,
       mesh,
       clock,
       onChange() {},
@@ -146,13 +165,19 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
     })
     const remote = createRemoteAggregates(detours)
     const reach = createReachMembers({ clock, isConnected: peerId => mesh.isConnected(peerId), dial })
+    const reachMember = (peerId: string): Promise<void> =>
+      reach.to(peerId).catch((error: unknown) => {
+        if (members().some(other => mesh.isConnected(other))) throw error
+        void maybeRedial()
+        throw contacts.explain(error)
+      })
     const calls = createPeerCalls({
-      calls: createClientCalls(rpc),
+      calls: createClientCalls(calling),
       members() {
         void learnMembers(learnMembersMs)
         return members()
       },
-      reach: reach.to,
+      reach: reachMember,
       isClosed: () => closed.signal.aborted,
       closed: closed.signal,
     })
@@ -168,7 +193,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
 
     /** Fetches the DHT's leader hint for later calls, at most once a second. No call waits for it. */
     async function lookUp(partition: number): Promise<void> {
-      if (table.leaderOf(partition).leader !== null) return
+      if (routing.table.leaderOf(partition).leader !== null) return
       if (clock.now() - (lookedUpAtMs.get(partition) ?? Number.NEGATIVE_INFINITY) < 1000) return
       lookedUpAtMs.set(partition, clock.now())
       const key = placementKey(scope, partition)
@@ -186,7 +211,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
         const record = await openPlacementRecord(key, value, { scope, mesh })
         if (record.clusterId !== settings.clusterId) return
         addressesOf.set(record.leader, record.addresses)
-        table.learn(partition, { leader: record.leader, term: record.term })
+        routing.table.learn(partition, { leader: record.leader, term: record.term })
         log.debug({ partition, leader: record.leader, term: record.term }, 'client: the DHT names the leader')
       } catch (error) {
         log.debug(
@@ -216,10 +241,20 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
       checkAggregateKey(aggregate)
       const timeoutMs = checkPositive('timeoutMs', request.timeoutMs ?? executeTimeoutMs)
       const deadline = clock.now() + timeoutMs
-      const isGrouped = isGroupedType(settings, aggregate.type)
-      return await inPartition(partitionOf(aggregate, settings.partitions, isGrouped), partition =>
-        routeTo(partition, deadline, request),
-      )
+      for (let { ask } = request; ; ) {
+        const before = routing
+        const isGrouped = isGroupedType(settings, aggregate.type)
+        try {
+          return await inPartition(partitionOf(aggregate, settings.partitions, isGrouped), partition =>
+            routeTo(partition, deadline, { ...request, ask }),
+          )
+        } catch (error) {
+          const mayRetry = isGlynError(error) && (error.retryable || isFromMistakenCluster(error))
+          if (routing === before || !mayRetry || clock.now() >= deadline) throw error
+          // The client has changed its cluster. A restored one may have an earlier attempt.
+          ask = (peerId, partition, attempt) => request.ask(peerId, partition, { ...attempt, isRetry: true })
+        }
+      }
     }
 
     async function routeTo<T>(
@@ -229,14 +264,14 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
     ): Promise<{ readonly value: T; readonly partition: number }> {
       const { signal } = request
       void lookUp(partition)
-      const value = await router.route({
+      const value = await routing.router.route({
         partition,
         timeoutMs: Math.max(1, Math.ceil(deadline - clock.now())),
         signal,
         here: () => Promise.reject(new GlynError('NOT_LEADER', 'a client does not lead any partition')),
         async there(peerId, attempt) {
           const isAlone = !members().some(other => other !== peerId && mesh.isConnected(other))
-          await reach.to(peerId).catch((error: unknown) => {
+          await reachMember(peerId).catch((error: unknown) => {
             if (isAlone) throw error
           })
           const askedAtMs = clock.now()
@@ -255,7 +290,7 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
 
     return {
       ...calls,
-      watch: createMeshWatch({ rpc, clock, members, reach: reach.to, closed: closed.signal }),
+      watch: createMeshWatch({ rpc: calling, clock, members, reach: reachMember, closed: closed.signal }),
       async execute(type, id, command, options = {}) {
         const { timeoutMs, signal } = options
         const envelope = toEnvelope({ type, id }, command, options)
