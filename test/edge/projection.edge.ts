@@ -198,6 +198,14 @@ t.test(
 t.test(
   'running instances detect a restored cluster, and a checkpoint from before its restore point continues',
   async t => {
+    // A client follows a restore only at an address that it has used, and this instance started while the first was down.
+    const sessions = "select count(*) from pg_stat_activity where application_name like '%drizzle%'"
+    await withDrizzle.kill('SIGKILL')
+    await eventually(async () => database.sql(sessions) === '0', 'the instance has ended')
+    withDrizzle = startInstance('revenue-drizzle.ts')
+    const pastSetup = `${sessions} and query <> '' and query not like '%create table%'`
+    await eventually(async () => database.sql(pastSetup) !== '0', 'both run')
+
     const backup = join(workplace.folder, 'backup.glyn')
     await askInWords(['backup', backup, '--data-dir', first.dataDir])
     const atBackup = new Map(expected)
