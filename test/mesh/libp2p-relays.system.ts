@@ -1,4 +1,4 @@
-// Relayed connections over real libp2p. A peer that lists no working address stands for one behind NAT.
+// Relayed connections over real libp2p. A peer that announces no working address stands for one behind NAT.
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
@@ -14,7 +14,9 @@ const channels = ['raft', 'bulk', 'rpc'] as const
 const mebibyte = 1024 * 1024
 const redial = { backoffMsMin: 20, backoffMsMaxAtFirst: 100, politenessMs: 0 }
 const memberAt = ({ peerId }: Libp2pMesh, addresses: readonly string[]) => ({ peerId, addresses })
-const publicly = (mesh: Libp2pMesh) => memberAt(mesh, mesh.addresses())
+const hidden = { redial, announce: [closed] }
+const publicly = (mesh: Libp2pMesh) =>
+  memberAt(mesh, mesh.libp2p.components.transportManager.getAddrs().map(String))
 const eventually = (what: string, isTrue: () => boolean) => until(what, isTrue, 60_000)
 const hopStreamsOf = (mesh: Libp2pMesh) =>
   mesh.libp2p
@@ -23,7 +25,7 @@ const hopStreamsOf = (mesh: Libp2pMesh) =>
 
 /** `a` and `b` can dial only the relay. `b` dials it at `relayAt`. */
 async function startThree(t: Test, relayAt = async (relay: Libp2pMesh) => relay.addresses()) {
-  const [relay, a, b] = [await startMesh(t), await startMesh(t, { redial }), await startMesh(t, { redial })]
+  const [relay, a, b] = [await startMesh(t), await startMesh(t, hidden), await startMesh(t, hidden)]
   relay.setMembers([memberAt(a, [closed]), memberAt(b, [closed])])
   b.setMembers([memberAt(relay, await relayAt(relay))])
   a.setMembers([publicly(relay), memberAt(b, [closed])])
@@ -164,7 +166,7 @@ t.test('on a narrow link, the relay’s own traffic and the relayed traffic both
 t.test('a caller reaches a member through a relay, but no other peer, and learns why', async t => {
   const { relay, a, b } = await startThree(t)
   const client = await startMesh(t, { mode: 'client' })
-  const stranger = await startMesh(t)
+  const stranger = await startMesh(t, hidden)
   const signal = new AbortController().signal
   for (const mesh of [client, stranger]) await mesh.connect(relay.addresses()[0], { signal })
   await eventually('the relay has both', () =>
