@@ -91,6 +91,7 @@ export function assembleKernel(init: NodePartsInit, later: () => LaterParts): Ke
     table,
     clock,
     random,
+    isCongested: rpc.slowLinks.isCongested,
     candidates(partition) {
       const all = replicasOf(partition)
       return [...all.filter(isReachable), ...all.filter(peerId => !isReachable(peerId))]

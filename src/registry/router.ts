@@ -25,6 +25,8 @@ export interface RouterInit {
   readonly random: Random
   /** The peers to ask if no leader is known: the desired replicas, with the preferred leader first. */
   readonly candidates: (partition: number) => readonly string[]
+  /** Whether data is queued on the link to this peer. A new attempt would then only wait behind the last one. */
+  readonly isCongested?: (peerId: string) => boolean
   /** Requests beyond this limit are refused. Defaults to 200,000. */
   readonly waitingMax?: number
   /**
@@ -185,7 +187,9 @@ class Request<T> implements Waiting {
       return
     }
     const attempt = {
-      timeoutMs: Math.min(left, this.#route.attemptMsMax ?? attemptMsMax),
+      timeoutMs: this.#shared.isCongested?.(target)
+        ? left
+        : Math.min(left, this.#route.attemptMsMax ?? attemptMsMax),
       isRetry: this.#isRetry,
     }
     this.#begin('asking', attempt.timeoutMs, now)
@@ -275,7 +279,8 @@ class Request<T> implements Waiting {
     this.#failures += 1
     if (target !== undefined) {
       this.#isRetry ||= mayHaveArrived(error)
-      learnFrom(table, error, { partition, target })
+      if (error.code !== 'TIMEOUT' || !this.#shared.isCongested?.(target))
+        learnFrom(table, error, { partition, target })
     }
     const { leader } = table.leaderOf(partition)
     if (leader !== null && leader !== target && this.#failures <= redirectsMax) {

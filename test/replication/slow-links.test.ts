@@ -59,6 +59,20 @@ t.test('with every link slow, large events are sent once, and cause no election'
   ),
 )
 
+t.test('a large command for a leader behind a slow link is not resent until its deadline', t =>
+  onVirtualTime(
+    t,
+    async world => {
+      const { nodes, leader } = await startThree(world)
+      const others = Object.keys(nodes).filter(name => name !== leader)
+      limit(world, leader, others)
+      const command = { type: 'Note', data: { bytes, padding: 'x'.repeat(900_000) } }
+      await t.resolves(nodes[others[0]].execute('note', 'n', command, { timeoutMs: 40_000 }))
+    },
+    raft,
+  ),
+)
+
 t.test('a follower that returns on a slow link gets each large event once', t =>
   onVirtualTime(
     t,
