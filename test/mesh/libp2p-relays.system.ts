@@ -115,6 +115,8 @@ t.test('a relay holds little for a peer that stops reading, and loses nothing', 
     read += event.data.byteLength
     return true
   }
+  // Both ends would close their silent connection after some seconds.
+  for (const half of [near, far]) half.abort = () => {}
   far.pause()
   near.send(new Uint8Array(32 * mebibyte))
   const held = (): number =>
