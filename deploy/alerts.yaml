@@ -148,8 +148,8 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "The handler or activity {{ $labels.name }} is paused"
-          description: "An operator, a restore or a recovery has paused it. `glyn-node status` shows which. Resume it with `glyn-node handlers resume {{ $labels.name }}`. See docs/runbooks/troubleshooting.md#a-handler-or-process-manager-is-stalled"
+          summary: "The reaction {{ $labels.name }} is paused"
+          description: "An operator, a restore or a recovery has paused it. `glyn-node status` shows which. Resume it with `glyn-node handlers resume {{ $labels.name }}`, or a process manager with `processes resume`. See docs/runbooks/troubleshooting.md#a-handler-or-process-manager-is-stalled"
       - alert: GlynReactionBehind
         expr: glyn_reaction_lag_seconds > 300
         for: 10m

@@ -151,6 +151,8 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
   handlers: { ...parkedEvents, list: [read], pause: ['name', read], resume: ['name', read] },
   processes: {
     list: [read],
+    pause: ['name', read],
+    resume: ['name', read],
     countInstances: ['name', { after: true, ...read }],
     migrateInstances: ['name', { after: true, ...read }],
     refused: ['name', read],

@@ -8,7 +8,7 @@ export const callStatusFields = {
   pausedBy: z
     .enum(['operator', 'restore'])
     .exactOptional()
-    .describe('Set if the handler is paused. The activities of a restored cluster start paused.'),
+    .describe('Set if it is paused. The activities of a restored cluster start paused.'),
   waitsForServer: z.literal(true).exactOptional().describe('Set if a new database server causes a pause.'),
   calls: z
     .object({

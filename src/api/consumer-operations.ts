@@ -170,9 +170,13 @@ const pauseOutcome = schemaOf<PauseOutcome>()(
   z.object({ name: z.string(), isPaused: z.boolean() }),
 )
 
-const pausing = (action: 'pause' | 'resume', summary: string): Operation => ({
-  id: `${action}Handler`,
-  group: 'handlers',
+export const pausing = (
+  group: 'handlers' | 'processes',
+  action: 'pause' | 'resume',
+  summary: string,
+): Operation => ({
+  id: `${action}${group === 'handlers' ? 'Handler' : 'Process'}`,
+  group,
   right: 'operate',
   summary,
   description:
@@ -181,13 +185,21 @@ const pausing = (action: 'pause' | 'resume', summary: string): Operation => ({
   parameters: [timeoutMs],
   answers: { 200: { json: pauseOutcome } },
   errors: ['ENTITY_NOT_FOUND', 'UNAVAILABLE'],
-  call: { method: `handlers.${action}` },
+  call: { method: `${group}.${action}` },
 })
 
 /** The routes that pause handlers and activities, and manage the events that they have parked. */
 export const handlerOperations = {
-  'POST /v1/handlers/:name/pause': pausing('pause', 'Stops new calls of a handler or an activity'),
-  'POST /v1/handlers/:name/resume': pausing('resume', 'Ends the pause of a handler or an activity'),
+  'POST /v1/handlers/:name/pause': pausing(
+    'handlers',
+    'pause',
+    'Stops new calls of a handler or an activity',
+  ),
+  'POST /v1/handlers/:name/resume': pausing(
+    'handlers',
+    'resume',
+    'Ends the pause of a handler or an activity',
+  ),
   'GET /v1/handlers/:name/parked': {
     ...listed,
     id: 'getParkedEventsOfHandler',

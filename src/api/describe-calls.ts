@@ -33,6 +33,11 @@ export function describeState(reaction: Reaction): string {
   return waitsFor === undefined ? state : blockedStates[waitsFor]
 }
 
+export const describeResume = ({ kind, name }: Pick<Reaction, 'kind' | 'name'>): string =>
+  kind === 'process'
+    ? `resume it with glyn-node processes resume ${name}`
+    : `resume it with glyn-node handlers resume ${name}`
+
 /** What events wait for, and what an operator can do if they wait for too long. */
 export function describeWait(
   reason: WaitReason,
@@ -41,7 +46,7 @@ export function describeWait(
   switch (reason) {
     case 'paused':
       if (waitsForServer) return { what: 'a confirmed database server', todo: 'see glyn-node store status' }
-      return { what: 'the end of the pause', todo: `resume it with glyn-node handlers resume ${name}` }
+      return { what: 'the end of the pause', todo: describeResume({ kind, name }) }
     case 'level':
       return { what: "the cluster's level", todo: 'upgrade all members; the level rises an hour later' }
     case 'version':

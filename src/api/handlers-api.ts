@@ -3,7 +3,7 @@ import type { ParkedEventsApi } from './consumers-api.ts'
 import type { ReadOptions } from './queries-api.ts'
 import type { ReactionTotal } from './reaction-totals.ts'
 
-/** The state of a handler or an activity after `pause` or `resume`. */
+/** The state of a handler, an activity or a process manager after `pause` or `resume`. */
 export interface PauseOutcome {
   readonly name: string
   readonly isPaused: boolean

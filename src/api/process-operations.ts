@@ -1,5 +1,6 @@
 // The HTTP routes of process managers.
 import { z } from 'zod'
+import { pausing } from './consumer-operations.ts'
 import { aggregateKey } from './event-schemas.ts'
 import { handlingDeadLetters, type Operation, type Parameter, timeoutMs } from './operation.ts'
 import type { InstanceCounts, MigratedInstances, RefusedCommand, RefusedOutcome } from './processes-api.ts'
@@ -84,6 +85,12 @@ const migratedInstances = schemaOf<MigratedInstances>()(
 )
 
 export const processOperations = {
+  'POST /v1/processes/:name/pause': pausing(
+    'processes',
+    'pause',
+    'Stops the events, timers and commands of a process manager, which counts as downtime',
+  ),
+  'POST /v1/processes/:name/resume': pausing('processes', 'resume', 'Ends the pause of a process manager'),
   'GET /v1/processes/:name/instances/count': {
     id: 'countInstances',
     group: 'processes',

@@ -1,5 +1,6 @@
 // The API of process managers, shared by the library, HTTP and the CLI.
 import type { RefusedCommand } from '../readers/dead-letters/refused-commands.ts'
+import type { PauseOutcome } from './handlers-api.ts'
 import type { ParkedOptions, ParkedSelection, ReadOptions } from './queries-api.ts'
 import type { ReactionTotal } from './reaction-totals.ts'
 
@@ -54,6 +55,15 @@ export interface MigratedInstances {
 export interface ProcessesApi {
   /** Lists the process managers by name, with their figures in the whole cluster. Check `isComplete`. */
   list(options?: ReadOptions): Promise<readonly ReactionTotal[]>
+  /**
+   * Stops its events, timers and commands until `resume`, also across restarts and leader changes. Work in progress
+   * finishes. The pause counts as downtime: no event is lost, and `late` and `skipAfter` apply. Throws ENTITY_NOT_FOUND,
+   * and UNAVAILABLE if a member's release would ignore the pause or a partition has no leader. Some partitions may be
+   * paused after a failure, so repeat the call.
+   */
+  pause(name: string, options?: ReadOptions): Promise<PauseOutcome>
+  /** Ends a pause. Overdue timers fire once every partition has delivered the earlier events. After a failure, repeat the call. */
+  resume(name: string, options?: ReadOptions): Promise<PauseOutcome>
   /**
    * Counts one page of instances by version. Repeat the call until `next` is null, and add up the results. Throws
    * ENTITY_NOT_FOUND if the process is not loaded, and UNAVAILABLE if the leader of a partition does not answer.

@@ -115,7 +115,7 @@ export const commandGroups: Readonly<Record<string, readonly CommandEntry[]>> = 
     },
     {
       name: 'processes',
-      summary: 'list process managers; retry refused commands',
+      summary: 'list and pause process managers; retry commands',
       load: async context => (await import('./commands/processes.ts')).createProcessesCommand(context),
     },
     {

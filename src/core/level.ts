@@ -36,6 +36,9 @@ export const thisRelease: ReleaseLevels = { understood: 8, needed: 6, wayBackMs:
 /** From this level on, a commit to PostgreSQL updates no row. Other stores do not need it, and keep their way back. */
 export const levelForLockingCommits = 7
 
+/** Members that understand this level respect the pause of a process manager. The cluster's own level may be lower. */
+export const levelForProcessPauses = 8
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

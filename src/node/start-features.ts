@@ -211,10 +211,11 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
       ...consumers.api,
       ...startProjections({ ...context, ...consumers, ...subscriptions, heads: backup.heads, listConsumers }),
       ...deadLetters.api,
-      handlers: { ...deadLetters.api.handlers, ...pauses, list: totals.listHandlers },
+      handlers: { ...deadLetters.api.handlers, ...pauses.handlers, list: totals.listHandlers },
       processes: {
         ...deadLetters.api.processes,
         ...startProcessInstances(context),
+        ...pauses.processes,
         list: totals.listProcesses,
       },
       leftBehind: startLeftBehind({ ...context, ...commands, leaders: consumers.leaders }),

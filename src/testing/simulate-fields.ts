@@ -42,6 +42,7 @@ export const simulateFields = {
   ends: true,
   consumers: true,
   slowReads: true,
+  pauses: true,
   projections: true,
   watches: true,
   forgets: true,

@@ -145,6 +145,11 @@ export interface SimulateOptions {
    * Defaults to false.
    */
   readonly slowReads?: boolean
+  /**
+   * An operator pauses the process managers during the faults, and resumes them later. They must receive no new event and
+   * fire no timer meanwhile. Defaults to false.
+   */
+  readonly pauses?: boolean
   /** Two instances of `project` copy all events into a database that fails at times. Defaults to false. */
   readonly projections?: boolean
   /** Clients watch each query through the faults, and move between the nodes. Defaults to false. */
@@ -455,6 +460,7 @@ function drawPlan(options: SimulateOptions, dice: Dice): SimulationPlan {
     ...(options.bytesPerSecond === undefined ? {} : { bytesPerSecond: options.bytesPerSecond }),
     reloads: options.reloads ?? false,
     slowReads: options.slowReads ?? false,
+    pauses: options.pauses ?? false,
     nat: options.nat ?? false,
     projections: options.projections ?? false,
     watches: options.watches ?? false,

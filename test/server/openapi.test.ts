@@ -193,6 +193,7 @@ t.test('a running node answers as the document says', async t => {
     'POST /v1/processes/{name}/instances/migrate': '/v1/processes/none/instances/migrate',
     'POST /v1/queries/{name}/-/pause': '/v1/queries/none/-/pause',
     'POST /v1/handlers/{name}/pause': '/v1/handlers/none/pause',
+    'POST /v1/processes/{name}/pause': '/v1/processes/none/pause',
     'DELETE /v1/members/{peerId}': '/v1/members/nobody',
   }
   for (const [route, path] of Object.entries(failing)) t.match(await call(route, path), [{ error: {} }])

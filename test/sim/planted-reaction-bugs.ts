@@ -11,7 +11,16 @@ const bug = (name: string, what: string, file: string, find: string, replace: st
 
 const timerBug = (...parts: Parameters<typeof bug>): PlantedBug => ({ ...bug(...parts), inWorld: 'timers' })
 
+const pauseBug = (...parts: Parameters<typeof bug>): PlantedBug => ({ ...bug(...parts), inWorld: 'pauses' })
+
 export const routedReactionBugs: readonly PlantedBug[] = [
+  pauseBug(
+    'pause-forgotten',
+    'a new leader does not know that a process manager is paused',
+    'reactions/pauses.ts',
+    'positions[processKey(name)] === 1',
+    'false',
+  ),
   {
     name: 'budget-never-wakes',
     what: 'the read budget does not become idle after its last reader, so later readers wait forever',

@@ -19,3 +19,18 @@ for (const engine of ['raft', 'database'] as const)
     }
     t.ok(fired > 20, `${fired} timers have fired`)
   })
+
+for (const engine of ['raft', 'database'] as const)
+  t.test(`a pause holds across failovers, and loses nothing, with the engine ${engine}`, async t => {
+    // A pause rarely succeeds while the database fails too.
+    const options = engine === 'database' ? { faults, databaseFaults: [] } : { faults }
+    let pauses = 0
+    const onLine = line => {
+      if (line.includes('the process managers are paused')) pauses += 1
+    }
+    for (let seed = 1; seed <= 3; seed += 1) {
+      const report = await simulate({ ...optionsOf('pauses', seed, engine), ...options, onLine })
+      t.equal(report.violation, null, `seed ${seed}`, { story: report.story })
+    }
+    t.ok(pauses >= 2, `${pauses} pauses have succeeded`)
+  })

@@ -35,6 +35,8 @@ export const worlds = {
   backlogs: backlogWorld,
   migrations: migrationWorld,
   timers: timerWorld,
+  /** An operator pauses and resumes a process manager, while its events race against its timers and leaders change. */
+  pauses: (seed: number): SimulateOptions => ({ ...timerWorld(seed), pauses: true }),
   archive: archiveWorld,
   routing: routingWorld,
   placing: placingWorld,

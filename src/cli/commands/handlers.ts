@@ -1,11 +1,10 @@
 // `handlers` shows the status of event handlers and activities, pauses and resumes them, and manages their parked events.
 import { Command } from 'commander'
 import { describeKind, describeState, describeWork } from '../../api/describe-calls.ts'
-import { suggesting } from '../../api/suggest.ts'
 import { GlynError } from '../../core/errors.ts'
-import { asCalled } from '../as-called.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
-import { type CommandContext, write, writeJson, writeLine } from '../io.ts'
+import { type CommandContext, write, writeJson } from '../io.ts'
+import { addPauseCommands, type PauseCommandSpec } from '../pause-commands.ts'
 import { countCell, listReactions } from '../reaction-list.ts'
 import { costCells, costHead } from '../reader-cost.ts'
 import { formatLines } from '../show-value.ts'
@@ -68,37 +67,22 @@ export function createHandlersCommand(context: CommandContext): Command {
       if (lines.length > 0) await write(io.stdout, `\n${formatLines(lines)}`)
     })
   })
-  handlers.addCommand(createPauseCommand(context, 'pause')).addCommand(createPauseCommand(context, 'resume'))
+  addPauseCommands(handlers, context, pauses)
   return addDeadLetterCommands(handlers, context, deadLetters)
 }
 
-const descriptions = {
+const pauses: PauseCommandSpec = {
+  group: 'handlers',
+  argument: ['<handler>', 'the name of the handler or the activity'],
+  examples: `
+Examples:
+  $ glyn-node handlers pause charge
+  $ glyn-node handlers resume charge`,
   pause:
     'Stops new calls of a handler or an activity in the whole cluster, also across restarts. Running calls finish.',
   resume: 'Resumes a paused handler or activity, including one that was paused by a restore.',
-}
-
-const pauseExamples = `
-Examples:
-  $ glyn-node handlers pause charge
-  $ glyn-node handlers resume charge`
-
-function createPauseCommand({ io }: CommandContext, action: 'pause' | 'resume'): Command {
-  return new Command(action)
-    .description(descriptions[action])
-    .argument('<handler>', 'the name of the handler or the activity')
-    .addHelpText('after', pauseExamples)
-    .action(async (name: string, _: object, command: Command) => {
-      const flags = command.optsWithGlobals<TargetFlags & { readonly json?: boolean }>()
-      await withControlClient(io, flags, async client => {
-        const outcome = await suggesting({ ENTITY_NOT_FOUND: name }, client.handlers[action](name))
-        if (flags.json === true) return await writeJson(io.stdout, outcome)
-        const text = outcome.isPaused
-          ? `${name} is paused, and its running calls will finish. Resume it with: glyn-node handlers resume ${name}`
-          : `${name} is resumed.`
-        await writeLine(io.stdout, asCalled(io, text))
-      })
-    })
+  paused: name =>
+    `${name} is paused, and its running calls will finish. Resume it with: glyn-node handlers resume ${name}`,
 }
 
 const deadLetters: DeadLetterCommandSpec = {

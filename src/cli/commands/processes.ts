@@ -1,10 +1,11 @@
-// `processes` shows the status of process managers, migrates their instances, and manages their refused commands.
+// `processes` shows the status of process managers, pauses them, migrates their instances, and manages their refused commands.
 import { Command } from 'commander'
 import { describeState } from '../../api/describe-calls.ts'
 import { GlynError } from '../../core/errors.ts'
 import { addDeadLetterCommands, type DeadLetterCommandSpec } from '../dead-letters.ts'
 import { type CommandContext, type Io, write, writeJson } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
+import { addPauseCommands, type PauseCommandSpec } from '../pause-commands.ts'
 import {
   type CountedInstances,
   countInstances,
@@ -20,6 +21,9 @@ import { addTargetOptions, type TargetFlags, withControlClient } from '../target
 const examples = `
 Examples:
   $ glyn-node processes
+
+  # Stop its events, timers and commands in the whole cluster
+  $ glyn-node processes pause welcome
 
   # Migrate the idle instances to the active version
   $ glyn-node processes migrate welcome
@@ -57,7 +61,7 @@ export function createProcessesCommand(context: CommandContext): Command {
   const { io } = context
   const processes = new Command('processes')
     .description(
-      'Lists the process managers, migrates their instances, and retries or drops their refused commands.',
+      'Lists, pauses and resumes process managers, migrates their instances, and retries or drops their refused commands.',
     )
     .option('--count-timeout <duration>', 'how long to count the instances of each version', '5s')
     .option('--no-instances', 'do not count the instances, which reads each of them')
@@ -84,6 +88,7 @@ export function createProcessesCommand(context: CommandContext): Command {
       )
     })
   })
+  addPauseCommands(processes, context, pauses)
   return addDeadLetterCommands(processes.addCommand(createMigrateCommand(context)), context, deadLetters)
 }
 
@@ -93,7 +98,7 @@ function formatProcesses(io: Io, list: ReactionList, counts: ReadonlyMap<string,
   const head = ['process', 'state', 'behind', 'timers', 'refused', 'ignored', ...costHead, 'last error']
   const rows = list.rows.map(each => [
     each.name,
-    each.version === each.activeVersion ? each.state : describeState(each),
+    each.version === each.activeVersion && each.pausedBy === undefined ? each.state : describeState(each),
     countCell(each, each.lag),
     countCell(each, each.timers),
     String(each.refused ?? 'unknown'),
@@ -106,6 +111,20 @@ function formatProcesses(io: Io, list: ReactionList, counts: ReadonlyMap<string,
     ...[...counts].map(([name, counted]) => `${name}: ${describeInstances(io, name, counted)}`),
   ]
   return `${formatTable(io, head, rows)}${lines.length === 0 ? '' : `\n${formatLines(lines)}`}`
+}
+
+const pauses: PauseCommandSpec = {
+  group: 'processes',
+  argument: ['<process>', 'the name of the process manager'],
+  examples: `
+Examples:
+  $ glyn-node processes pause welcome
+  $ glyn-node processes resume welcome`,
+  pause:
+    'Stops the events, timers and commands of a process manager in the whole cluster, also across restarts. The pause counts as downtime.',
+  resume: 'Resumes a paused process manager. Overdue timers fire after the earlier events.',
+  paused: name =>
+    `${name} is paused. This counts as downtime: no event is lost, but late and skipAfter apply, so timers may be dropped or skipped. Resume it with: glyn-node processes resume ${name}`,
 }
 
 const deadLetters: DeadLetterCommandSpec = {

@@ -1,6 +1,6 @@
 // Finds the handlers and activities that are paused, wait for something, or retry their calls.
 
-import { isRoutineRetry } from '../../api/describe-calls.ts'
+import { describeKind, describeResume, isRoutineRetry } from '../../api/describe-calls.ts'
 import { type Finding, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { counted } from '../../core/counted.ts'
 import { activityProcess } from '../../readers/activity/activity-steps.ts'
@@ -12,10 +12,14 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
   const { name, formerly = name, state, pausedBy, waitsFor, calls, lag, lastError } = reaction
   if (state === 'failed' || state === 'stopped') return undefined
   const id = `handler ${name}`
-  const who = `${reaction.isActivity === true ? 'activity' : 'handler'} ${name}`
-  const resume = `resume it with glyn-node handlers resume ${name}`
+  const who = `${describeKind(reaction)} ${name}`
+  const resume = describeResume(reaction)
   if (pausedBy === 'operator')
-    return { id, what: `${who} is paused, ${counted(lag, 'entry', 'entries')} behind`, todo: resume }
+    return {
+      id: `${reaction.kind} ${name}`,
+      what: `${who} is paused, ${counted(lag, 'entry', 'entries')} behind`,
+      todo: resume,
+    }
   if (pausedBy === 'restore')
     return {
       id,
@@ -46,7 +50,7 @@ export function findCallProblem(reaction: ReactionStatus): Finding | undefined {
   if (isBriefRetry(reaction))
     return {
       id,
-      what: `${reaction.kind === 'process' ? `process ${name}` : who} is retrying an event`,
+      what: `${who} is retrying an event`,
       because,
       todo: 'this needs no action unless the failure lasts',
       tone: 'note',

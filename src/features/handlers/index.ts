@@ -1,34 +1,60 @@
-// Handlers and activities as a feature: it pauses and resumes them, and serves the reads of their code.
+// Handlers and activities as a feature: it serves the reads of their code, and pauses them and process managers.
 import { checkPositive } from '../../api/check-arguments.ts'
 import { callTimeoutMs } from '../../api/glyn-node.ts'
 import type { HandlersApi, PauseOutcome } from '../../api/handlers-api.ts'
 import type { ReadOptions } from '../../api/node-api.ts'
+import { members as membersOf } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
-import type { MemberCalls } from '../../cluster/member-calls.ts'
+import { levelError } from '../../cluster/level-wait.ts'
+import { isUnsupportedMethod, type MemberCalls } from '../../cluster/member-calls.ts'
+import { GlynError } from '../../core/errors.ts'
+import { levelForProcessPauses, levelOf } from '../../core/level.ts'
 import { levelForActivities } from '../../readers/activity/activity-steps.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
+import type { PauseChange } from '../../readers/reactions/pauses.ts'
 import { createHandlerReads, type HandlerReadsNeeds } from './handler-reads.ts'
 
 export interface HandlersNeeds extends HandlerReadsNeeds {
   readonly members: MemberCalls
-  readonly controller: Pick<ControllerLog, 'requireLevel'>
+  readonly controller: Pick<ControllerLog, 'requireLevel' | 'state'>
   readonly reactions: Pick<Reactions, 'originalName' | 'setPaused' | 'serveReads'>
   readonly dataPartitions: () => readonly number[]
 }
 
-interface PauseRequest {
+interface PauseRequest extends Omit<PauseChange, 'kind'> {
   readonly partition: number
-  /** The original name. */
-  readonly name: string
-  readonly isPaused: boolean
 }
 
-export function startHandlers(needs: HandlersNeeds): Pick<HandlersApi, 'pause' | 'resume'> {
-  const { members, controller, reactions } = needs
+type Pausing = Pick<HandlersApi, 'pause' | 'resume'>
+
+/** Each kind has its own method, because an earlier release would pause the handler of the same name. */
+const methods = { handler: 'handlers.pause', process: 'processes.pause' } as const
+
+export function startHandlers(needs: HandlersNeeds): Record<'handlers' | 'processes', Pausing> {
+  const { controller, reactions } = needs
   reactions.serveReads(createHandlerReads(needs))
+  return {
+    handlers: createPausing(needs, 'handler', () =>
+      controller.requireLevel(levelForActivities, 'pausing and resuming handlers', 'UNAVAILABLE'),
+    ),
+    // Resuming is always allowed, because a pause may have outlasted the downgrade of a member.
+    processes: createPausing(needs, 'process', isPaused => {
+      const state = controller.state()
+      if (!isPaused || membersOf(state).every(node => levelOf(node) >= levelForProcessPauses)) return
+      const what = 'pausing a process manager'
+      throw levelError(state, levelForProcessPauses, { what, leftMs: null, olderCode: 'UNAVAILABLE' })
+    }),
+  }
+}
+
+function createPausing(
+  { members, reactions, dataPartitions }: HandlersNeeds,
+  kind: PauseChange['kind'],
+  requireSupport: (isPaused: boolean) => unknown,
+): Pausing {
   const setPaused = members.method<PauseRequest, void>(
-    'handlers.pause',
-    ({ partition, name, isPaused }) => reactions.setPaused(partition, name, isPaused),
+    methods[kind],
+    ({ partition, name, isPaused }) => reactions.setPaused(partition, { kind, name, isPaused }),
     { partitionOf: ({ partition }) => partition },
   )
 
@@ -37,14 +63,18 @@ export function startHandlers(needs: HandlersNeeds): Pick<HandlersApi, 'pause' |
       timeoutMs: checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs),
       signal: options.signal,
     }
-    const formerly = reactions.originalName('handler', name)
-    await controller.requireLevel(levelForActivities, 'pausing and resuming handlers', 'UNAVAILABLE')
-    const changes = needs
-      .dataPartitions()
-      .map(partition => setPaused.onLeader(partition, { partition, name: formerly, isPaused }, call))
+    const formerly = reactions.originalName(kind, name)
+    await requireSupport(isPaused)
+    const changes = dataPartitions().map(partition =>
+      setPaused.onLeader(partition, { partition, name: formerly, isPaused }, call),
+    )
     // All requests end before a failure is reported, so that none of them overtakes the operator's next one.
     await Promise.allSettled(changes)
-    await Promise.all(changes)
+    await Promise.all(changes).catch((error: unknown) => {
+      if (!isUnsupportedMethod(error, methods[kind])) throw error
+      const text = `the leader of a partition is starting, or runs a release that ignores the pause of a ${kind}: repeat this when all members run the new release`
+      throw new GlynError('UNAVAILABLE', text, { cause: error })
+    })
     return { name, isPaused }
   }
 

@@ -97,6 +97,7 @@ export function processReactions(
     {
       ...common,
       key: keys.in,
+      pausedWith: process.name,
       names: { kind: 'process', name: init.name ?? process.name, stored: process.name },
       startFrom: process.startFrom ?? 'now',
       reads: { filter: process.filter ?? {}, backfill: process.backfill ?? [] },
@@ -121,6 +122,7 @@ export function processReactions(
     },
     {
       ...common,
+      // It continues during a pause, which keeps the number of timers right.
       key: keys.timers,
       isAwaited: true,
       filter: ownEvents(reactedType),
@@ -136,6 +138,7 @@ export function processReactions(
     {
       ...common,
       key: keys.out,
+      pausedWith: process.name,
       isAwaited: true,
       sendsCommands: true,
       filter: ownEvents(reactedType),
@@ -153,6 +156,7 @@ export function processReactions(
     {
       ...common,
       key: keys.unlisted,
+      pausedWith: process.name,
       follows: keys.out,
       lanesMax: 1,
       filter: ownEvents(unlistedType),

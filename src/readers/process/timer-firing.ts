@@ -25,6 +25,8 @@ const firingMax = 32
  * processes continue.
  */
 const refusedMax = 10_000
+/** How often a timer whose delivery has failed checks whether the pause of its process is over. */
+const pausePollMs = 1000
 
 export interface TimerFailure {
   readonly process: string
@@ -51,6 +53,7 @@ export function createTimerFiring(init: {
   /** A timer is entered here, by its key, while its delivery keeps failing. */
   readonly failing: Map<string, TimerFailure>
   readonly meterOf: (process: string) => WorkMeter
+  readonly isPaused: (process: string) => boolean
   readonly isStopped: () => boolean
   readonly onRoom: () => void
 }): TimerFiring {
@@ -110,10 +113,18 @@ export function createTimerFiring(init: {
           countRefused(process, -1)
           running += 1
         }
+        if (init.isPaused(process)) await waitForResume(process)
       }
     }
     releaseSlot()
     failing.delete(key)
+  }
+
+  /** The slot is free meanwhile, so that the timers of other processes fire. */
+  async function waitForResume(process: string): Promise<void> {
+    releaseSlot()
+    while (init.isPaused(process) && !isStopped()) await pause(clock, pausePollMs, signal)
+    running += 1
   }
 
   function releaseSlot(): void {

@@ -41,6 +41,8 @@ export function createTimers(init: {
   readonly commitIndex: () => number
   /** Timers wait while their process's file is missing on this node. */
   readonly isKnown: (process: string) => boolean
+  /** They also wait while their process is paused in this partition. */
+  readonly isPaused: (process: string) => boolean
   readonly meterOf: (process: string) => WorkMeter
   readonly barrierOf: (process: string) => TimerBarrier
 }): Timers {
@@ -67,11 +69,13 @@ export function createTimers(init: {
   })
   signal.addEventListener('abort', stop)
 
+  const isRunning = (process: string): boolean => init.isKnown(process) && !init.isPaused(process)
+
   /** The time until the next timer of each process whose timers can fire. */
   function delaysMs(): readonly number[] {
     const now = { wallMs: clock.wallTime(), ms: clock.now() }
     return [...queues].flatMap(([process, queue]) =>
-      init.isKnown(process) && barrierOf(process).stall() === undefined ? queue.leftMs(now) : [],
+      isRunning(process) && barrierOf(process).stall() === undefined ? queue.leftMs(now) : [],
     )
   }
 
@@ -94,7 +98,7 @@ export function createTimers(init: {
     const now = { wallMs: clock.wallTime(), ms: clock.now() }
     for (const [process, queue] of queues) {
       const barrier = barrierOf(process)
-      const mayFire = init.isKnown(process) && !firing.isSaturated(process)
+      const mayFire = isRunning(process) && !firing.isSaturated(process)
       const passedAt = barrier.passedAt(now)
       if (mayFire && passedAt !== undefined) queue.fireDue(passedAt, firing)
       const leftMs = mayFire ? queue.leftMs(now) : pollIntervalMs
@@ -116,7 +120,7 @@ export function createTimers(init: {
   function findBlocked(process: string, timers: number): readonly StuckTimers[] {
     if (timers === 0) return []
     if (!init.isKnown(process)) return [{ process, timers, error: null }]
-    const stall = barrierOf(process).stall()
+    const stall = init.isPaused(process) ? undefined : barrierOf(process).stall()
     return stall === undefined
       ? []
       : [{ process, timers, error: stall.text, wait: { isFault: stall.isFault } }]

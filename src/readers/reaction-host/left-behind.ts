@@ -147,7 +147,7 @@ async function dropCheckpoints(checkpointer: Checkpointer, owners: readonly Reac
   await checkpointer.drop(text => {
     const key = parseCheckpointKey(text)
     if (key.type === 'reading' || key.type === 'backfill') return keys.has(key.reaction)
-    if (key.type === 'pause') return isOwner('handler', key.name)
+    if (key.type === 'pause') return isOwner(key.part === 'process' ? 'process' : 'handler', key.name)
     if (key.type === 'rename') return isOwner(key.kind, key.formerly)
     if (key.type !== 'stand-in') return keys.has(text)
     const { by } = key

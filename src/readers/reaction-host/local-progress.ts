@@ -24,6 +24,10 @@ export const createLocalProgress = (
       return { text, isFault: false }
     }
     if (cursor === undefined) return fault(`the process has not started on partition ${partition}`)
+    if (cursor.pausedBy !== undefined) {
+      const text = `the process is paused on partition ${partition}; repeat glyn-node processes resume`
+      return { text, isFault: false }
+    }
     if (cursor.state === 'running') return undefined
     return fault(`an event of partition ${partition} fails: ${cursor.lastError?.message}`)
   },

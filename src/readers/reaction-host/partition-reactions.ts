@@ -27,6 +27,7 @@ import {
   type PartitionCursorsInit,
 } from '../reactions/partition-cursors.ts'
 import { createPartitionRoutes, type PartitionRoutes } from '../reactions/partition-routes.ts'
+import { isProcessPausedIn, type PauseChange } from '../reactions/pauses.ts'
 import { type Reaction, type ReactionEnvironment, retryDelayMs } from '../reactions/reaction.ts'
 import type { Restores } from '../reactions/restores.ts'
 import { sharePages } from '../reactions/share-pages.ts'
@@ -104,8 +105,8 @@ export interface PartitionReactions {
   stuckTimers(): readonly StuckTimers[]
   /** Resolves when all progress so far is in the log, or the leadership has ended. */
   logPositions(): Promise<void>
-  /** Pauses or resumes a handler, by its original name. Returns false unless that is durable. */
-  setPaused(name: string, isPaused: boolean): Promise<boolean>
+  /** Returns false unless the change is durable. */
+  setPaused(change: PauseChange): Promise<boolean>
   /** Starts no new work, waits up to the timeout for current work and writes a checkpoint. Never rejects. */
   drain(options: { readonly timeoutMs: number }): Promise<void>
   /** Called when this node stops leading the partition. */
@@ -146,6 +147,8 @@ class LedPartition implements PartitionReactions {
   readonly #loaded = Promise.withResolvers<void>()
   readonly #routes: PartitionRoutes
   #state: State = { type: 'loading' }
+  /** Timers can become due while the others are still being set, and must already respect a pause. */
+  #loadedPositions: CheckpointPositions = {}
   #commitIndex: number
   /** Once set, no new work starts in any state. */
   #isDraining = false
@@ -160,6 +163,8 @@ class LedPartition implements PartitionReactions {
     this.#timers = createTimers({
       ...this.#scope(),
       isKnown: init.isKnownProcess,
+      isPaused: process =>
+        this.#running?.cursors.isProcessPaused(process) ?? isProcessPausedIn(this.#loadedPositions, process),
       meterOf: init.meterOfProcess,
       barrierOf: init.barrierOf,
     })
@@ -277,10 +282,10 @@ class LedPartition implements PartitionReactions {
     await this.#running?.checkpointer.log()
   }
 
-  async setPaused(name: string, isPaused: boolean): Promise<boolean> {
+  async setPaused(change: PauseChange): Promise<boolean> {
     if (this.#active === undefined) return false
     const { cursors, checkpointer } = this.#active
-    cursors.setPaused(name, isPaused)
+    cursors.setPaused(change)
     await checkpointer.flush()
     return !this.#over.signal.aborted
   }
@@ -334,6 +339,7 @@ class LedPartition implements PartitionReactions {
           await pause(clock, resumePollMs, signal)
           continue
         }
+        this.#loadedPositions = loaded.known.state.positions
         await this.#setTimers(loaded.known.state.timers)
         if (signal.aborted) return
         this.#state = this.#resumeFrom(loaded)

@@ -159,7 +159,10 @@ export function createStatusReader({
       passedOver: isProcess ? (passedOver.get(info.name) ?? 0) : 0,
       lost: here.filter(one => one.loss() !== undefined).map(one => one.partition),
       ...(own.unhandledRejections && { unhandledRejections: own.unhandledRejections }),
-      ...sumCallStatus([...cursors, { waits, waitsForServer: isServerUnconfirmed?.() || undefined }]),
+      ...sumCallStatus([
+        ...cursors,
+        { waits, waitsForServer: (!isProcess && isServerUnconfirmed?.()) || undefined },
+      ]),
       lastError,
       ...meter.read(),
     }

@@ -18,6 +18,7 @@ import type { LocalProgress, ReadProgress } from '../process/process-progress.ts
 import { createTimerBarrier, type TimerBarrier } from '../process/timer-barrier.ts'
 import type { StuckTimers } from '../process/timers.ts'
 import { processKeys, withLeftBehind } from '../reactions/names.ts'
+import type { PauseChange } from '../reactions/pauses.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import type { LastEvent } from '../reader.ts'
 import {
@@ -108,8 +109,8 @@ export interface Reactions
   pendingWork(last: LastEvent): Promise<readonly PendingWork[]>
   /** Returns the name under which a reaction's data is stored. Throws like `owners`. */
   originalName(kind: ReactionStatus['kind'], name: string): string
-  /** Pauses or resumes a handler, by its original name. Throws UNAVAILABLE unless its reactions run in the partition. */
-  setPaused(partition: number, name: string, isPaused: boolean): Promise<void>
+  /** Pauses or resumes a reaction. Throws UNAVAILABLE unless this node runs the reactions of the partition. */
+  setPaused(partition: number, change: PauseChange): Promise<void>
   /** Supplies `load` and `query` to the code of handlers, whose reads wait until then. */
   serveReads(read: Read): void
   /** Decrypts the step of an activity. */
@@ -291,15 +292,15 @@ export function createReactions(init: ReactionsInit): Reactions {
     serveReads: hosted.runtime.serveReads,
     openStep: step => openStep(environment.reasons, step),
     originalName: (kind, name) => hosted.find(kind, name).formerly,
-    async setPaused(partition, name, isPaused) {
-      if (!isPaused && init.environment.isServerUnconfirmed?.() === true)
+    async setPaused(partition, change) {
+      if (change.kind === 'handler' && !change.isPaused && init.environment.isServerUnconfirmed?.() === true)
         throw new GlynError(
           'INVALID_ARGUMENT',
           "all handlers and activities wait, because the database's server has changed. See glyn-node store status",
         )
       need()
-      if (await led.get(partition)?.setPaused(name, isPaused)) return
-      throw new GlynError('UNAVAILABLE', `the handlers of partition ${partition} do not run on this node`)
+      if (await led.get(partition)?.setPaused(change)) return
+      throw new GlynError('UNAVAILABLE', `the reactions of partition ${partition} do not run on this node`)
     },
     async finishCalls(timeoutMs) {
       const recorded: Promise<unknown>[] = [...calls.values()]

@@ -27,7 +27,7 @@ export interface UnhandledRejections {
 
 /** These fields cover the partitions that this node leads. Earlier releases omit them. */
 export interface CallStatus {
-  /** Set if the handler is paused. The activities of a restored cluster start paused. */
+  /** Set if it is paused. The activities of a restored cluster start paused. */
   readonly pausedBy?: PausedBy
   /** Set with `pausedBy` while the database's server is unconfirmed. Until then, `resume` is refused. */
   readonly waitsForServer?: true

@@ -73,12 +73,15 @@ export interface BackfillKey {
   readonly backfill: Backfill
 }
 
-/** `pause/mail/state` records a pause, and `pause/mail/restore` the last restore that it accounts for. See `pauses.ts`. */
+/**
+ * `pause/mail/state` records the pause of a handler, and `pause/mail/restore` the last restore that it accounts for.
+ * `pause/mail/process` records the pause of a process manager, which may have the same name. See `pauses.ts`.
+ */
 export interface PauseKey {
   readonly type: 'pause'
-  /** The original name of the handler. */
+  /** The original name. */
   readonly name: string
-  readonly part: 'state' | 'restore'
+  readonly part: 'state' | 'restore' | 'process'
 }
 
 /** A key of another release. It must be written back unchanged. */
@@ -191,7 +194,7 @@ function parseBody(type: KnownKey['type'], body: string): KnownKey | undefined {
     }
     case 'pause': {
       const [, name = '', part] = /^([^/@#]+)\/(\w+)$/.exec(body) ?? []
-      return part === 'state' || part === 'restore' ? { type, name, part } : undefined
+      return part === 'state' || part === 'restore' || part === 'process' ? { type, name, part } : undefined
     }
     case 'consumer': {
       const [, name, generation, partition] = /^([^/@#]+)\/(\d+)(?:\/(\d+))?$/.exec(body) ?? []

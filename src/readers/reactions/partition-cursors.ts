@@ -10,7 +10,7 @@ import { type Cursor, type CursorInit, createCursor } from './cursor.ts'
 import { findMissed, isStartUnrecorded, type Missed } from './missed-events.ts'
 import { firstNameOf, renamedMark } from './names.ts'
 import type { PartitionRoutes } from './partition-routes.ts'
-import { createPauses } from './pauses.ts'
+import { createPauses, type PauseChange } from './pauses.ts'
 import { type Reaction, type ReactionEnvironment, waitingForFiles } from './reaction.ts'
 import type { Restores } from './restores.ts'
 import { RoutedCursor } from './routed-cursor.ts'
@@ -63,8 +63,10 @@ export interface PartitionCursors {
   standIns(reaction: string): readonly Cursor[]
   /** Returns undefined until all positions are known. */
   lastReader(): LastReader | undefined
-  /** Pauses or resumes a handler, by its original name. The caller flushes the checkpoint. */
-  setPaused(name: string, isPaused: boolean): void
+  /** The caller flushes the checkpoint. */
+  setPaused(change: PauseChange): void
+  /** Looks the process manager up by its original name. */
+  isProcessPaused(name: string): boolean
   /** Called when `isServerUnconfirmed` has changed. */
   reviewPauses(): void
   /** Called for each commit. It wakes no reaction, and takes constant time. */
@@ -161,9 +163,12 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     const position = fill?.from ?? checkpoint
     // A reading from the beginning needs no record, because that is the default assumption.
     const isOtherFilter = missed !== undefined && Object.values(missed.notes).some(from => from > 0)
-    const { parkedBy: owner } = reaction
+    const { parkedBy: owner, pausedWith: process } = reaction
     const cursorInit: Omit<CursorInit, 'commitIndex'> = {
       ...(handler === undefined ? {} : { pausedBy: () => pauses.by(handler) ?? pausedByServer() }),
+      ...(process === undefined
+        ? {}
+        : { pausedBy: () => (pauses.isProcessPaused(process) ? 'operator' : undefined) }),
       isNew: known === undefined,
       reaction: waitingForFiles(reaction, environment),
       partition,
@@ -249,8 +254,10 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       }
       return last
     },
-    setPaused(name, isPaused) {
-      pauses.set(name, isPaused ? 'operator' : undefined)
+    isProcessPaused: pauses.isProcessPaused,
+    setPaused({ kind, name, isPaused }) {
+      if (kind === 'process') pauses.setProcess(name, isPaused)
+      else pauses.set(name, isPaused ? 'operator' : undefined)
       reviewPauses()
     },
     reviewPauses,

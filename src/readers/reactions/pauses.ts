@@ -1,5 +1,5 @@
-// The paused handlers and activities of one partition. A pause is part of the checkpoint, so the next leader knows of it
-// before it handles an event.
+// The paused handlers, activities and process managers of one partition. A pause is part of the checkpoint, so the next
+// leader knows of it before it handles an event or fires a timer.
 import { type CheckpointPositions, formatCheckpointKey } from './checkpoint-keys.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import type { Restores } from './restores.ts'
@@ -13,11 +13,28 @@ const states = [undefined, 'operator', 'restore'] as const
 /** An activity without a position may be older than the backup, so it is paused too, unless it appears later than this. */
 const newAfterRestoreMs = 86_400_000
 
+/** A request to pause or resume a handler or a process manager. */
+export interface PauseChange {
+  readonly kind: 'handler' | 'process'
+  /** The original name. */
+  readonly name: string
+  readonly isPaused: boolean
+}
+
+const processKey = (name: string): string => formatCheckpointKey({ type: 'pause', name, part: 'process' })
+
+/** Reads the pause of a process manager, by its original name, from a stored checkpoint. */
+export const isProcessPausedIn = (positions: CheckpointPositions, name: string): boolean =>
+  positions[processKey(name)] === 1
+
 export interface Pauses {
   /** `name` is the original name, here and below. */
   by(name: string): PausedBy | undefined
   /** Records the change in the checkpoint. The caller flushes it. */
   set(name: string, by: PausedBy | undefined): void
+  isProcessPaused(name: string): boolean
+  /** Like `set`. Only an operator pauses a process manager. */
+  setProcess(name: string, isPaused: boolean): void
   /** Pauses an activity that starts for the first time since a restore. Returns true if the checkpoint has changed. */
   applyRestore(name: string, position: number | undefined): boolean
 }
@@ -31,6 +48,7 @@ export function createPauses(init: {
   const { lastFromBackup: restore } = init.restores
   const known = new Map<string, number>()
   const byName = new Map<string, PausedBy | undefined>()
+  const processes = new Map<string, boolean>()
   const keyOf = (name: string, part: 'state' | 'restore'): string =>
     formatCheckpointKey({ type: 'pause', name, part })
   const read = (key: string): number => known.get(key) ?? init.positions[key] ?? 0
@@ -51,9 +69,19 @@ export function createPauses(init: {
     if (restore !== undefined) write(keyOf(name, 'restore'), restore.timeMs)
   }
 
+  function isProcessPaused(name: string): boolean {
+    if (!processes.has(name)) processes.set(name, isProcessPausedIn(init.positions, name))
+    return processes.get(name) === true
+  }
+
   return {
     by,
     set,
+    isProcessPaused,
+    setProcess(name, isPaused) {
+      processes.set(name, isPaused)
+      write(processKey(name), Number(isPaused))
+    },
     applyRestore(name, position) {
       if (restore === undefined || read(keyOf(name, 'restore')) === restore.timeMs) return false
       const isAffected =

@@ -42,6 +42,8 @@ export interface Reaction {
   readonly isRepeatable?: true
   /** Set if the concurrent cursor runs it, with one lane per aggregate. It then needs `parkedBy`. */
   readonly isConcurrent?: true
+  /** The original name of the process manager whose pause stops this reaction. */
+  readonly pausedWith?: string
   /** An activity starts paused after a restore. */
   readonly isActivity?: true
   /** The cluster level below which the concurrent cursor performs nothing. */

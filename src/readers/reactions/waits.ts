@@ -5,7 +5,7 @@
  * - `backoff`: an event has failed, and waits for its next attempt.
  * - `giving-up`: an event's `giveUpAfter` has passed, and a last call may still be running on another node.
  * - `rate-limit`, `concurrency`: a call waits because of the option of that name.
- * - `paused`: an operator or a restore has paused the handler.
+ * - `paused`: an operator or a restore has paused the reaction.
  * - `global-order`: an event waits for the next ordering barrier.
  * - `checkpoint`: the reaction's position must be stored before it continues.
  * - `level`: the cluster's level does not allow the work yet.

@@ -22,6 +22,7 @@ export function createDeadlineWatch(init: {
   readonly now: () => number
   /** The wall clocks of all nodes. Without any, an event is not checked. */
   readonly wallTimes: () => readonly number[]
+  readonly onFired: DeadlineWatch['fired']
   readonly clockDriftMax: number
 }): DeadlineWatch {
   const storedAt = new Map<string, Instant>()
@@ -39,6 +40,7 @@ export function createDeadlineWatch(init: {
       return { ...own, ms: Math.min(ms, earlier.ms), wallMs: Math.min(own.wallMs, earlier.wallMs) }
     },
     fired(instance, deadline) {
+      init.onFired(instance, deadline)
       firings.set(instance, [...(firings.get(instance) ?? []), deadline])
     },
     findOvertaking(instance, eventId) {

@@ -29,6 +29,7 @@ import { Ledger } from './ledger.ts'
 import type { Nemesis } from './nemesis.ts'
 import type { Phases } from './phases.ts'
 import { clocksApartMs } from './phases.ts'
+import { createProcessPauses, type ProcessPauses } from './process-pauses.ts'
 import { RaftWatch } from './raft-watch.ts'
 import { ReactionWatch } from './reaction-watch.ts'
 import { createIdleMigrations } from './releases/idle-instances.ts'
@@ -54,6 +55,7 @@ export interface Checks {
   readonly rollouts: ReturnType<typeof createRollouts>
   readonly migrations: ReturnType<typeof createMigrationWatch>
   readonly idleMigrations: ReturnType<typeof createIdleMigrations>
+  readonly pauses: ProcessPauses
   readonly consumers: SimulatedConsumers
   readonly erasure: ErasureWatch
   readonly ends: ReturnType<typeof createRemovalWatch>
@@ -93,6 +95,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     violated,
     onCommand(history, rows, isWhole) {
       reactions.committed(rows)
+      pauses.committed(rows)
       migrations.committed(history, rows)
       ledger.committed(history, rows)
       cuts.committed(rows)
@@ -126,6 +129,12 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     violated,
     restored,
   })
+  function wallTimes(): readonly number[] {
+    const { nodes } = fleet()
+    // If clocks jump, a timer may have been due a moment ago. A backup's events arrive before any node runs.
+    const isComparable = !plan.clockJumps && nodes.some(({ running }) => running !== undefined)
+    return isComparable ? nodes.map(node => node.wallTime()) : []
+  }
   const reactions = new ReactionWatch({
     activities,
     oracle: () => oracle,
@@ -133,12 +142,8 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     processes: init.processes,
     deadlines: createDeadlineWatch({
       now: time.now,
-      wallTimes() {
-        const { nodes } = fleet()
-        // If clocks jump, a timer may have been due a moment ago. A backup's events arrive before any node runs.
-        const isComparable = !plan.clockJumps && nodes.some(({ running }) => running !== undefined)
-        return isComparable ? nodes.map(node => node.wallTime()) : []
-      },
+      wallTimes,
+      onFired: (instance, deadline) => pauses.fired(instance, deadline),
       clockDriftMax: plan.clockDriftMax,
     }),
     isGrouped: type => aggregates.get(type)?.grouped === true,
@@ -181,6 +186,12 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     ...outside,
     dice: dice.apart('idle instances'),
     processes: releases.length === 1 ? [] : init.processes,
+  })
+  const pauses: ProcessPauses = createProcessPauses({
+    ...outside,
+    dice: dice.apart('pauses'),
+    processes: init.processes,
+    wallTimes,
   })
   const consumers: SimulatedConsumers = createSimulatedConsumers({
     ...outside,
@@ -256,6 +267,7 @@ export function createChecks(run: SimulationRun, cluster: () => CheckedCluster):
     rollouts,
     migrations,
     idleMigrations,
+    pauses,
     consumers,
     erasure,
     ends,

@@ -31,6 +31,8 @@ export interface SimulationPlan {
   readonly readers: number
   /** Whether reads of the feed overtake each other, while its readers keep reconnecting. */
   readonly slowReads: boolean
+  /** Whether the process managers are paused during the faults. */
+  readonly pauses: boolean
   /** The duration of the fault phase, in virtual time. */
   readonly faultsMs: number
   /** The average virtual time between two faults. */

@@ -87,6 +87,8 @@ async function formCluster({ run, checks, cluster }: Simulation): Promise<void> 
       onEvent: erasure.read,
     })
   }
+  // The backup may have been taken during a pause.
+  if (plan.pauses && restored !== undefined) await checks.pauses.finish()
   await phases.converge(formingMsMax, 'the cluster forms', () => null)
   if (typeof restored?.orderToken === 'string' && !isViolated())
     await orderPhases.checkRefusesToken(restored.orderToken)
@@ -211,6 +213,7 @@ async function injectFaults(
   rollouts.start(plan.faultsMs)
   idleMigrations.start(() => stage.isEnding)
   erasure.start(() => stage.isEnding)
+  if (plan.pauses) void checks.pauses.run(plan.faultsMs, () => stage.isEnding)
   const endMs = time.now() + plan.faultsMs
   await phases.runUntil(() => time.now() >= endMs)
   stage.isEnding = true
@@ -224,6 +227,7 @@ async function injectFaults(
   if (!isViolated()) trace.record('everything is healed')
   const findBusyClients = (): string | null =>
     workload.working() === 0 ? null : `${workload.working()} clients wait for an answer`
+  if (plan.pauses) await checks.pauses.finish()
   await cluster.nat?.checkAndRemove(phases, findBusyClients)
   await phases.converge(
     convergenceMsMax,

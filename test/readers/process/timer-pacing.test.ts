@@ -26,6 +26,7 @@ function setUp(reports = [caughtUp], isKnown = () => true) {
   const readProgress = () => step('poll').then(() => reports)
   const barrier = createTimerBarrier({ process: 'p', clock, log, readProgress })
   const pending = createTimers({
+    isPaused: () => false,
     environment: { clock, log, store: { readAggregate: () => [] }, execute: () => step('fire') },
     partition: 1,
     signal: leadership.signal,

@@ -13,7 +13,10 @@ import { createManualClock } from '../../mesh/manual-clock.ts'
 const minuteMs = 60_000
 
 /** `fired`: the ids of commands that were accepted, in order. */
-function start(t: Test, { failures = 0, progress = () => ({ position: 1, commitIndex: 1 }) } = {}) {
+function start(
+  t: Test,
+  { failures = 0, isPaused = () => false, progress = () => ({ position: 1, commitIndex: 1 }) } = {},
+) {
   const manual = createManualClock()
   let aheadMs = 0
   let left = failures
@@ -28,6 +31,7 @@ function start(t: Test, { failures = 0, progress = () => ({ position: 1, commitI
     ]),
   )
   const timers = createTimers({
+    isPaused,
     environment: {
       clock,
       log: silentLog,
@@ -247,4 +251,17 @@ t.test('overdue timers fire in the order of their dates, whenever they were set'
     fired,
     dates.toSorted().map(dueMs => `glyn:due/p/1/n-${dueMs}/i`),
   )
+})
+
+t.test('a timer whose delivery has failed is not retried during a pause', async t => {
+  let isPaused = false
+  const { manual, timers, timer, fired } = start(t, { failures: 3, isPaused: () => isPaused })
+  timers.set(timer('soon', 1000))
+  await manual.advance(1050)
+  isPaused = true
+  await manual.advance(minuteMs)
+  t.same(fired, [])
+  isPaused = false
+  await manual.advance(minuteMs)
+  t.equal(fired.length, 1)
 })

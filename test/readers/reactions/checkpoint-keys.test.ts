@@ -21,6 +21,7 @@ const stored: Readonly<Record<string, CheckpointKey>> = {
   'process/pay/out': { type: 'process', name: 'pay', part: 'out' },
   'process/pay/unlisted': { type: 'process', name: 'pay', part: 'unlisted' },
   'pause/mail/state': { type: 'pause', name: 'mail', part: 'state' },
+  'pause/mail/process': { type: 'pause', name: 'mail', part: 'process' },
   'pause/mail/restore': { type: 'pause', name: 'mail', part: 'restore' },
   'consumer/crm/3': { type: 'consumer', name: 'crm', generation: 3 },
   'consumer/crm/3/7': { type: 'consumer', name: 'crm', generation: 3, partition: 7 },

@@ -1,0 +1,36 @@
+// The subcommands `pause` and `resume` of `handlers` and `processes`.
+import { Command } from 'commander'
+import { suggesting } from '../api/suggest.ts'
+import { asCalled } from './as-called.ts'
+import { type CommandContext, writeJson, writeLine } from './io.ts'
+import { type TargetFlags, withControlClient } from './target.ts'
+
+export interface PauseCommandSpec {
+  readonly group: 'handlers' | 'processes'
+  readonly argument: readonly [name: string, description: string]
+  readonly examples: string
+  /** The descriptions of the two commands. */
+  readonly pause: string
+  readonly resume: string
+  /** What `pause` prints. */
+  paused(name: string): string
+}
+
+export function addPauseCommands(parent: Command, { io }: CommandContext, spec: PauseCommandSpec): void {
+  for (const action of ['pause', 'resume'] as const) {
+    const subcommand = new Command(action)
+      .description(spec[action])
+      .argument(...spec.argument)
+      .addHelpText('after', spec.examples)
+      .action(async (name: string, _: object, command: Command) => {
+        const flags = command.optsWithGlobals<TargetFlags & { readonly json?: boolean }>()
+        await withControlClient(io, flags, async client => {
+          const outcome = await suggesting({ ENTITY_NOT_FOUND: name }, client[spec.group][action](name))
+          if (flags.json === true) return await writeJson(io.stdout, outcome)
+          const text = outcome.isPaused ? spec.paused(name) : `${name} is resumed.`
+          await writeLine(io.stdout, asCalled(io, text))
+        })
+      })
+    parent.addCommand(subcommand)
+  }
+}
