@@ -294,6 +294,7 @@ export {
   type ProcessReaction,
   type ProcessRejection,
 } from './readers/process/define-process.ts'
+export type { OwnChain } from './readers/process/own-chains.ts'
 export type { RejectionOf } from './readers/process/process-types.ts'
 export type { Schedule, ScheduleDay, Weekday } from './readers/process/schedule.ts'
 export type { DroppedTimers, TimerWarnings } from './readers/process/timer-notices.ts'

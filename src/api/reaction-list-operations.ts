@@ -14,7 +14,13 @@ const missingPartitions = z.object({
 const reactionTotal = schemaOf<ReactionTotal>()(
   'ReactionTotal',
   nodeStatus.shape.reactions.element
-    .omit({ leftBehind: true, droppedTimers: true, ambiguousTimeZones: true, unhandledRejections: true })
+    .omit({
+      leftBehind: true,
+      droppedTimers: true,
+      ambiguousTimeZones: true,
+      unhandledRejections: true,
+      ownChain: true,
+    })
     .extend({
       partitions: count().describe('The number of partitions that the figures cover.'),
       lastErrorNode: z.string().nullable().describe('The name of the member that reported `lastError`.'),

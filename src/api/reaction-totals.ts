@@ -23,7 +23,7 @@ export interface MissingPartitions {
 export interface ReactionTotal
   extends Omit<
     ReactionStatus,
-    'leftBehind' | 'droppedTimers' | 'ambiguousTimeZones' | 'unhandledRejections'
+    'leftBehind' | 'droppedTimers' | 'ambiguousTimeZones' | 'unhandledRejections' | 'ownChain'
   > {
   /** The name of the member that reported `lastError`. */
   readonly lastErrorNode: string | null

@@ -343,6 +343,10 @@ export const nodeStatus = schemaOf<NodeStatus>()(
             .describe(
               'Timers that a process dropped because their date had passed, with the instance and date of the last one. Reported for a day.',
             ),
+          ownChain: z
+            .object({ instance: z.string(), rounds: count(), eventType: z.string() })
+            .exactOptional()
+            .describe('An instance of a process that keeps reacting to the events of its own commands.'),
           ambiguousTimeZones: z
             .array(z.string())
             .exactOptional()

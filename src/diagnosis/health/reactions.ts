@@ -165,13 +165,28 @@ const checkTimeZones = ({ reactions }: StatusSources): Finding[] =>
     ),
   )
 
+const checkOwnChains = ({ reactions }: StatusSources): Finding[] =>
+  reactions.flatMap(({ name, ownChain, pausedBy }): Finding[] => {
+    if (ownChain === undefined || pausedBy !== undefined) return []
+    const { instance, rounds, eventType } = ownChain
+    return [
+      {
+        id: `process ${name} chain`,
+        what: `instance ${instance} of process ${name} keeps reacting to the events of its own commands`,
+        because: `it has done so ${rounds} times in a row, most recently to ${eventType}`,
+        todo: `if that is not intended, stop it with glyn-node processes pause ${name}, and fix its filter or react`,
+        tone: 'note',
+      },
+    ]
+  })
+
 export const reactionsCheck: HealthCheck<StatusSources> = {
   name: 'reactions',
   holds: 'Each reaction keeps up with its events',
   kind: 'reaction',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
-  find: checkReactionHealth,
+  find: sources => [...checkReactionHealth(sources), ...checkOwnChains(sources)],
 }
 
 export const timersCheck: HealthCheck<StatusSources> = {

@@ -11,6 +11,18 @@ export const inputId = (process: string, eventId: string, restore?: number): str
 export const outputId = (process: string, instance: string, step: { sequence: number; ordinal: number }) =>
   derived('out', process, outputEntry(instance, step))
 
+/**
+ * Returns the step that decided a command of this instance, or undefined for any other command. The id of an instance with
+ * a very long name is a hash, which counts as decided by its latest step.
+ */
+export function decidingStep(commandId: string, process: string, instance: string): number | undefined {
+  const prefix = `${ownIdPrefix}out/${process}/`
+  if (!commandId.startsWith(prefix)) return undefined
+  const [, sequence, sender] = /^(\d+)\.\d+\/(.*)$/s.exec(commandId.slice(prefix.length)) ?? []
+  if (sequence === undefined) return Number.POSITIVE_INFINITY
+  return sender === instance ? Number(sequence) : undefined
+}
+
 /** Identifies a command within its process. */
 export const outputEntry = (instance: string, step: { sequence: number; ordinal: number }): string =>
   `${step.sequence}.${step.ordinal}/${instance}`

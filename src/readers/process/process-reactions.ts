@@ -23,6 +23,7 @@ import {
 import { waitsForLevel } from './action-level.ts'
 import type { AnyProcess } from './define-process.ts'
 import { inputId } from './derived-id.ts'
+import { createOwnChains, type OwnChains } from './own-chains.ts'
 import { instanceType, processOf, type Reacted, reactedType, unlistedType } from './process-aggregate.ts'
 import {
   hasExhaustedAttempts,
@@ -51,11 +52,13 @@ export function processReactions(
   init: Omit<ProcessContext, 'failures' | 'brokenSince' | 'isLast'> & {
     readonly name?: string
     readonly notices?: TimerNotices
+    readonly chains?: OwnChains
     readonly meter: WorkMeter
   },
   { checkpointer, timers }: LeadershipContext,
 ): readonly Reaction[] {
   const { process, environment, meter, notices = createTimerNotices(process.name, environment) } = init
+  const { chains = createOwnChains(process.name, environment) } = init
   const processContext = {
     ...init,
     failures: new Map<string, number>(),
@@ -105,7 +108,7 @@ export function processReactions(
       filter: () => process.filter ?? {},
       wantsKind: kind => mayWantKind(process.filter ?? {}, kind, environment.renamed),
       laneOf: laneOfInput,
-      perform: timed(1, (row, context) => deliver(processContext, row, context)),
+      perform: timed(1, (row, context) => deliver(processContext, chains, row, context)),
       parkedBy: keys.in,
       // If `correlate` throws, there is no instance that could wait, so the event's aggregate is parked.
       afterFailure: (attempts, row, isParkRequested) =>
@@ -178,6 +181,7 @@ export function instanceOf(process: AnyProcess, event: EventEnvelope): string | 
 
 async function deliver(
   context: ProcessContext,
+  chains: OwnChains,
   row: StoredEvent,
   { signal, restore, attempt, isParkRequested, isLate }: PerformContext,
 ): Promise<void> {
@@ -203,6 +207,7 @@ async function deliver(
     }
     return environment.send({ ...envelope, command: { type: 'PutAside', data } }, options)
   })
+  chains.delivered(instance, event, outcome)
   // Every input produces a step, unless the instance has ended.
   if (stepsIn(outcome).length === 0 && row.type !== removedEventType) onPassedOver(instance, event)
 }

@@ -28,6 +28,7 @@ import { runHandler } from '../handler/run-handler.ts'
 import { watchActionFields } from '../process/action-fields.ts'
 import { versionOf } from '../process/define-migrations.ts'
 import { type AnyProcess, checkProcess } from '../process/define-process.ts'
+import { createOwnChains, type OwnChains } from '../process/own-chains.ts'
 import { processAggregate } from '../process/process-aggregate.ts'
 import { instanceOf, processReactions } from '../process/process-reactions.ts'
 import { createTimerNotices, type TimerNotices } from '../process/timer-notices.ts'
@@ -162,7 +163,12 @@ export function createHostedReactions(init: {
    */
   const processes = new Map<
     string,
-    HostedProcess & { readonly name: string; readonly codeHash: string; readonly notices: TimerNotices }
+    HostedProcess & {
+      readonly name: string
+      readonly codeHash: string
+      readonly notices: TimerNotices
+      readonly chains: OwnChains
+    }
   >()
   /** Loaded instances still refer to these definitions, so a process whose file returns must reuse its own. */
   const deletedProcesses: typeof processes = new Map()
@@ -294,7 +300,8 @@ export function createHostedReactions(init: {
     // The prototype lets existing references see reloaded code.
     const definition = Object.create(hosted.definition, { name: { value: formerly } }) as AnyProcess
     const notices = createTimerNotices(formerly, environment)
-    processes.set(formerly, { ...hosted, definition, name, codeHash, notices })
+    const chains = createOwnChains(formerly, environment)
+    processes.set(formerly, { ...hosted, definition, name, codeHash, notices, chains })
     const watched = watchActionFields(
       definition,
       fields => actionFields.add(formerly, fields),
@@ -402,13 +409,18 @@ export function createHostedReactions(init: {
       await Promise.all(threads.map(thread => thread.close()))
     },
     reactionsOf(context) {
-      const ofProcesses = [...processes.values()].flatMap(({ definition: process, name, notices }) => {
-        const onPassedOver = (instance: string, event: EventEnvelope): void =>
-          countIgnored(name, instance, event)
-        const meter = meterOf('process', process.name)
-        const all = processReactions({ name, process, environment, onPassedOver, notices, meter }, context)
-        return all.map(reaction => holds.applyTo(process.name, reaction))
-      })
+      const ofProcesses = [...processes.values()].flatMap(
+        ({ definition: process, name, notices, chains }) => {
+          const onPassedOver = (instance: string, event: EventEnvelope): void =>
+            countIgnored(name, instance, event)
+          const meter = meterOf('process', process.name)
+          const all = processReactions(
+            { name, process, environment, onPassedOver, notices, chains, meter },
+            context,
+          )
+          return all.map(reaction => holds.applyTo(process.name, reaction))
+        },
+      )
       return [...inline.map(({ reaction }) => reaction), ...threads.flatMap(threadReaction), ...ofProcesses]
     },
     reactionsOfFiles: files => threads.filter(({ file }) => files.has(file)).flatMap(threadReaction),
@@ -464,7 +476,7 @@ export function createHostedReactions(init: {
         meter: meterOf('handler', formerly),
         own: running,
       }))
-      const ofProcesses = [...processes].map(([formerly, { name, file, notices, definition }]) => ({
+      const ofProcesses = [...processes].map(([formerly, { name, file, notices, chains, definition }]) => ({
         facts: {
           name,
           formerly,
@@ -473,6 +485,7 @@ export function createHostedReactions(init: {
           version: versionOf(definition),
           activeVersion: activeVersions.of(formerly),
           ...notices.warnings(),
+          ...chains.warnings(),
         } as const,
         keys: Object.values(processKeys(formerly)),
         meter: meterOf('process', formerly),

@@ -3,6 +3,7 @@ import type { Clock } from '../../core/clock.ts'
 import { type LastError, newestError } from '../../plugin/error-text.ts'
 import type { HeadHistory } from '../../time/head-history.ts'
 import type { ReaderCost, WorkMeter } from '../../time/work-meter.ts'
+import type { OwnChain } from '../process/own-chains.ts'
 import type { TimerWarnings } from '../process/timer-notices.ts'
 import { type CallStatus, sumCallStatus, type UnhandledRejections } from '../reactions/call-status.ts'
 import type { CursorStatus } from '../reactions/cursor.ts'
@@ -57,6 +58,8 @@ export interface ReactionStatus extends TimerWarnings, CallStatus, Partial<Reade
    */
   readonly lost: readonly number[]
   readonly lastError: LastError | null
+  /** Set while an instance of a process manager has reacted to its own commands' events at least 100 times in a row. */
+  readonly ownChain?: OwnChain
   /** Set if a promise of the handler's file was rejected in the last 15 minutes, and nobody awaited it. */
   readonly unhandledRejections?: UnhandledRejections
 }
@@ -68,7 +71,7 @@ export type OwnReactionStatus = Omit<ReactionStatus, 'refused'>
 export interface DescribedReaction {
   readonly facts: Pick<
     OwnReactionStatus,
-    'name' | 'kind' | 'file' | 'isActivity' | 'version' | 'activeVersion'
+    'name' | 'kind' | 'file' | 'isActivity' | 'version' | 'activeVersion' | 'ownChain'
   > &
     TimerWarnings & { readonly formerly: string }
   /** The checkpoint keys of its cursors. */
