@@ -73,6 +73,11 @@ t.test(
       await world.advance(1000)
       await node.processes.pause('deadline')
       await world.advance(30_000)
+      t.match(
+        await node.processes.list(),
+        [{ timers: 1, pausedBy: 'operator' }],
+        'the timer is still pending',
+      )
       await tell(node, 'o', 'Noted')
       await world.advance(1000)
       t.same(
