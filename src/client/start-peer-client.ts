@@ -209,10 +209,12 @@ export async function startPeerClient(options: PeerClientOptions): Promise<PeerC
           return
         }
         const record = await openPlacementRecord(key, value, { scope, mesh })
-        if (record.clusterId !== settings.clusterId) return
-        addressesOf.set(record.leader, record.addresses)
-        routing.table.learn(partition, { leader: record.leader, term: record.term })
-        log.debug({ partition, leader: record.leader, term: record.term }, 'client: the DHT names the leader')
+        const { clusterId, leader, term, addresses } = record
+        const isTrusted = (): boolean => clusterId === settings.clusterId && members().includes(leader)
+        if (!isTrusted()) return
+        addressesOf.set(leader, addresses)
+        routing.table.learnRecord(partition, { leader, term, isTrusted })
+        log.debug({ partition, leader, term }, 'client: the DHT names the leader')
       } catch (error) {
         log.debug(
           { partition, error: String(error) },
