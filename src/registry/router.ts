@@ -18,6 +18,9 @@ const backoff = { backoffMsMin: 15, backoffMsMax: 250 }
  */
 const waitingMaxDefault = 200_000
 
+/** After a stop, an attempt has this long to be answered. Its timer must not outlive the node. */
+const stoppingMs = 250
+
 export interface RouterInit {
   readonly self: string
   readonly table: LeaderTable
@@ -80,7 +83,7 @@ export function createRouter(init: RouterInit): Router {
     alarm = undefined
     const now = clock.now()
     for (const request of [...requests.values()].flatMap(set => [...set]))
-      if (request.endsAt <= now) request.onTimeout()
+      if (isStopped || request.endsAt <= now) request.onTimeout()
       else setAlarm(request.endsAt)
   }
 
@@ -116,6 +119,7 @@ export function createRouter(init: RouterInit): Router {
     underWay: () => pending,
     stop() {
       isStopped = true
+      if (pending > 0) setAlarm(clock.now() + stoppingMs)
     },
   }
 }
