@@ -320,3 +320,13 @@ t.test('a node that stops routes no more', async t => {
   await clock.advance(500)
   await t.rejects(answer, { code: 'SHUTTING_DOWN' })
 })
+
+t.test('an unanswered attempt ends within a second of the stop', async t => {
+  const { ask, router, clock } = setting({ leader: 'self', term: 1 })
+  const ended = t.rejects(ask({ self: silent }), { code: 'SHUTTING_DOWN' })
+  router.stop()
+  await clock.advance(1000)
+  t.equal(router.underWay(), 0)
+  await clock.advance(5000)
+  await ended
+})
