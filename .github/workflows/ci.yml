@@ -38,7 +38,7 @@ jobs:
       run:
         shell: bash
     env:
-      NO_COLOR: '1'
+      NO_COLOR: "1"
     steps:
       - uses: actions/checkout@v6
         with:
