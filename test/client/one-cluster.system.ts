@@ -5,11 +5,15 @@ import t, { type Test } from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import { type Client, connect } from '../../src/client/connect.ts'
 import { createClient } from '../../src/client/fetch/index.ts'
+import type { EventEnvelope } from '../../src/core/event.ts'
 import { concealIdentity } from '../../src/core/history-identity.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { restoreBackup } from '../../src/features/backup/restore-backup.ts'
+import { defineUsers } from '../../src/features/users/define-users.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import type { NodeOptions } from '../../src/options/node-options.ts'
+import { withTestProvider } from '../../src/testing/given-user.ts'
+import { catchUp, createMemoryDatabase } from '../features/projections/memory-database.ts'
 import { balance, bankAccount } from '../support/bank.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { eventually } from '../support/eventually.ts'
@@ -97,11 +101,38 @@ const calls: Record<string, (client: Client, options: typeof brief, node: Node) 
   },
 }
 
+const ofMark = (events: readonly EventEnvelope[]) => events.filter(({ aggregate }) => aggregate.id === 'mark')
+
+/** The calls that `glyn-node/client` lacks. Workers retry until their signal aborts. */
+const callsOfConnect: typeof calls = {
+  async publish(client, options, node) {
+    await client.publish({ type: 'RateChanged' }, options)
+    return total(await node.loadEvents(bankAccount, 'mark', patient))
+  },
+  async consume(client, { timeoutMs }) {
+    const done = new AbortController()
+    const signal = AbortSignal.any([done.signal, AbortSignal.timeout(timeoutMs)])
+    let mark = 0
+    const handle = (event: EventEnvelope): void => {
+      mark += total(ofMark([event]))
+      if (mark > 0) done.abort()
+    }
+    await client.consume(newId(), handle, { create: { from: 'start' }, signal, onError() {} })
+    return mark
+  },
+  async project(client, { timeoutMs }) {
+    const database = createMemoryDatabase()
+    await catchUp(client, database, { name: newId(), signal: AbortSignal.timeout(timeoutMs), onError() {} })
+    return total(ofMark(database.events()))
+  },
+}
+const callsOf = (client: Client) => Object.entries({ ...calls, ...('consume' in client && callsOfConnect) })
+
 /** Makes all calls of all clients at once, so that any of them may be the first to meet the situation. */
 async function expectCluster(t: Test, clients: [string, Client][], node: Node, mark: number): Promise<void> {
   await Promise.all(
     clients.flatMap(([kind, client]) =>
-      Object.entries(calls).map(async ([name, call]) =>
+      callsOf(client).map(async ([name, call]) =>
         t.equal(await call(client, patient, node).catch(String), mark, `${kind}: ${name}`),
       ),
     ),
@@ -119,6 +150,8 @@ async function expectRefusal(t: Test, clients: [string, Client][], own: Node, ot
           t.rejects(call(client, brief, other), { retryable: true }, `${kind}: ${name}`),
         ),
       )
+      for (const [name, call] of 'consume' in client ? Object.entries(callsOfConnect) : [])
+        t.equal(await call(client, brief, other).catch(() => 0), 0, `${kind}: ${name}`)
       const namesBoth = async (): Promise<boolean> => {
         const text = String(await client.loadAggregate(bankAccount, 'mark', brief).catch(String))
         return [own, other].every(({ clusterId }) => text.includes(concealIdentity(clusterId)))
@@ -175,6 +208,30 @@ t.test('a foreign address gets no call, until every address is foreign', async t
   await back.close()
   await start(t, own, { role: 'query', bootstrap: [foreign.peer] })
   await expectCluster(t, clients, foreign, 2)
+})
+
+t.test('the client of a signed-in user stays with its cluster too', async t => {
+  const { users, signIn } = withTestProvider(
+    defineUsers({
+      jwt: { issuer: 'https://login.example.org', audience: 'bank' },
+      may: (_, allow) => [
+        allow.execute('bank_account', allow.anyId, ['OpenAccount']),
+        allow.load('bank_account', allow.anyId),
+        allow.events('bank_account', allow.anyId),
+        allow.query('balance', 'get'),
+      ],
+      limits: { requestsPerSecond: 1000 },
+    }),
+  )
+  const options = { users, dataDirectory: newFolder() }
+  const own = await marked(await start(t, undefined, options), 1)
+  const foreign = await marked(await start(t, undefined, { users }), 2)
+  const jwt = await signIn({ sub: 'ann' })
+  const client = createClient({ url: [own.url, foreign.url], jwt: () => jwt }) as unknown as Client
+  await client.loadAggregate(bankAccount, 'mark', patient)
+  await own.close()
+  await expectRefusal(t, [['user', client]], own, foreign)
+  await expectCluster(t, [['user', client]], await start(t, own, options), 1)
 })
 
 t.test('a restored cluster is used only where it has replaced the original', async t => {
