@@ -331,7 +331,7 @@ class LedPartition implements PartitionReactions {
     const { clock, log } = environment
     for (let attempt = 1; this.#running === undefined && !signal.aborted; attempt += 1) {
       try {
-        const loaded = await loadCheckpoint({ ...this.#init, commitIndex })
+        const loaded = await loadCheckpoint({ ...this.#init, commitIndex, signal })
         this.#state = loaded.loss === undefined ? { type: 'loading' } : { type: 'halted', loss: loaded.loss }
         if (signal.aborted) return
         if (loaded.loss !== undefined) {

@@ -88,10 +88,12 @@ export function createCheckpointNotes(init: {
   }
 
   /** Collects the notes of the other voters. It retries, because a slow voter may have the only note. */
-  async function askOthers(partition: number): Promise<readonly Note[]> {
+  async function askOthers(partition: number, signal: AbortSignal | undefined): Promise<readonly Note[]> {
     const others = votersOf(partition).filter(peerId => peerId !== self)
     for (let asks = 1; ; asks += 1) {
       const answers = await Promise.all(others.map(peerId => ask(peerId, keptNote, { partition })))
+      // The node may have stopped, and closed its store.
+      signal?.throwIfAborted()
       const notes = answers.filter(answer => answer !== null && answer !== 'silent')
       const isKnown = notes.length > 0 || noteOf(partition) !== undefined || !answers.includes('silent')
       if (isKnown || asks === asksMax) return notes
@@ -121,8 +123,8 @@ export function createCheckpointNotes(init: {
       )
       return (await Promise.all(kept)).every(isKept => isKept === true)
     },
-    async kept(partition) {
-      const notes = await askOthers(partition)
+    async kept(partition, signal) {
+      const notes = await askOthers(partition, signal)
       const positions: Record<string, number> = {}
       for (const note of [noteOf(partition), ...notes]) {
         if (note === undefined) continue

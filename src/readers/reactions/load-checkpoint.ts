@@ -17,6 +17,8 @@ const resumedMax = 10_000
 interface LoadInit {
   readonly environment: ReactionEnvironment
   readonly partition: number
+  /** Aborts when the leadership ends. */
+  readonly signal: AbortSignal
   /** The commit index when this leadership began to serve. */
   readonly firstIndex: number
   readonly commitIndex: () => number
@@ -33,7 +35,7 @@ export interface LoadedCheckpoint extends Required<Pick<CheckpointerInit, 'known
 /** Rejects while the entries of earlier leaders are not readable on this node. The caller retries. */
 export async function loadCheckpoint(init: LoadInit): Promise<LoadedCheckpoint> {
   const { environment, partition, firstIndex } = init
-  const kept = (await environment.places?.kept(partition)) ?? {}
+  const kept = (await environment.places?.kept(partition, init.signal)) ?? {}
   const logged = await readKnown(init)
   const restores = restoresIn(await readRestored(environment.store, { partition, throughIndex: firstIndex }))
   const known = withKept(logged, kept)

@@ -154,8 +154,8 @@ export interface PositionStore {
    * which case it must go into the log. Rejects if the store fails.
    */
   keep(partition: number, positions: CheckpointPositions): Promise<boolean>
-  /** Returns the latest positions that any voter has stored. */
-  kept(partition: number): Promise<CheckpointPositions>
+  /** Returns the latest positions that any voter has stored. Throws the signal's reason if it aborts meanwhile. */
+  kept(partition: number, signal?: AbortSignal): Promise<CheckpointPositions>
 }
 
 /** The services that the node provides to reactions. */
