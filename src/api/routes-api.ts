@@ -1,0 +1,51 @@
+// What the public listener needs from a node to serve the application's routes. `src/features/routes` implements it. It is
+// not part of the public node API, so it is stored under a symbol.
+import type { UserSession } from './users-api.ts'
+
+export interface RouteRequest {
+  /** The request id. A visitor sees it in place of an error's details. */
+  readonly id: string
+  readonly method: string
+  /** The absolute URL, with the scheme and host that the listener saw. */
+  readonly url: string
+  /** Names and values in turn, like `rawHeaders`. HTTP/2's pseudo-headers are ignored. */
+  readonly headers: readonly string[]
+  /** The raw body, or null if there is none. It may be left unread, or read only in part. It is never destroyed. */
+  readonly body: AsyncIterable<Uint8Array> | null
+  /** The listener has verified the JWT, checked the origin and counted the request. */
+  readonly session: UserSession | undefined
+  /** Aborted when the client disconnects before the response is complete. */
+  readonly signal: AbortSignal
+}
+
+export interface RouteResponse {
+  readonly status: number
+  /** Names in lower case and values in turn, without hop-by-hop headers. A name such as `set-cookie` may repeat. */
+  readonly headers: readonly string[]
+  /**
+   * A stream must be pulled only as fast as the client reads. If it throws, the listener must cut the response, so that it
+   * does not look complete.
+   */
+  readonly body: Uint8Array | AsyncIterable<Uint8Array> | null
+  /** Aborted when a streamed response has run out of time. The listener must then cut it, even if the client is not reading. */
+  readonly expired?: AbortSignal
+}
+
+export interface MatchedRoute {
+  /** The declared path, such as `/webhooks/:provider`. Logs and metrics name it, and never the URL. */
+  readonly pattern: string
+  readonly access: 'anyone' | 'users'
+  /** Never rejects: a refusal or a failure is a response, and has been logged and counted. */
+  serve(request: RouteRequest): Promise<RouteResponse>
+}
+
+export interface NodeRoutes {
+  /** `path` is still percent-encoded, and has no query. A route of this path that lacks the method serves a 405. */
+  match(method: string, path: string): MatchedRoute | undefined
+}
+
+export const routesField = Symbol('routes')
+
+/** Returns undefined if the node serves no routes. */
+export const routesOf = (node: object): NodeRoutes | undefined =>
+  (node as { readonly [routesField]?: NodeRoutes })[routesField]
