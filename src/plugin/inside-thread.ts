@@ -1,6 +1,6 @@
 // The worker side of a plugin thread, used by the entry file of each kind of plugin. See start-thread.ts.
-import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
-import { InvariantError } from '../core/assert.ts'
+import { workerData } from 'node:worker_threads'
+import { parentChannel } from '../threads/own-messages.ts'
 import { hashOfFiles } from './code-hash.ts'
 import { guardSqlite } from './guard-sqlite.ts'
 import { checkDefinition, importPlugin, partsOfImported } from './import-plugin.ts'
@@ -30,15 +30,14 @@ export interface InsideThread<ToThread, FromThread> extends PluginChannel<ToThre
 export function runPlugins<ToThread, FromThread>(
   run: (thread: InsideThread<ToThread, FromThread>) => void,
 ): void {
-  if (parentPort === null) throw new InvariantError('this is the code of a thread')
   const data = workerData as ThreadData
   guardSqlite()
   collectOnRequest(data.collector)
   if ('load' in data) {
-    run({ ...loaderOf(data.load, noScope), ...channelOf(parentPort) })
+    run({ ...loaderOf(data.load, noScope), ...ownChannel() })
     return
   }
-  receivePlugins<ToThread, FromThread>(parentPort, data.activity, ({ id, load, channel, onLoaded }) => {
+  receivePlugins<ToThread, FromThread>(data.activity, ({ id, load, channel, onLoaded }) => {
     const loader = loaderOf(load, id)
     const code = loader.recordCode()
     run({
@@ -53,13 +52,10 @@ export function runPlugins<ToThread, FromThread>(
   })
 }
 
-function channelOf<ToThread, FromThread>(port: MessagePort): PluginChannel<ToThread, FromThread> {
-  takeOutput(output => port.postMessage({ output } satisfies OutputMessage))
-  return {
-    post: (message, transferred = []) => port.postMessage(message, transferred),
-    onMessage: listener => void port.on('message', listener),
-    close: () => port.close(),
-  }
+function ownChannel<ToThread, FromThread>(): PluginChannel<ToThread, FromThread> {
+  const channel = parentChannel<ToThread, FromThread | OutputMessage>()
+  takeOutput(output => channel.post({ output }))
+  return channel
 }
 
 function loaderOf(

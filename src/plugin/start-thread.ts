@@ -130,16 +130,13 @@ export function startWorker(
   onExit: (error: ErrorText | null, cause: { readonly isOutOfMemory: boolean }) => void,
 ): Worker {
   const { memoryMbMax } = code.limits
-  // The thread must not inherit the preloads of the process, because its memory and start time are limited.
-  const { NODE_OPTIONS: _, ...env } = code.env ?? process.env
   const { port1: hostPort, port2: collector } = new MessageChannel()
   let worker: Worker
   try {
     worker = new GuardedWorker(entryPointUrl(code.entry), {
       workerData: { collector, ...purpose } satisfies ThreadData,
       transferList: 'load' in purpose ? [purpose.load.types.port, collector] : [collector],
-      env,
-      execArgv: [],
+      env: code.env ?? process.env,
       resourceLimits: { maxOldGenerationSizeMb: heapLimitMb(memoryMbMax) },
       name: code.name,
       // The thread sends its output as messages, so these streams stay unread.

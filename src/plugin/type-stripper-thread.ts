@@ -1,11 +1,9 @@
 // The thread that strips types for other threads. See type-stripper.ts.
 import { stripTypeScriptTypes } from 'node:module'
-import { parentPort } from 'node:worker_threads'
-import { InvariantError } from '../core/assert.ts'
+import { parentChannel } from '../threads/own-messages.ts'
 import type { TypeStripper } from './type-stripper.ts'
 
-if (parentPort === null) throw new InvariantError('type-stripper-thread runs as a worker thread only')
-parentPort.on('message', ({ port, answers }: TypeStripper) => {
+parentChannel<TypeStripper, never>().onMessage(({ port, answers }) => {
   port.on('message', (source: string) => {
     port.postMessage(stripped(source))
     Atomics.add(answers, 0, 1)

@@ -3,6 +3,8 @@
 // builds the rows of `expand()`, and while it reads a virtual table.
 import { getEnvironmentData, setEnvironmentData, Worker, type WorkerOptions } from 'node:worker_threads'
 import { entryPointUrl } from '../core/entry-points.ts'
+import { inheritedOptions } from './inherited-options.ts'
+import { envelopeOf, isEnvelope } from './own-messages.ts'
 
 /** One integer with the two flags below, shared between a thread and its parent. */
 type EndGuard = Int32Array
@@ -24,12 +26,12 @@ const exitWaitMsMax = 3000
 
 const guards = new Map<Worker, EndGuard>()
 
-/** A worker that is safe to terminate at any moment. A lint rule allows no other in `src`. */
+/** A worker that is safe to terminate at any moment, and talks only to `parentChannel`. A lint rule allows no other in `src`. */
 export class GuardedWorker extends Worker {
-  constructor(module: URL, options: WorkerOptions) {
+  constructor(module: URL, { env, execArgv, ...options }: WorkerOptions & { env?: NodeJS.ProcessEnv }) {
     const guard = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
     setEnvironmentData(startKey, { guard, parentGuard: own, moduleUrl: module.href } satisfies ThreadStart)
-    super(entryPointUrl('threads/guarded-entry'), options)
+    super(entryPointUrl('threads/guarded-entry'), { ...options, ...inheritedOptions(env, execArgv) })
     if (guards.size === 0) process.on('exit', waitAtExit)
     guards.set(this, guard)
     this.once('exit', () => {
@@ -38,6 +40,15 @@ export class GuardedWorker extends Worker {
       // A thread can run out of memory inside guarded code.
       Atomics.notify(guard, 0)
     })
+  }
+
+  override postMessage(message: unknown, transferred?: WorkerOptions['transferList']): void {
+    super.postMessage(envelopeOf(message), transferred)
+  }
+
+  override emit(event: string | symbol, ...values: unknown[]): boolean {
+    if (event !== 'message') return super.emit(event, ...values)
+    return isEnvelope(values[0]) && super.emit(event, values[0].glyn)
   }
 
   override async terminate(): Promise<number> {

@@ -1,7 +1,8 @@
 // A writer thread that opens, and crashes at the first write.
-import { parentPort } from 'node:worker_threads'
+import { parentChannel } from '../../src/threads/own-messages.ts'
 
-parentPort?.postMessage({ type: 'open', storageId: 'none' })
-parentPort?.on('message', () => {
+const port = parentChannel()
+port.post({ type: 'open', storageId: 'none' })
+port.onMessage(() => {
   throw new Error('boom')
 })

@@ -3,6 +3,7 @@
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import net from 'node:net'
+import threads from 'node:worker_threads'
 
 const refused = (code: string, text: string): Error => Object.assign(new Error(`${code}: ${text}`), { code })
 
@@ -21,4 +22,11 @@ net.Server.prototype.listen = function (this: net.Server, ...init: unknown[]): n
   }
   return (listen as (...init: unknown[]) => net.Server).apply(this, init)
 } as typeof listen
+
+// A node starts its threads without preloads.
+threads.Worker = class extends threads.Worker {
+  constructor(file, options = {}) {
+    super(file, { ...options, execArgv: [...(options.execArgv ?? []), `--import=${import.meta.url}`] })
+  }
+}
 syncBuiltinESMExports()

@@ -14,6 +14,7 @@ import {
   stderrCharactersMax,
   timedOut,
 } from '../../readers/query/sql/sql-statement.ts'
+import { helperEnvironment } from '../../threads/inherited-options.ts'
 import { startTimer } from '../../time/waiting.ts'
 import { type FromChild, type ToChild, whyReadOnly } from './messages.ts'
 
@@ -61,8 +62,7 @@ interface Child {
 }
 
 function startChild(text: string, signal: AbortSignal): Child {
-  // The child must not inherit the preloads and options of this process.
-  const { NODE_OPTIONS: _, ...env } = process.env
+  const env = helperEnvironment()
   const script = fileURLToPath(entryPointUrl('diagnosis/history-sql/history-sql-child'))
   const child = spawn(process.execPath, [script], { stdio: ['ignore', 'ignore', 'pipe', 'ipc'], env })
   const closed = Promise.withResolvers<void>()

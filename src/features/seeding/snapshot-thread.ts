@@ -2,10 +2,11 @@
 import { createHash } from 'node:crypto'
 import { createReadStream, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { parentPort, workerData } from 'node:worker_threads'
+import { workerData } from 'node:worker_threads'
 import Sqlite from 'better-sqlite3'
 import { readMark } from '../../readers/query/thread/building-mark.ts'
 import { differenceOf, type ReadModelIdentity, readIdentity } from '../../readers/query/thread/read-model.ts'
+import { parentChannel } from '../../threads/own-messages.ts'
 
 export interface SnapshotInit {
   readonly from: string
@@ -54,4 +55,4 @@ async function takeSnapshot({ from, to, identity }: SnapshotInit): Promise<Snaps
   return { bytes: statSync(to).size, sha256: hash.digest('hex'), positions }
 }
 
-parentPort?.postMessage(await takeSnapshot(workerData as SnapshotInit))
+parentChannel<never, Snapshot>().post(await takeSnapshot(workerData as SnapshotInit))

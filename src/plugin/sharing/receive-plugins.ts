@@ -1,6 +1,6 @@
 // The worker side of a thread of the pool. It gives each plugin a channel of its own over the thread's one port.
 import { getHeapStatistics } from 'node:v8'
-import type { MessagePort } from 'node:worker_threads'
+import { parentChannel } from '../../threads/own-messages.ts'
 import type { PluginLoad } from '../start-thread.ts'
 import { takeOutput } from '../thread-output.ts'
 import type { FromPoolThread, LoadedCode, ToPoolThread } from './pool-messages.ts'
@@ -26,14 +26,12 @@ export interface ReceivedPlugin<ToThread, FromThread> {
 }
 
 export function receivePlugins<ToThread, FromThread>(
-  port: MessagePort,
   activity: ThreadActivity,
   run: (plugin: ReceivedPlugin<ToThread, FromThread>) => void,
 ): void {
   const tracker = trackActivity(activity)
   const listeners = new Map<number, (message: ToThread) => void>()
-  const post = (message: FromPoolThread, transferred: readonly ArrayBuffer[] = []): void =>
-    port.postMessage(message, transferred)
+  const { post, onMessage } = parentChannel<ToPoolThread, FromPoolThread>()
   takeOutput(output => post({ type: 'output', id: tracker.running(), output }))
 
   function add(id: number, load: PluginLoad): void {
@@ -55,7 +53,7 @@ export function receivePlugins<ToThread, FromThread>(
     run({ id, load, channel, onLoaded: loaded => post({ type: 'loaded', id, ...loaded }) })
   }
 
-  port.on('message', (received: ToPoolThread) => {
+  onMessage(received => {
     if (received.type === 'ping') {
       tracker.answerPing()
       return

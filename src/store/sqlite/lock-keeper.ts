@@ -10,6 +10,7 @@ import Database from 'better-sqlite3'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { helperEnvironment } from '../../threads/inherited-options.ts'
 import { startTimer } from '../../time/waiting.ts'
 import type { StoreProblem } from '../store.ts'
 
@@ -64,15 +65,13 @@ export function startLockKeeper(options: {
   let isClosed = false
 
   function start(): void {
-    // The helper must not inherit the node's preloads and options.
-    const { NODE_OPTIONS: _, ...env } = process.env
     let reportedFailure: string | undefined
     let started: ChildProcess
     try {
       started = spawn(process.execPath, [script, directory], {
         // This directory is never removed or unmounted.
         cwd: '/',
-        env,
+        env: helperEnvironment(),
         // Ctrl-C and Ctrl-Z in a terminal must reach only the node.
         detached: true,
         stdio: ['ignore', 'ignore', 'ignore', 'ipc'],

@@ -1,7 +1,7 @@
 // A thread of `prefetcher.ts`. It reads the pages that hold an aggregate's events, and reports only how long that took.
-import { parentPort, workerData } from 'node:worker_threads'
-import { invariant } from '../../core/assert.ts'
+import { workerData } from 'node:worker_threads'
 import type { AggregateKey } from '../../core/command.ts'
+import { parentChannel } from '../../threads/own-messages.ts'
 import type { PrefetchRequest } from '../store.ts'
 import type { ReadTime } from './prefetcher.ts'
 import { openReadConnection } from './sqlite-connection.ts'
@@ -9,8 +9,7 @@ import { openReadConnection } from './sqlite-connection.ts'
 /** The pages are wanted in the cache of the OS, not in that of this connection. */
 const cacheBytes = 512 * 1024
 
-invariant(parentPort !== null, 'prefetch-thread runs as a worker thread only')
-const port = parentPort
+const port = parentChannel<PrefetchRequest, ReadTime | 'ready'>()
 const database = openReadConnection(workerData as string, cacheBytes)
 
 const ofAggregate = 'aggregate_type = :type and aggregate_id = :id'
@@ -34,11 +33,11 @@ const readEvents = database
   )
   .pluck()
 
-port.on('message', ({ aggregate, fromSequence, limit, snapshotOf }: PrefetchRequest) => {
+port.onMessage(({ aggregate, fromSequence, limit, snapshotOf }: PrefetchRequest) => {
   const beganMs = performance.now()
   const covered =
     snapshotOf === undefined ? 0 : (readSnapshot.get({ ...aggregate, definition: snapshotOf }) ?? 0)
   const rows = readEvents.get({ ...aggregate, first: Math.max(fromSequence, covered + 1), limit }) ?? 0
-  port.postMessage({ ms: performance.now() - beganMs, rows } satisfies ReadTime)
+  port.post({ ms: performance.now() - beganMs, rows } satisfies ReadTime)
 })
-port.postMessage('ready')
+port.post('ready')

@@ -121,7 +121,6 @@ interface KeyThread {
 async function startKeyThread(directory: string, note: (changes: KeyChanges) => void): Promise<KeyThread> {
   const worker = new GuardedWorker(entryPointUrl('store/sqlite/sqlite-key-thread'), {
     workerData: { directory },
-    execArgv: [],
     name: 'glyn-keys',
   })
   /** The pending requests, in the order of their ids. */

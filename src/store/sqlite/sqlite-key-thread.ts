@@ -1,6 +1,6 @@
 // The thread that writes keys. It groups queued messages into one transaction.
-import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
-import { invariant } from '../../core/assert.ts'
+import { workerData } from 'node:worker_threads'
+import { parentChannel } from '../../threads/own-messages.ts'
 import type { KnownKeys } from '../key-store.ts'
 import { keyDatabasePath } from './key-files.ts'
 import { type ErrorMessage, toErrorMessage, toStoreError } from './sqlite-errors.ts'
@@ -27,11 +27,10 @@ export type FromKeyThread =
 /** The limit on messages per transaction, which bounds its duration and its response. */
 const groupMax = 200
 
-invariant(parentPort !== null, 'sqlite-key-thread runs as a worker thread only')
-const port = parentPort
+const port = parentChannel<ToKeyThread, FromKeyThread>()
 const { directory } = workerData as { readonly directory: string }
-const send = (message: FromKeyThread): void => port.postMessage(message)
-const receive = (): ToKeyThread | undefined => receiveMessageOnPort(port)?.message as ToKeyThread | undefined
+const send = port.post
+const receive = port.receive
 
 function run(): void {
   let writer: SqliteKeyWriter
@@ -43,7 +42,7 @@ function run(): void {
     return
   }
   send({ type: 'open' })
-  port.on('message', (first: ToKeyThread) => {
+  port.onMessage((first: ToKeyThread) => {
     let next: ToKeyThread | undefined = first
     while (next !== undefined) {
       if (next.type === 'close') {

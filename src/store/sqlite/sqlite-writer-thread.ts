@@ -1,9 +1,9 @@
 // The writer thread. It commits all queued writes with one fsync, reports them as durable, and repeats. Between commits
 // and while idle, it folds rows from the tail into the log.
-import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
-import { invariant } from '../../core/assert.ts'
+import { workerData } from 'node:worker_threads'
 import type { AggregateKey } from '../../core/command.ts'
 import { hasCode } from '../../core/errors.ts'
+import { parentChannel } from '../../threads/own-messages.ts'
 import type { PartitionWrite, Snapshot } from '../store.ts'
 import { createCheckpoints } from './checkpoints.ts'
 import { lockHoldersOf } from './lock-holders.ts'
@@ -49,14 +49,13 @@ const closeLockedMsMax = 1000
 /** A store that is being closed erases removed events for this long. The next start does the rest. */
 const closeEraseMsMax = 1000
 
-invariant(parentPort !== null, 'sqlite-writer-thread runs as a worker thread only')
-const port = parentPort
+const port = parentChannel<ToWriter, FromWriter>()
 const { path, isClosing, sent, packing, isCache } = workerData as WriterInit
 
 let hasFailed = false
 
-const send = (message: FromWriter): void => port.postMessage(message)
-const readPort = (): ToWriter | undefined => receiveMessageOnPort(port)?.message as ToWriter | undefined
+const send = port.post
+const readPort = port.receive
 /** The messages that `isWaitedFor` has read ahead. It is empty whenever the event loop runs. */
 const readAhead: ToWriter[] = []
 const receive = (): ToWriter | undefined => readAhead.shift() ?? readPort()
@@ -157,7 +156,7 @@ function run(): void {
   let idle: NodeJS.Timeout | undefined
   const fileCheckTimer = setInterval(checkFiles, fileCheckIntervalMs).unref()
 
-  port.on('message', (first: ToWriter) => {
+  port.onMessage((first: ToWriter) => {
     if (hasFailed) return
     clearTimeout(idle)
     idle = undefined

@@ -1,7 +1,7 @@
 // The thread of a shared SQLite store. It groups queued appends into one transaction and runs other calls individually.
-import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
-import { invariant } from '../../../core/assert.ts'
+import { workerData } from 'node:worker_threads'
 import { GlynError, isGlynError } from '../../../core/errors.ts'
+import { parentChannel } from '../../../threads/own-messages.ts'
 import { sqliteCodeOf, toErrorMessage, toStoreError } from '../sqlite-errors.ts'
 import { openSharedFile, type SharedFile } from './shared-file.ts'
 import type { FromSharedFile, SharedFileInit, ToSharedFile } from './shared-file-messages.ts'
@@ -11,17 +11,15 @@ const groupAppendsMax = 2000
 
 type AppendMessage = Extract<ToSharedFile, { readonly type: 'append' }>
 
-invariant(parentPort !== null, 'shared-file-thread runs as a worker thread only')
-const port = parentPort
+const port = parentChannel<ToSharedFile, FromSharedFile>()
 const { path } = workerData as SharedFileInit
 
 let file: SharedFile | null = null
 /** After a disk failure the file's state is unknown, so all further calls fail. */
 let failure: Error | null = null
 
-const send = (message: FromSharedFile): void => port.postMessage(message)
-const receive = (): ToSharedFile | undefined =>
-  receiveMessageOnPort(port)?.message as ToSharedFile | undefined
+const send = port.post
+const receive = port.receive
 
 function opened(): SharedFile {
   if (failure !== null) throw failure
@@ -84,7 +82,7 @@ function call(message: Extract<ToSharedFile, { readonly type: 'call' }>): void {
   }
 }
 
-port.on('message', (first: ToSharedFile) => {
+port.onMessage((first: ToSharedFile) => {
   let next: ToSharedFile | undefined = first
   while (next !== undefined) {
     if (next.type === 'close') {
