@@ -10,6 +10,7 @@ import type { CodesIn, EventsIn, NamedEvents, ResolvedEventsIn } from './inferre
 import type { AsWritten, Grown, UnlessState } from './inferred-state.ts'
 import type { JsonForm, UnlessJson } from './json-form.ts'
 import { checkRetentions, type Retention } from './retention.ts'
+import type { KeepsLiterals, SchemaEvents, WithoutSchema, Writable } from './schema-events.ts'
 import { isSystemType, systemPrefix } from './system-types.ts'
 import {
   checkChains,
@@ -308,14 +309,20 @@ type Declared<
   Receives<Cmd, Upcasters> &
   Whole<State>
 
-type WithRetention = { readonly ends: object } | { readonly carry: object }
-type WithSubject = { readonly subject: object }
+type NoSchemaTypes = { readonly typesFromSchemas?: false }
+type WithRetention = NoSchemaTypes & ({ readonly ends: object } | { readonly carry: object })
+type WithSubject = NoSchemaTypes & { readonly subject: object }
+
+/** Requires that the stored form of each event that `handle` returns is one of `Allowed`. */
+type Writes<Yielded, Allowed> = [JsonForm<Yielded>] extends [Allowed]
+  ? unknown
+  : NoInfer<{ handle(...parameters: never): Decision<Allowed> }>
 
 /**
  * Validates an aggregate definition and returns it with inferred types:
  * - Commands come from the schemas in `commands`, or else from the second parameter of `handle`.
- * - Events come from the result of `handle`, or from the second parameter of `apply`. Write `apply`, `subject` and
- *   `forgotten` below `handle`.
+ * - Events come from `eventSchemas` if you set `typesFromSchemas: true`. Other events come from the result of `handle`,
+ *   or from the second parameter of `apply`. For those, write `apply`, `subject` and `forgotten` below `handle`.
  * - The state comes from `emptyState`, `handle` and `apply`.
  * - Rejection codes come from the calls to `reject(…)` in `handle`.
  *
@@ -354,7 +361,8 @@ export function defineAggregate<
     Subject
   > & {
     readonly commands: Schemas
-  } & Upcasting<Known, Upcasters> &
+  } & NoSchemaTypes &
+    Upcasting<Known, Upcasters> &
     Applies<State, EventsIn<Result>, Known> &
     Lists<Known, Listed> &
     ReturnsState<State, Next, Erased>,
@@ -398,6 +406,7 @@ export function defineAggregate<
     Subject
   > &
     Pick<Aggregate<State, Cmd>, 'commands'> &
+    NoSchemaTypes &
     Receives<Cmd, Grouped> &
     Upcasting<Known, Upcasters> &
     Applies<State, EventsIn<Result>, Known> &
@@ -441,11 +450,76 @@ export function defineAggregate<
 ): Aggregate<State, Cmd, Event, Code, Cmd, 'glyn.Forgotten'>
 export function defineAggregate<
   State,
+  Type extends string,
+  Code extends string,
+  Events extends CommandSchemas,
+  const Schemas extends CommandSchemas = never,
+  Cmd extends Command = [Schemas] extends [never] ? Command : CheckedCommand<Schemas>,
+  Listed extends string = never,
+  Result extends Returned<Type, Code> = never,
+  Known extends DomainEvent =
+    | SchemaEvents<Events>
+    | ReceivedEvent<WithoutSchema<EventsIn<Result>, Events, Listed>>,
+  Part extends AsWritten<Part> = never,
+  Next extends AsWritten<Part> = State,
+  Erased extends AsWritten<Part> = State,
+  const Upcasters extends Upcasts = Upcasts,
+  Versioned extends string = never,
+  Claim extends readonly string[] = never,
+  Grouped extends boolean = false,
+  Retained extends string = never,
+  Subject extends string | undefined = never,
+>(
+  definition: Inferred<
+    State,
+    Cmd,
+    Result,
+    Known,
+    Next,
+    Erased,
+    Upcasters,
+    Claim,
+    Grouped,
+    Listed,
+    Retained,
+    Subject
+  > & {
+    /** Gives each event in `eventSchemas` the type of its schema's input, instead of inferring it from `handle`. */
+    readonly typesFromSchemas: true
+    readonly eventSchemas: Events
+    readonly commands?: Schemas
+    readonly upcast?: { readonly [Name in Versioned]: unknown }
+    readonly handle: KeepsLiterals<Events>
+  } & Receives<Cmd, Grouped> &
+    Upcasting<Known, Upcasters> &
+    Writes<EventsIn<Result>, Writable<EventsIn<Result>, Events, Listed, Upcasters, Versioned>> &
+    Applies<State, SchemaEvents<Events> | WithoutSchema<EventsIn<Result>, Events, Listed>, Known> &
+    Lists<Known, Listed> &
+    ReturnsState<State, Next, Erased>,
+): Aggregate<
+  Grown<State, Next | Erased>,
+  Cmd,
+  Found<
+    | SchemaEvents<Events>
+    | Written<WithoutSchema<EventsIn<Result>, Events, Listed>, WithoutSchema<Known, Events, Listed>>
+  >,
+  CodeWith<CodesIn<Result>, Claim, Grouped>,
+  [Schemas] extends [never] ? Cmd : SentCommand<Schemas>,
+  SystemTypes<Retained, Subject>
+>
+// The compiler reports the errors of the last overload that has the right number of arguments. `skip` rules this one
+// out with `typesFromSchemas`, so that the errors come from the overload above.
+export function defineAggregate<
+  State,
   Cmd extends Command = Command,
   Event extends DomainEvent = DomainEvent,
   Code extends string = string,
   const Upcasters extends Upcasts = Upcasts,
->(definition: Declared<State, Cmd, Event, Code, Upcasters>): Aggregate<State, Cmd, Event, Code>
+  FromSchemas extends boolean = false,
+>(
+  definition: Declared<State, Cmd, Event, Code, Upcasters> & { readonly typesFromSchemas?: FromSchemas },
+  ...skip: false extends FromSchemas ? [] : [never]
+): Aggregate<State, Cmd, Event, Code>
 export function defineAggregate(definition: AnyAggregate): AnyAggregate {
   checkAggregate(definition)
   return definition

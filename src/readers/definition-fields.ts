@@ -15,7 +15,7 @@ import type { AnswerWithSchema, QueryDefinition } from './query/query.ts'
 
 export type DefinitionKind = 'aggregate' | 'query' | 'handler' | 'process'
 
-const aggregate: FieldNames<AnyAggregate> = {
+const aggregate: FieldNames<AnyAggregate & { typesFromSchemas: true }> = {
   type: true,
   emptyState: true,
   handle: true,
@@ -26,6 +26,7 @@ const aggregate: FieldNames<AnyAggregate> = {
   upcast: true,
   events: true,
   eventSchemas: true,
+  typesFromSchemas: true,
   '~types': true,
   subject: true,
   forgotten: true,

@@ -1,9 +1,9 @@
 // Given/when/then tests of an aggregate, without a node.
 
 import { AssertionError } from 'node:assert'
-import { type AnyAggregate, checkAggregate, type Rejection } from '../core/aggregate.ts'
+import { type AnyAggregate, checkAggregate, type Decision, type Rejection } from '../core/aggregate.ts'
 import { aggregateName } from '../core/aggregate-name.ts'
-import type { CodeOf, CommandOf, EitherFormOf, StateOf } from '../core/aggregate-types.ts'
+import type { CodeOf, CommandOf, EitherFormOf, EventOf, StateOf } from '../core/aggregate-types.ts'
 import { invariant } from '../core/assert.ts'
 import { claimed, claimedTwice, isAmong, newClaims } from '../core/claims.ts'
 import {
@@ -108,10 +108,10 @@ export interface When<Definition extends AnyAggregate> {
 }
 
 /** The expected outcome of a command: events or a rejection. */
-export type Expected<Definition extends AnyAggregate> =
-  | EitherFormOf<Definition>
-  | readonly EitherFormOf<Definition>[]
-  | Rejection<CodeOf<Definition>>
+export type Expected<Definition extends AnyAggregate> = Decision<
+  EitherFormOf<Definition> | FormerEvent<EventOf<Definition>['type']>,
+  CodeOf<Definition>
+>
 
 /**
  * Starts a test of an aggregate with these past events. As on a node, data passes through JSON, old versions are
