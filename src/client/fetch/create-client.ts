@@ -52,6 +52,15 @@ export interface FetchClient extends TypedCalls<FetchWatchOptions>, TicketCalls 
   onUserChange(listener: () => void): () => void
 }
 
+/** A {@link FetchClient} that can also call the application's routes. */
+export interface WebClient extends FetchClient {
+  /**
+   * Calls a route, as the global `fetch` does, with the current JWT if a user is signed in. It never sends `token` or a ticket.
+   * A request is repeated only if the node has refused its JWT before the route ran.
+   */
+  fetch(path: string, init?: RequestInit): Promise<Response>
+}
+
 type Parameters = Readonly<Record<string, unknown>>
 type Aggregate = AnyAggregate | string
 type Query = AnyQuery | string
@@ -59,7 +68,7 @@ type Query = AnyQuery | string
 const invalid = (message: string): GlynError => new GlynError('INVALID_ARGUMENT', message)
 
 /** Creates a client. It makes no request yet, and needs no closing: a watch or subscription ends with its loop or signal. */
-export function createClient(options: FetchClientOptions): FetchClient {
+export function createClient(options: FetchClientOptions): WebClient {
   checkNames('createClient', options, 'url, token, ticket, jwt, reconnectMsMax, fetch')
   const { url, token, ticket, jwt, reconnectMsMax = 60_000, fetch: send = fetch } = options
   if (ticket !== undefined && (token !== undefined || typeof ticket !== 'function'))
@@ -139,9 +148,10 @@ export function createClient(options: FetchClientOptions): FetchClient {
     }
   }
 
-  const client: Record<keyof FetchClient | typeof linkField, unknown> = {
+  const client: Record<keyof WebClient | typeof linkField, unknown> = {
     [linkField]: link,
     execute,
+    fetch: (path: string, init: RequestInit = {}) => nodes.route(path, init, session?.credential()),
 
     loadAggregate: async (aggregate: Aggregate, id: string, own: LoadOptions = {}) =>
       await read(transport(), { method: 'GET', path: aggregatePath(typeOf(aggregate), id) }, own),
@@ -210,7 +220,7 @@ export function createClient(options: FetchClientOptions): FetchClient {
     ),
   }
   // The cast is needed because a definition's types exist only at compile time.
-  return client as FetchClient
+  return client as WebClient
 }
 
 /**

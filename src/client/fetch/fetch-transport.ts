@@ -15,6 +15,7 @@ import {
   toCallError,
 } from '../http-protocol.ts'
 import type { Credential } from './credentials.ts'
+import type { UserCredential } from './user-session.ts'
 import { clock, warn } from './web-platform.ts'
 
 /** The part of `fetch` that the client uses. */
@@ -26,6 +27,8 @@ export interface FetchNodes {
   name(): string
   /** Returns a transport that sends this credential. All transports use the same node, and fail over together. */
   with(credential: Credential): HttpTransport
+  /** Sends one request to a route of the current node. It carries a JWT if a user is signed in. */
+  route(path: string, init: RequestInit, user: UserCredential | undefined): Promise<Response>
   /** Moves on to the next node, unless another call has done so after `sinceMs`. */
   failOver(sinceMs: number): void
 }
@@ -126,6 +129,35 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
     return await send(endpoint, credential, request, signal, true)
   }
 
+  async function route(
+    path: string,
+    init: RequestInit,
+    user?: UserCredential,
+    isRenewed = false,
+  ): Promise<Response> {
+    // Any other text could continue the host name, and so send the JWT elsewhere.
+    if (!/^\//.test(path)) throw new GlynError('INVALID_ARGUMENT', 'the path of a route must begin with /')
+    const headers = new Headers(init.headers)
+    try {
+      const signal = init.signal ?? new AbortController().signal
+      if (user) headers.set('authorization', `Bearer ${await user.get(signal)}`)
+    } catch (error) {
+      if (user?.user() !== null) throw error
+    }
+    const startedMs = clock.now()
+    const response = await fetchFrom(current(), path, { ...init, headers }).catch((error: unknown) => {
+      if (!init.signal?.aborted) failOver(startedMs)
+      throw error
+    })
+    // With this reason, the node has refused the JWT and the route has not run. Nothing else is safe to repeat.
+    const mayRenew =
+      response.status === 401 && user?.user() && !isRenewed && !(init.body instanceof ReadableStream)
+    if (!mayRenew || !/"details":{"reason":"(expired|invalid)"/.test(await response.clone().text()))
+      return response
+    user?.discard()
+    return await route(path, init, user, true)
+  }
+
   const readAnswer = async (endpoint: Endpoint, response: Response): Promise<unknown> =>
     parseAnswer(await overNetwork(endpoint, response.text()), response.status, endpoint.name)
 
@@ -179,6 +211,7 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
     count: endpoints.length,
     name: () => current().name,
     failOver,
+    route,
     // A ticket cannot probe, and the node refuses it for another aggregate.
     with: credential =>
       credential.isTicket ? transportWith(credential) : guardPaths(transportWith(credential), intact),

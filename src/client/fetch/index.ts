@@ -3,7 +3,7 @@
  *
  * @module client
  */
-// Everything that this file imports, except types, must run in a browser and fit into 13.2 KB gzipped.
+// Everything that this file imports, except types, must run in a browser and fit into 13.4 KB gzipped.
 export type { Ticket, TicketScope } from '../../api/ticket-api.ts'
 export type { WatchHistory, WatchOptions, WatchUpdate } from '../../api/watch-api.ts'
 export { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'
@@ -16,6 +16,7 @@ export {
   type FetchClient,
   type FetchClientOptions,
   queryNamed,
+  type WebClient,
 } from './create-client.ts'
 export type { GetTicket } from './credentials.ts'
 export type { Fetch } from './fetch-transport.ts'
