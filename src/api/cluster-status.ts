@@ -5,6 +5,7 @@ import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts
 import type { ArchiveState } from './archive-status.ts'
 import type { ConsumerStatus } from './consumers-api.ts'
 import type { CommandCounts } from './inspection.ts'
+import type { RouteStatus } from './routes-api.ts'
 
 /** A cluster member, as seen by the responding node. */
 export interface MemberStatus {
@@ -214,6 +215,8 @@ export interface NodeStatus {
   readonly queries: readonly QueryStatus[]
   /** Handlers and processes, for the partitions that this node leads. */
   readonly reactions: readonly ReactionStatus[]
+  /** The routes that this node serves. Absent without `--web`. */
+  readonly routes?: readonly RouteStatus[]
   /** Named consumers, in the whole cluster. */
   readonly consumers: readonly ConsumerStatus[]
   /** Aggregates whose history does not match their code, as found by this node since it started. */

@@ -96,6 +96,8 @@ export interface MemberCode {
   readonly version: string
   /** A hash for each definition, under names such as `aggregate order`. */
   readonly definitions: Readonly<Record<string, string>>
+  /** A hash for each route, if the member serves routes. They are not part of `version`, which all members should share. */
+  readonly routes?: Readonly<Record<string, string>> | undefined
   /** The time since the member last started, changed its code or was building a query. */
   readonly settledForMs: number
 }

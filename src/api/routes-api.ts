@@ -1,5 +1,6 @@
 // What the public listener needs from a node to serve the application's routes. `src/features/routes` implements it. It is
 // not part of the public node API, so it is stored under a symbol.
+import type { LastError } from '../plugin/error-text.ts'
 import type { UserSession } from './users-api.ts'
 
 export interface RouteRequest {
@@ -42,6 +43,23 @@ export interface MatchedRoute {
 export interface NodeRoutes {
   /** `path` is still percent-encoded, and has no query. A route of this path that lacks the method serves a 405. */
   match(method: string, path: string): MatchedRoute | undefined
+}
+
+/** A route that a node serves. The counts begin when the node starts. */
+export interface RouteStatus {
+  /** The name of its file, without the extension. */
+  readonly name: string
+  readonly methods: readonly string[]
+  readonly path: string
+  readonly access: 'anyone' | 'users'
+  readonly state: 'running' | 'restarting'
+  readonly inProgress: number
+  readonly requests: number
+  /** The requests that were over a limit, or lacked a user or a permission. */
+  readonly refused: number
+  /** The requests in which the route threw, ran out of time or lost its thread. */
+  readonly failed: number
+  readonly lastError: LastError | null
 }
 
 export const routesField = Symbol('routes')

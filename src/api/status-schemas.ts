@@ -360,6 +360,25 @@ export const nodeStatus = schemaOf<NodeStatus>()(
         }),
       )
       .describe('Handlers and process managers.'),
+    routes: z
+      .array(
+        z.object({
+          name: z.string(),
+          methods: z.array(z.string()),
+          path: z.string(),
+          access: z.enum(['anyone', 'users']),
+          state: z.enum(['running', 'restarting']),
+          inProgress: count(),
+          requests: count(),
+          refused: count(),
+          failed: count(),
+          lastError,
+        }),
+      )
+      .exactOptional()
+      .describe(
+        'The routes that this node serves, with their counts since it started. Absent without `--web`.',
+      ),
     consumers: z.array(consumerStatus).describe('Named consumers, in the whole cluster.'),
     quarantined: z.object({ count: count(), first: z.array(quarantined) }),
     commands,

@@ -15,6 +15,7 @@ export const entryPoints = [
   'readers/query/sql/sql-memory',
   'readers/handler/handler-worker',
   'features/queries/log-reader',
+  'features/routes/route-worker',
   'features/seeding/snapshot-thread',
   'diagnosis/history-sql/history-sql-child',
   'store/sqlite/checkpoint-thread',

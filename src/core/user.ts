@@ -13,6 +13,9 @@ export interface User<Claims = Readonly<Record<string, unknown>>> {
 /** In `glyn.by`, the subject of a user follows this prefix. It is reserved, so that no access token can pass as a user. */
 export const userNamePrefix = 'glyn:user/'
 
+/** The name of a route follows this prefix, if the route has sent a command as the application. */
+export const routeNamePrefix = 'glyn:route/'
+
 /** The option that passes the user of a command from the HTTP server to the node. No request and no client can set it. */
 export const sentBy = Symbol('user')
 

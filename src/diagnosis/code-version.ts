@@ -2,6 +2,7 @@
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
 import type { MemberCode } from '../api/health-check.ts'
 import type { Clock } from '../core/clock.ts'
+import type { RunningRoutes } from '../features/routes/index.ts'
 import type { DefinitionCode } from '../plugin/code-hash.ts'
 import { hashBytes } from '../plugin/plugin-parts.ts'
 import type { QueryStatus } from '../readers/query/query.ts'
@@ -16,6 +17,7 @@ export interface CodeVersionNeeds {
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   readonly reactions: Pick<Reactions, 'code'>
   readonly queries: { readonly host: Pick<QueryHost, 'code' | 'status'> }
+  readonly routes: Pick<RunningRoutes, 'code'> | undefined
 }
 
 /**
@@ -25,14 +27,24 @@ export interface CodeVersionNeeds {
 export function trackCodeVersion(needs: CodeVersionNeeds): () => MemberCode | null {
   const { clock, queries } = needs
   let current: Omit<MemberCode, 'settledForMs'> | null = null
+  let routes = needs.routes?.code()
   let settledAtMs = clock.now()
 
   return () => {
     const next = describe(definitionsOf(needs)) ?? current
-    if (queries.host.status().some(isBuilding) || next?.version !== current?.version)
-      settledAtMs = clock.now()
+    const nextRoutes = needs.routes?.code()
+    const hasChanged =
+      next?.version !== current?.version || JSON.stringify(nextRoutes) !== JSON.stringify(routes)
+    if (hasChanged || queries.host.status().some(isBuilding)) settledAtMs = clock.now()
     current = next
-    return current && { ...current, settledForMs: Math.round(clock.now() - settledAtMs) }
+    routes = nextRoutes
+    return (
+      current && {
+        ...current,
+        ...(routes && { routes }),
+        settledForMs: Math.round(clock.now() - settledAtMs),
+      }
+    )
   }
 }
 

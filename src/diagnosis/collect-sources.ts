@@ -20,6 +20,7 @@ import type { OwnedFields } from '../core/unknown-fields.ts'
 import type { Erasure } from '../features/erasure/index.ts'
 import type { NodeQueries } from '../features/queries/index.ts'
 import { findRetentionBlockingQueries } from '../features/retention/index.ts'
+import type { RunningRoutes } from '../features/routes/index.ts'
 import type { StoreGate } from '../features/shared-store/index.ts'
 import type { SlowLinks } from '../mesh/transfer-watch.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
@@ -93,6 +94,8 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly unknownOptions: () => readonly OwnedFields[]
   /** Undefined if users are switched off. */
   readonly users: (() => StatusSources['users']) | undefined
+  /** Undefined if the node serves no routes. */
+  readonly routes: Pick<RunningRoutes, 'health' | 'code'> | undefined
   /** Returns the expiry of the HTTP server's certificate, or null without TLS. */
   readonly certificateEnds: () => Date | null
   readonly proxyNote: () => string | null
@@ -165,6 +168,7 @@ export function createSourceCollector(
     proxyNote: needs.proxyNote(),
     certificateExpiresMs: needs.certificateEnds()?.getTime() ?? null,
     users: needs.users?.(),
+    web: needs.routes?.health(),
     disk: disk(),
     slowDisk: slowDiskOf(needs),
     store: storeStatusOf(needs),

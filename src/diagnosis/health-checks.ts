@@ -19,6 +19,7 @@ import { causesCheck } from '../features/ordering/index.ts'
 import { queryCopiesCheck } from '../features/placed-queries/index.ts'
 import { queriesCheck, questionsCheck } from '../features/queries/index.ts'
 import { endsAllowedCheck, endsCheck } from '../features/retention/index.ts'
+import { routesCheck } from '../features/routes/index.ts'
 import { sharedStoreCheck } from '../features/shared-store/index.ts'
 import { identityProviderCheck, userRulesCheck } from '../features/users/index.ts'
 import { aggregatesCheck, filesCheck, filtersCheck, historyCheck } from './health/application-code.ts'
@@ -59,6 +60,7 @@ export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   certificateCheck,
   userRulesCheck,
   identityProviderCheck,
+  routesCheck,
   releasesCheck,
   copiesCheck,
   placementCheck,

@@ -204,6 +204,7 @@ export function nodeStatus(
     partitions: isBrief ? [] : partitions,
     queries: isBrief ? sources.queries.map(query => ({ ...query, positions: {} })) : sources.queries,
     reactions: sources.reactions,
+    ...(sources.web && { routes: sources.web.routes }),
     consumers: sources.consumers,
     quarantined: sources.quarantined,
     commands: sources.commands,

@@ -20,6 +20,7 @@ import type { DeadLetterHealthSources } from '../features/dead-letters/index.ts'
 import type { OrderingHealthSources } from '../features/ordering/index.ts'
 import type { QueryHealthSources } from '../features/queries/index.ts'
 import type { RetentionHealthSources } from '../features/retention/index.ts'
+import type { RoutesHealthSources } from '../features/routes/index.ts'
 import type { SharedStoreHealthSources } from '../features/shared-store/index.ts'
 import type { UsersHealthSources } from '../features/users/index.ts'
 import type { StuckTimers } from '../readers/process/timers.ts'
@@ -54,6 +55,7 @@ export interface StatusSources
     OrderingHealthSources,
     QueryHealthSources,
     RetentionHealthSources,
+    RoutesHealthSources,
     SharedStoreHealthSources,
     UsersHealthSources {
   /** Restricts the checks to this partition, for `explain`. */

@@ -6,6 +6,7 @@ import type { Log } from '../core/log.ts'
 import { type ObjectStore, openObjectStore } from '../features/archive/index.ts'
 import type { KeyDatabase } from '../features/erasure/index.ts'
 import type { NodeQueries } from '../features/queries/index.ts'
+import type { NamedRoute } from '../features/routes/index.ts'
 import { parseContactAddress } from '../mesh/listen-address.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
@@ -74,6 +75,8 @@ export interface NodePorts {
     readonly connect: ConnectReadModel
     readonly remove?: (path: string) => void
   }
+  /** The routes of a test cluster, which run on the main thread in place of the files. */
+  readonly routes?: readonly NamedRoute[]
   /** Wraps the listener of a Raft group. The simulator uses it to see a commit before the node acts on it. */
   readonly watchGroup?: NonNullable<NodePartsInit['watch']>
   /** Called when the parts of the node exist, before any of them starts. */

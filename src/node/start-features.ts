@@ -36,6 +36,7 @@ import { startProjections } from '../features/projections/index.ts'
 import { createQueriesApi, type NodeQueries } from '../features/queries/index.ts'
 import { startReactionTotals } from '../features/reaction-totals/index.ts'
 import { createRunningCopies, startRetention } from '../features/retention/index.ts'
+import type { RunningRoutes } from '../features/routes/index.ts'
 import { createResumeReactions, type StoreGate } from '../features/shared-store/index.ts'
 import { createSubscriptionsApi } from '../features/subscriptions/index.ts'
 import { createTenantSource, startUsers } from '../features/users/index.ts'
@@ -91,6 +92,8 @@ export interface FeatureInputs {
   readonly keysTo: ObjectStore | undefined
   readonly offloadedHistory: OffloadedHistory | undefined
   readonly code: Pick<ApplicationCode, 'pluginProblems' | 'historyProblems' | 'users'>
+  /** Undefined if the node serves no routes. */
+  readonly routes: RunningRoutes | undefined
   readonly readiness: NodeApi['readiness']
   readonly threads: Pick<PluginThreads, 'status'>
   /** When the node began to start, by the clock's `now`. */
@@ -179,6 +182,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
   const diagnosis = startDiagnosis({
     ...context,
     users: users?.health,
+    routes: inputs.routes,
     counts,
     followed,
     startedAt: inputs.startedAt,

@@ -5,6 +5,7 @@ import { checkPositive, checkSharedSettings } from '../api/check-arguments.ts'
 import { type ClusterStanding, nameCluster, standingField } from '../api/cluster-standing.ts'
 import { type GlynNode, withDefinitions } from '../api/glyn-node.ts'
 import type { NodeApi } from '../api/node-api.ts'
+import { routesField } from '../api/routes-api.ts'
 import { serveClients } from '../client/client-calls.ts'
 import type { ClusterSettings } from '../cluster/cluster-state.ts'
 import { awaitClusterState, formCluster, joinCluster, waitsForOthers } from '../cluster/enter-cluster.ts'
@@ -37,6 +38,7 @@ import {
 import { claimsSubject } from '../features/claims/index.ts'
 import { attachStore } from '../features/glyn-store/index.ts'
 import { startQueries } from '../features/queries/index.ts'
+import { type RunningRoutes, startRoutes } from '../features/routes/index.ts'
 import { checkStoreMode, type SharedStart, startShared } from '../features/shared-store/index.ts'
 import { whenAvailable } from '../log-engine/open-cache.ts'
 import { createClientQueues } from '../mesh/client-queues.ts'
@@ -145,7 +147,8 @@ async function attemptStart(
     const { mesh, parts, clients } = await startParts(start, storage)
     const { settings, unknownHeads } = await enterCluster(start, storage, parts)
     const context = await createContext(start, storage, { mesh, parts, settings })
-    const { api, finish, retryProcess } = serve(start, storage, context, unknownHeads)
+    const routes = await loadRoutes(start, storage)
+    const { api, finish, retryProcess } = serve(start, storage, context, { unknownHeads, routes })
     if (wrapper !== undefined)
       shutdown.onClose(
         attachStore(wrapper, { ...context, append: api.append }, store =>
@@ -442,12 +445,34 @@ async function createContext(
   }
 }
 
+/** Without a public listener, a `routes` folder is not even listed, because a released application may have one of its own. */
+async function loadRoutes(
+  { options, ports, shutdown, code }: Start,
+  { threads }: Storage,
+): Promise<RunningRoutes | undefined> {
+  const from =
+    ports.routes ?? ('web' in options && options.web !== undefined ? options.configDirectory : null)
+  if (from === null) return undefined
+  const routes = await startRoutes({
+    from,
+    hasUsers: code.users !== undefined,
+    clock: ports.clock,
+    log: options.log,
+    startThread: threads.start,
+  })
+  shutdown.onClose(routes.close)
+  return routes
+}
+
 /** Starts the features. `finish` is what a graceful stop does before anything closes. */
 function serve(
   start: Start,
   storage: Storage,
   context: BaseContext,
-  unknownHeads: () => number,
+  {
+    unknownHeads,
+    routes,
+  }: { readonly unknownHeads: () => number; readonly routes: RunningRoutes | undefined },
 ): { readonly api: NodeApi; readonly finish: () => Promise<void>; retryProcess(name: string): void } {
   const { options, shutdown } = start
   const { clock, log, gate, queries, feed, reactions } = context
@@ -460,7 +485,7 @@ function serve(
     ...context,
     queries: queries.status,
     undeployedQueries: queries.host.undeployed,
-    unloadedFiles: () => countUnloadedFiles(start, context),
+    unloadedFiles: () => countUnloadedFiles(start, context) + (routes?.health().problems.length ?? 0),
     outdatedProcesses: () =>
       (options.role === 'full' ? reactions.processes() : []).flatMap(({ name, version, activeVersion }) =>
         version < activeVersion ? [name] : [],
@@ -469,7 +494,7 @@ function serve(
     unknownHeads,
   })
   shutdown.onClose(stop)
-  const { api, finalCopy, ...features } = startFeatures(context, { ...start, ...storage, readiness })
+  const { api, finalCopy, ...features } = startFeatures(context, { ...start, ...storage, readiness, routes })
   // Code that is not active yet cannot handle parked events. They are retried when its hold ends.
   const retryProcess = (name: string): void => {
     if (!reactions.holds.isHeld(reactions.originalName('process', name))) features.retryProcess(name)
@@ -490,9 +515,16 @@ function serve(
   }
   const guarded = { ...guardMistaken(forOperator, isMistaken), [standingField]: standing }
   return {
-    api: { ...guarded, unsentBytes: () => start.unsent, close: () => shutdown.close() },
+    api: {
+      ...guarded,
+      ...(routes && { [routesField]: routes.attach(guarded) }),
+      unsentBytes: () => start.unsent,
+      close: () => shutdown.close(),
+    },
     async finish() {
       const deadline = clock.now() + finishMsMax
+      // The commands of routes still need this node's leaderships, or a connection to the other leaders.
+      if (routes !== undefined) await routes.finish()
       await finishWork({ ...context, waitingQuestions: queries.waiting }, deadline)
       await finalCopy?.(Math.max(finalCopyMsMin, deadline - clock.now()))
       await storeCommitIndexes(context)

@@ -12,6 +12,7 @@ export type {
   TestClusterOptions,
   TestNodeName,
   TestRelease,
+  TestRequestInit,
   TestUser,
 } from './cluster/test-cluster.ts'
 export {

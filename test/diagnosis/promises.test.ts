@@ -137,6 +137,7 @@ const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
       isWaitingForLevel: false,
     },
   },
+  routes: { web: { routes: [], problems: [{ name: 'webhook', text: 'syntax error', isServed: false }] } },
   'identity-provider': {
     users: {
       fileProblem: null,

@@ -29,6 +29,7 @@ import {
 import { checkConfiguredDatabase, checkReportedDatabase } from './doctor-database.ts'
 import { checkConfig, checkDisk, checkNodeVersion, checkPermissions } from './doctor-files.ts'
 import { checkChains, checkClock, checkCoverage, checkReplay, type EndIndexes } from './doctor-history.ts'
+import { checkRoutes } from './doctor-routes.ts'
 import { checkThreads } from './doctor-threads.ts'
 import { checkProvider } from './doctor-users.ts'
 
@@ -47,6 +48,7 @@ export async function examine(
     checkNodeVersion(),
     ...checkPermissions(options),
     ...(await checkConfig(options, loaded)),
+    ...(await checkRoutes(options)),
     ...(await checkThreads(options, running instanceof Error ? undefined : running)),
     ...(await checkProvider(options)),
     checkDisk(options),

@@ -31,17 +31,34 @@ function checkSameCode({ running, state, nowMs }: StatusSources): Finding[] {
     .sort((a, b) => a.name.localeCompare(b.name))
   const names = [...new Set(members.flatMap(({ definitions }) => Object.keys(definitions)))].sort()
   const different = names.filter(name => isDifferent(name, members))
-  if (different.length === 0) return noteLocalQueries(names, members)
+  const ofRoutes = compareRoutes(members, nowMs)
+  if (different.length === 0) return [...noteLocalQueries(names, members), ...ofRoutes]
 
   const versions = [...Map.groupBy(members, ({ version }) => version)].map(
     ([version, group]) => `${version} on ${group.map(({ name }) => name).join(', ')}`,
   )
   const what = `the members run different code for ${formatNames(different)} (${versions.join('; ')})`
+  return [describeMix({ id: 'mix', what }, members, nowMs), ...ofRoutes]
+}
+
+function describeMix(mix: Pick<Finding, 'id' | 'what'>, members: readonly Member[], nowMs: number): Finding {
   const settledForMs = Math.min(...members.map(member => member.settledForMs))
   if (settledForMs < rolloutPauseMsMax)
-    return [{ id: 'mix', what, todo: 'this is normal during a rollout', tone: 'note' }]
+    return { ...mix, todo: 'this is normal during a rollout', tone: 'note' }
   const todo = 'finish the deployment or roll it back, so that every member runs the same code'
-  return [{ id: 'mix', what, todo, sinceMs: nowMs - settledForMs }]
+  return { ...mix, todo, sinceMs: nowMs - settledForMs }
+}
+
+/** Only members with a public listener load routes, so the others take no part. */
+function compareRoutes(members: readonly Member[], nowMs: number): Finding[] {
+  const servers = members.filter(({ routes }) => routes !== undefined)
+  const names = [...new Set(servers.flatMap(({ routes }) => Object.keys(routes ?? {})))].sort()
+  const different = names.filter(name => new Set(servers.map(({ routes }) => routes?.[name])).size > 1)
+  if (different.length === 0) return []
+  const groups = Map.groupBy(servers, ({ routes }) => different.map(name => routes?.[name]).join())
+  const sides = [...groups.values()].map(group => group.map(({ name }) => name).join(', '))
+  const what = `the members serve different code for ${formatNames(different.map(name => `route ${name}`))} (${sides.join(' versus ')})`
+  return [describeMix({ id: 'routes', what }, servers, nowMs)]
 }
 
 /**

@@ -21,6 +21,7 @@ const releaseNames: OptionNames<TestRelease> = {
   handlers: true,
   processes: true,
   users: true,
+  routes: true,
 }
 
 const optionNames: OptionNames<TestClusterOptions> = {

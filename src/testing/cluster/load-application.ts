@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { type AnyAggregate, checkAggregate } from '../../core/aggregate.ts'
 import { GlynError } from '../../core/errors.ts'
+import { findConflict, loadRoutes, type NamedRoute, normalizeRoute } from '../../features/routes/index.ts'
 import { loadUsers, type UsersDefinition } from '../../features/users/index.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
@@ -26,6 +27,7 @@ export interface Application {
   readonly handlers: readonly AnyHandler[]
   readonly processes: readonly AnyProcess[]
   readonly users: UsersDefinition | undefined
+  readonly routes: readonly NamedRoute[]
 }
 
 /** Throws INVALID_ARGUMENT for a missing directory or a malformed definition in code, and PLUGIN_FAILED for a file that does not load. */
@@ -34,7 +36,7 @@ export async function loadApplication(options: TestRelease): Promise<Application
     options.configDirectory === undefined ? undefined : checkDirectory(options.configDirectory)
 
   async function gather<Definition>(
-    folder: Exclude<keyof Application, 'users'>,
+    folder: Exclude<keyof Application, 'users' | 'routes'>,
     kind: string,
     check: (value: unknown, name?: string) => Definition,
     nameOf: (definition: Definition) => string,
@@ -64,7 +66,24 @@ export async function loadApplication(options: TestRelease): Promise<Application
     queries: await gather('queries', 'query', toQuery, ({ name }) => name),
     handlers: await gather('handlers', 'handler', toHandler, ({ name }) => name),
     processes: await gather('processes', 'process', toProcess, ({ name }) => name),
+    routes: await gatherRoutes(directory ?? null, options.routes ?? {}),
   }
+}
+
+/** A route for users is allowed without the option `users`, so that tests of other definitions need not set it. */
+async function gatherRoutes(
+  directory: string | null,
+  inCode: NonNullable<TestRelease['routes']>,
+): Promise<readonly NamedRoute[]> {
+  const { routes: loaded, failed } = await loadRoutes(directory, { hasUsers: true })
+  const own = Object.entries(inCode).map(([name, value]) => ({ ...normalizeRoute(value), name, file: name }))
+  const routes = [...loaded.filter(({ name }) => !Object.hasOwn(inCode, name)), ...own]
+  const problems = [
+    ...failed.map(({ message }) => message),
+    ...own.flatMap(one => findConflict(one, routes, true) ?? []),
+  ]
+  if (problems.length > 0) throw new GlynError('PLUGIN_FAILED', problems.join('\n'))
+  return routes
 }
 
 /** Returns the query as `createNode` takes it. If it is a function, `run` makes each of its calls. */

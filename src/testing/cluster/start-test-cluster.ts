@@ -8,7 +8,7 @@ import { checkProjection } from '../../client/projection/check-projection.ts'
 import { parseDelay } from '../../core/delay.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
-import type { NodeInternals } from '../../node/node-ports.ts'
+import type { NodeInternals, NodePorts } from '../../node/node-ports.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import { isActivity } from '../../readers/activity/define-activity.ts'
 import { pause, withHardDeadline } from '../../time/waiting.ts'
@@ -20,6 +20,7 @@ import { type Application, loadApplication, toHostedQuery } from './load-applica
 import { createNodeHandle } from './node-handle.ts'
 import { createReleaseLoader, rollOut } from './releases.ts'
 import type { TestCluster, TestClusterOptions, TestNodeName } from './test-cluster.ts'
+import { fetchRoute, toHostedRoute } from './test-routes.ts'
 import { createTestUsers } from './test-users.ts'
 import { createUserCalls, withWaitingReads } from './user-calls.ts'
 import { createVirtualWorld, type Machine } from './virtual-world.ts'
@@ -49,6 +50,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   const applications = new Map<TestNodeName, Application>()
   const loadRelease = createReleaseLoader(options, driver)
   let pendingCalls = 0
+  let requests = 0
   let lastFaultMs = Number.NEGATIVE_INFINITY
   let isAdvancing = false
   let closing: Promise<void> | undefined
@@ -92,6 +94,21 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
           driver.fail(new Error(`node ${name} failed, with seed ${seed}: ${error.message}`, { cause: error }))
       },
     }
+  }
+
+  function portsOf(name: TestNodeName, run: Run): Partial<NodePorts> {
+    const routes = (applications.get(name) ?? firstApplication).routes.map(route =>
+      toHostedRoute(
+        route,
+        (signal, work) =>
+          runHandler(run, `route ${route.name}`, signal, work, isBlocked => {
+            run.blocked += isBlocked ? 1 : -1
+          }),
+        // The stream of a response makes calls after `fetch` has returned, when nothing else runs the clock.
+        result => call(driver.drive(result)),
+      ),
+    )
+    return routes.length === 0 ? {} : { routes }
   }
 
   async function runHandler<Result>(
@@ -192,7 +209,10 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     const run: Run = { pending: new Set(), handling: 0, blocked: 0 }
     runs.set(name, run)
     try {
-      await whileUp(name, world.start(name, nodeOptionsOf(name, run)))
+      await whileUp(
+        name,
+        world.start(name, nodeOptionsOf(name, run), {}, () => portsOf(name, run)),
+      )
     } catch (error) {
       if (runs.get(name) === run) kill(name)
       throw error
@@ -323,6 +343,19 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
     as(claims, name = 'a') {
       if (!names.includes(name)) throw invalid('the node', name, names.join(', '))
       return testUsers.as(claims, async work => await call(whileUp(name, work(runningNode(name).node))))
+    },
+    async fetch(path, { user, node: name = 'a', ...init } = {}) {
+      if (!names.includes(name)) throw invalid('the node', name, names.join(', '))
+      const request = new Request(new URL(path, 'http://localhost'), {
+        duplex: 'half',
+        ...init,
+      } as RequestInit)
+      const { node } = runningNode(name)
+      requests += 1
+      const id = `test-request-${requests}`
+      const send = async (): Promise<Response> =>
+        await fetchRoute(node, request, { id, session: user && (await testUsers.signInAs(user)(node)) })
+      return await call(whileUp(name, send()))
     },
     now: () => new Date(clock.wallTime()),
     steps: world.time.count,

@@ -1,6 +1,7 @@
 // The public types of the test cluster.
 
 import type { GlynNode } from '../../api/glyn-node.ts'
+import type { RouteDefinition } from '../../features/routes/index.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import type { GivenClaims } from '../given-user.ts'
 
@@ -12,7 +13,9 @@ export interface TestClusterOptions<Size extends 1 | 3 = 1 | 3>
   extends Pick<NodeOptions, 'aggregates' | 'queries' | 'handlers' | 'processes' | 'users'> {
   /** The number of nodes. Default 1. */
   readonly nodes?: Size
-  /** The folder with `aggregates/`, `queries/`, `handlers/` and `processes/`. Its code runs on the main thread. */
+  /** Routes by the names that their files would have. */
+  readonly routes?: Readonly<Record<string, RouteDefinition>>
+  /** The folder with `aggregates/`, `queries/`, `handlers/`, `processes/` and `routes/`. Its code runs on the main thread. */
   readonly configDirectory?: string | URL
   /** Determines network delays, elections and generated ids. The same seed gives the same run. Default 1. */
   readonly seed?: number
@@ -35,11 +38,19 @@ export interface TestClusterOptions<Size extends 1 | 3 = 1 | 3>
  */
 export type TestRelease = Pick<
   TestClusterOptions,
-  'configDirectory' | 'aggregates' | 'queries' | 'handlers' | 'processes' | 'users'
+  'configDirectory' | 'aggregates' | 'queries' | 'handlers' | 'processes' | 'users' | 'routes'
 >
 
 /** A signed-in user of a test cluster. A call that the rules do not grant fails with FORBIDDEN. */
 export type TestUser = Pick<GlynNode, 'execute' | 'query' | 'loadAggregate'>
+
+/** The options of `fetch` in a test cluster. */
+export interface TestRequestInit extends RequestInit {
+  /** The claims of the signed-in user, as in `cluster.as`. Without them, the request is anonymous. */
+  readonly user?: GivenClaims | undefined
+  /** Default `a`. */
+  readonly node?: TestNodeName
+}
 
 /**
  * Real nodes on virtual time, with a network and disks in memory. The clock runs only while the test awaits a call of the cluster or of one
@@ -55,6 +66,8 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
    * contacted. Unlike over HTTP, the rate is not limited, and errors keep their messages.
    */
   as(claims: GivenClaims, node?: TestNodeName): TestUser
+  /** Calls a route, with its limits and its hidden errors. `logs` has the cause of a failure. The origin is `http://localhost`. */
+  fetch(path: string, init?: TestRequestInit): Promise<Response>
   /** The cluster's time, which events carry and timers wait for. `Date.now()` is not affected. */
   now(): Date
   /** The number of timers and messages simulated so far. It measures what a test costs, on any machine. */

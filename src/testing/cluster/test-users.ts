@@ -27,6 +27,7 @@ export interface TestUsers {
   /** Replaces the keys of the identity provider. The nodes have no sockets, so the new key need not be secret. */
   withTestKeys(users: UsersDefinition): UsersDefinition
   as(claims: GivenClaims, onNode: OnNode): TestUser
+  signInAs(claims: GivenClaims): (node: GlynNode) => Promise<UserSession>
 }
 
 export function createTestUsers(driver: TimeDriver): TestUsers {
@@ -34,12 +35,12 @@ export function createTestUsers(driver: TimeDriver): TestUsers {
   const signIns = createOneAtATime()
   let commands = 0
 
-  function as(claims: GivenClaims, onNode: OnNode): TestUser {
+  function signInAs(claims: GivenClaims): ReturnType<TestUsers['signInAs']> {
     const { sub: subject } = checkSubject(claims)
     let jwt: string | undefined
 
     /** Cryptography takes real time. Virtual time stops meanwhile, and calls keep their order, so that a seed repeats its run. */
-    async function signIn(node: GlynNode): Promise<UserSession> {
+    return async node => {
       const users = usersOf(node)
       if (users === undefined)
         throw new GlynError(
@@ -53,7 +54,10 @@ export function createTestUsers(driver: TimeDriver): TestUsers {
       })
       return await session.finally(resume)
     }
+  }
 
+  function as(claims: GivenClaims, onNode: OnNode): TestUser {
+    const signIn = signInAs(claims)
     const signedIn = (call: CallAsUser): Promise<unknown> =>
       onNode(async node => {
         const session = await signIn(node)
@@ -90,5 +94,5 @@ export function createTestUsers(driver: TimeDriver): TestUsers {
     return user as TestUser
   }
 
-  return { as, withTestKeys: users => ({ ...users, jwt: issuer.jwt }) }
+  return { as, signInAs, withTestKeys: users => ({ ...users, jwt: issuer.jwt }) }
 }

@@ -1,0 +1,105 @@
+// Performs the calls of a route's context on the main thread: as the request's user, or as the application.
+import { checkMetadata } from '../../api/check-arguments.ts'
+import { pickSent } from '../../api/execute-options.ts'
+import type { QueryOptions } from '../../api/glyn-node.ts'
+import type { ExecuteOptions, LoadOptions, NodeApi } from '../../api/node-api.ts'
+import type { UserSession } from '../../api/users-api.ts'
+import type { Command } from '../../core/command.ts'
+import { GlynError } from '../../core/errors.ts'
+import { checkDepth } from '../../core/json-depth.ts'
+import { checkAggregateKey, checkName } from '../../core/names.ts'
+import { callerName, isSystemType, refuseOwnNames, withoutOwnMetadata } from '../../core/system-types.ts'
+import { routeNamePrefix } from '../../core/user.ts'
+import { authorize, callerOfSession } from '../../server/users/user-caller.ts'
+import { executeAsUser } from '../../server/users/user-commands.ts'
+import { grantQuestion } from '../../server/users/user-questions.ts'
+import { readInTurn } from '../../server/users/user-requests.ts'
+import type { CallMessage } from './route-messages.ts'
+
+export type CalledNode = Pick<NodeApi, 'execute' | 'queryJson' | 'loadAggregate'>
+
+export interface CallOrigin {
+  readonly node: CalledNode
+  readonly route: string
+  readonly session: UserSession | undefined
+  readonly traceparent: string | undefined
+}
+
+type Execute = readonly [type: string, id: string, command: Command, options: ExecuteOptions]
+type Query = readonly [
+  name: string,
+  question: string,
+  parameters: Record<string, unknown>,
+  options: QueryOptions,
+]
+type Load = readonly [type: string, id: string, options: LoadOptions]
+
+const decoder = new TextDecoder()
+
+/** Returns the result as JSON. */
+export async function performCall(
+  from: CallOrigin,
+  { name, isApplication, json }: CallMessage,
+): Promise<string> {
+  if (!isApplication && from.session === undefined)
+    throw new GlynError(
+      'UNAUTHORIZED',
+      `${name} acts as the signed-in user, and this request has none. To act without a user, call asApplication.${name}`,
+    )
+  // The arguments often come straight from a visitor.
+  checkDepth(json)
+  const input = JSON.parse(json) as readonly unknown[]
+  const origin = isApplication ? { ...from, session: undefined } : from
+  if (name === 'query') return decoder.decode(await query(origin, input as Query))
+  const [type, id] = input as Load
+  checkAggregateKey({ type, id })
+  refuseOwnNames({ type, commandId: '' })
+  return JSON.stringify(
+    await (name === 'execute' ? execute(origin, input as Execute) : load(origin, input as Load)),
+  )
+}
+
+async function execute(
+  { node, route, session, traceparent }: CallOrigin,
+  [type, id, command, sent]: Execute,
+): Promise<unknown> {
+  checkName('command', command.type)
+  if (isSystemType(command.type))
+    throw new GlynError('FORBIDDEN', `a route may not send ${command.type}, which is for operators`)
+  const options: ExecuteOptions = pickSent(sent)
+  const send = ({ metadata, ...others }: ExecuteOptions) =>
+    node.execute(type, id, command, {
+      ...others,
+      metadata: { ...(traceparent && { traceparent }), ...metadata },
+    })
+  if (session === undefined) {
+    const metadata = withoutOwnMetadata(checkMetadata(options.metadata ?? {}))
+    return await send({ ...options, metadata: { ...metadata, [callerName]: `${routeNamePrefix}${route}` } })
+  }
+  const about = { type, id, command: command.type }
+  return await executeAsUser({ caller: callerOfSession(session), session }, about, options, send)
+}
+
+async function query(
+  { node, session }: CallOrigin,
+  [name, question, sent, options]: Query,
+): Promise<Uint8Array> {
+  checkName('query', name)
+  checkName('question', question)
+  if (session === undefined) return await node.queryJson(name, question, sent, options)
+  const caller = callerOfSession(session)
+  const { parameters, check } = await grantQuestion(caller, { name, question, parameters: sent })
+  return await readInTurn(caller, options, check, limited =>
+    node.queryJson(name, question, parameters, limited),
+  )
+}
+
+async function load({ node, session }: CallOrigin, [type, id, options]: Load): Promise<unknown> {
+  if (session === undefined) return await node.loadAggregate(type, id, options)
+  const caller = callerOfSession(session)
+  const check = () => authorize(caller, 'load', { type, id })
+  await check()
+  // Past states reveal as much as the events do.
+  if (options.at !== undefined) await authorize(caller, 'events', { type, id })
+  return await readInTurn(caller, options, check, limited => node.loadAggregate(type, id, limited))
+}

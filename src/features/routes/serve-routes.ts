@@ -1,0 +1,208 @@
+// Finds the route of a request, admits the request, and records how it ended. These records outlast a reload.
+import type {
+  MatchedRoute,
+  NodeRoutes,
+  RouteRequest,
+  RouteResponse,
+  RouteStatus,
+} from '../../api/routes-api.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError, isGlynError } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
+import { traced } from '../../platform/tracing.ts'
+import { createErrorMemory, type ErrorMemory } from '../../plugin/error-text.ts'
+import type { CalledNode } from './route-calls.ts'
+import { disconnected, errorResponse, failureResponse, isRefusal } from './route-errors.ts'
+import { type Admitted, type RouteHost, tooLarge } from './route-host.ts'
+import { createMatcher, type Params, parsePath } from './route-paths.ts'
+
+/** Each line has its own request id, so lines cannot be merged. Further failures of a route are logged at debug level. */
+const linesPerMinuteMax = 60
+
+export interface ServedRoute {
+  readonly host: RouteHost
+  readonly hash: string
+  /** False while its thread restarts. */
+  readonly isOpen: boolean
+}
+
+export interface RouteProblem {
+  readonly name: string
+  readonly text: string
+  /** True if an earlier version of the file still serves. */
+  readonly isServed: boolean
+}
+
+/** The routes of a node: files on threads, or definitions in code. */
+export interface RouteSource {
+  /** No two of them overlap. */
+  served(): readonly ServedRoute[]
+  problems(): readonly RouteProblem[]
+  /** Resolves when no request is in progress. */
+  whenIdle(): Promise<unknown>
+  close(): Promise<void>
+}
+
+interface RouteRecord {
+  /** The requests in progress, by user. All anonymous callers share the empty key. */
+  readonly running: Map<string, number>
+  readonly counts: { requests: number; refused: number; failed: number }
+  readonly lastError: ErrorMemory
+  minute: { readonly startedMs: number; lines: number }
+}
+
+export interface ServedRoutes extends NodeRoutes {
+  status(): readonly RouteStatus[]
+}
+
+export function serveRoutes(needs: {
+  readonly source: RouteSource
+  readonly node: () => CalledNode
+  readonly clock: Clock
+  readonly log: Log
+}): ServedRoutes {
+  const { source, clock, log } = needs
+  const records = new Map<string, RouteRecord>()
+  const matchers = new WeakMap<RouteHost, ReturnType<typeof createMatcher>>()
+
+  function recordOf({ name }: RouteHost): RouteRecord {
+    const record = records.get(name) ?? {
+      running: new Map(),
+      counts: { requests: 0, refused: 0, failed: 0 },
+      lastError: createErrorMemory(clock),
+      minute: { startedMs: clock.now(), lines: 0 },
+    }
+    records.set(name, record)
+    return record
+  }
+
+  function find(method: string, path: string): (ServedRoute & { readonly params: Params })[] {
+    const segments = parsePath(path)
+    if (segments === null) return []
+    const found = source.served().flatMap(route => {
+      const matcher = matchers.get(route.host) ?? createMatcher(route.host.settings.path)
+      matchers.set(route.host, matcher)
+      const params = matcher(segments)
+      return params === null ? [] : [{ ...route, params }]
+    })
+    const exact = found.filter(({ host }) => host.settings.methods.includes(method))
+    return exact.length > 0 ? exact : found
+  }
+
+  /** The listener verifies a JWT between `match` and `serve`, so the route may have been replaced meanwhile. */
+  function serve(request: RouteRequest, path: string): Promise<RouteResponse> | RouteResponse {
+    const found = find(request.method, path)
+    const [route] = found
+    if (route === undefined) return failureResponse('UNAVAILABLE', request)
+    const { host, params } = route
+    if (!host.settings.methods.includes(request.method)) return wrongMethod(request, found)
+    if (request.signal.aborted) return disconnected
+    const record = recordOf(host)
+    const caller = request.session?.commandIdScope ?? ''
+    const running = record.running.get(caller) ?? 0
+    record.counts.requests += 1
+    let user: Admitted['user']
+    try {
+      user = admit(route, request, running)
+    } catch (error) {
+      record.counts.refused += 1
+      return isGlynError(error) && error.code !== 'INTERNAL' && error.code !== 'UNAVAILABLE'
+        ? errorResponse(error, request)
+        : failureResponse('UNAVAILABLE', request)
+    }
+    record.running.set(caller, running + 1)
+    const { promise, resolve } = Promise.withResolvers<RouteResponse>()
+    const attributes = { 'http.request.method': request.method, 'http.route': host.settings.path }
+    // A visitor's `traceparent` is not trusted. The span lasts until the response is complete, and records a failure.
+    const span = { kind: 'leader', parent: undefined, attributes } as const
+    const work = (traceparent: string | undefined): Promise<void> =>
+      new Promise((end, fail) => {
+        const onEnd: Admitted['onEnd'] = failure => {
+          const left = (record.running.get(caller) ?? 0) - 1
+          if (left > 0) record.running.set(caller, left)
+          else record.running.delete(caller)
+          if (failure === null) end()
+          else fail(new Error(report(host, request, failure)))
+        }
+        resolve(host.serve({ request, params, user, traceparent, node: needs.node(), onEnd }))
+      })
+    // `report` has logged the failure.
+    traced(`route ${host.name}`, span, work).catch(() => {})
+    return promise
+  }
+
+  function report(
+    host: RouteHost,
+    request: RouteRequest,
+    failure: NonNullable<Parameters<Admitted['onEnd']>[0]>,
+  ): string {
+    const record = recordOf(host)
+    const message = withoutBody(failure.message)
+    const stack = failure.stack && withoutBody(failure.stack)
+    const isRefused = isRefusal(failure.code)
+    record.counts[isRefused ? 'refused' : 'failed'] += 1
+    if (!isRefused) record.lastError.remember({ message, stack })
+    if (clock.now() - record.minute.startedMs >= 60_000) record.minute = { startedMs: clock.now(), lines: 0 }
+    record.minute.lines += 1
+    log[record.minute.lines > linesPerMinuteMax ? 'debug' : isRefused ? 'warn' : 'error'](
+      { route: host.name, requestId: request.id, code: failure.code, stack },
+      `route ${host.name}: ${request.method} ${host.settings.path} failed: ${message}`,
+    )
+    return message
+  }
+
+  return {
+    match(method, path): MatchedRoute | undefined {
+      const settings = find(method, path)[0]?.host.settings
+      if (settings === undefined) return undefined
+      return { pattern: settings.path, access: settings.access, serve: async request => serve(request, path) }
+    },
+    status: () =>
+      source.served().map(({ host, isOpen }) => {
+        const { methods, path, access } = host.settings
+        const { running, counts, lastError } = recordOf(host)
+        return {
+          name: host.name,
+          methods,
+          path,
+          access,
+          state: isOpen ? 'running' : 'restarting',
+          inProgress: [...running.values()].reduce((sum, count) => sum + count, 0),
+          ...counts,
+          lastError: lastError.last,
+        }
+      }),
+  }
+}
+
+/** Returns the request's user. Throws the refusal. `running` counts the caller's requests in progress. */
+function admit({ host, isOpen }: ServedRoute, request: RouteRequest, running: number): Admitted['user'] {
+  const { access, maxBodyBytes, maxConcurrent } = host.settings
+  const user = request.session?.current().user
+  if (access === 'users' && user === undefined)
+    throw new GlynError(
+      'UNAUTHORIZED',
+      'this route is for signed-in users. Send a JWT as authorization: Bearer <jwt>',
+    )
+  const { headers } = request
+  const lengthAt = headers.findIndex((name, index) => index % 2 === 0 && /^content-length$/i.test(name))
+  if (lengthAt >= 0 && Number(headers[lengthAt + 1]) > maxBodyBytes) throw tooLarge(maxBodyBytes)
+  if (!isOpen) throw new GlynError('UNAVAILABLE', 'the thread of the route is down')
+  if (running >= maxConcurrent)
+    throw new GlynError(
+      'OVERLOADED',
+      `this route has ${maxConcurrent} such requests in progress. Retry later`,
+    )
+  return user
+}
+
+function wrongMethod(request: RouteRequest, routes: readonly ServedRoute[]): RouteResponse {
+  const allowed = routes.flatMap(({ host }) => host.settings.methods).join(', ')
+  const error = new GlynError('INVALID_ARGUMENT', `the method is ${request.method}; allowed: ${allowed}`)
+  const response = errorResponse(error, request, 405)
+  return { ...response, headers: [...response.headers, 'allow', allowed] }
+}
+
+/** `request.json()` quotes a malformed body in its error, and a body must not reach the log. */
+const withoutBody = (text: string): string =>
+  text.replace(/(Unexpected token .*|"[^"]*") is not valid JSON/s, 'the text is not valid JSON')
