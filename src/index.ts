@@ -119,6 +119,7 @@ export type {
 } from './api/projections-api.ts'
 export type { ParkedApi, ParkedOptions, QueriesApi, SqlApi, SqlOptions } from './api/queries-api.ts'
 export type { MissingPartitions, ReactionTotal } from './api/reaction-totals.ts'
+export type { RouteStatus } from './api/routes-api.ts'
 export type {
   Found,
   FoundList,
@@ -224,6 +225,13 @@ export {
   memoryStore,
   sqliteStore,
 } from './features/glyn-store/inner-store.ts'
+export {
+  defineRoute,
+  type RouteCalls,
+  type RouteContext,
+  type RouteDefinition,
+  type RouteMethod,
+} from './features/routes/define-route.ts'
 export {
   defineUsers,
   type JwtAlgorithm,

@@ -18,7 +18,7 @@ import {
   type Verb,
 } from '../core/rights.ts'
 import { callerName } from '../core/system-types.ts'
-import { userNamePrefix } from '../core/user.ts'
+import { routeNamePrefix, userNamePrefix } from '../core/user.ts'
 import type { Pending } from './pending.ts'
 
 export interface Caller {
@@ -185,8 +185,9 @@ export function forbidden(name: string | null, missing: string | null): GlynErro
 /** Adds the name of the caller's access token to the metadata of a command or append. */
 export function signed(metadata: Metadata = {}, { name }: Caller): Metadata {
   if (name === null) return metadata
-  // An earlier release may have created a token whose name looks like that of a user.
-  return { ...metadata, [callerName]: name.startsWith(userNamePrefix) ? `token:${name}` : name }
+  // A token may have a name that looks like that of a user or a route.
+  const isReserved = name.startsWith(userNamePrefix) || name.startsWith(routeNamePrefix)
+  return { ...metadata, [callerName]: isReserved ? `token:${name}` : name }
 }
 
 /** Returns the identity of a history as this caller may see it. */

@@ -13,6 +13,7 @@ import { controllerPartition } from '../../core/partition-of.ts'
 import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { describeOneNode } from '../one-node.ts'
+import { formatRoutes } from '../routes-table.ts'
 import { formatLines } from '../show-value.ts'
 import { formatRemoved, formatTable } from '../table.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
@@ -75,6 +76,7 @@ function formatStatus(io: Io, status: NodeStatus): string {
   ]
   if (queries.length > 0) parts.push(`\n${formatQueries(io, status)}`)
   if (status.reactions.length > 0) parts.push(`\n${formatReactions(io, status)}`)
+  if (status.routes?.length) parts.push(`\n${formatRoutes(io, status.routes)}`)
   parts.push(`\n${formatProblems(io, status)}`)
   return parts.join('')
 }

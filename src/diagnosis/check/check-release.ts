@@ -8,6 +8,7 @@ import { checkProcess } from './check-processes.ts'
 import { checkQuery } from './check-queries.ts'
 import { checkResults } from './check-results.ts'
 import { checkNewEvents, commandRollback, namedNewCommands } from './check-rollback.ts'
+import { checkRoutes } from './check-routes.ts'
 import { checkUserRules } from './check-users.ts'
 import type { CheckContext } from './context.ts'
 import { finding, type ReleaseFinding, type Subject, wholeHistory } from './finding.ts'
@@ -47,6 +48,7 @@ export async function checkRelease(options: CheckOptions): Promise<CheckReport> 
       const findings = [
         ...(await runChecks(context)),
         ...(await checkUserRules(context, options)),
+        ...(await checkRoutes(options)),
         ...gaps,
         ...(events === 0 ? [noEvents] : []),
       ]

@@ -2,12 +2,10 @@
 import type { FastifyRequest } from 'fastify'
 import { smallInputBytes, type UserSession } from '../../api/users-api.ts'
 import { GlynError } from '../../core/errors.ts'
+import { checkDepth } from '../../core/json-depth.ts'
 import { pause, realTimers } from '../../time/waiting.ts'
 import { findCaller } from '../callers.ts'
 import { routeOf } from '../request-route.ts'
-
-/** Deeper values could be stored, and then overflow the stack or SQLite's JSON functions in a reader that all tenants share. */
-const depthMax = 1000
 
 /** Admits a URL or a body. Throws OVERLOADED while earlier ones exceed the user's rate. */
 export function admitBytes(request: FastifyRequest, bytes: number): void {
@@ -47,20 +45,5 @@ export async function* paced(
 
 /** Throws INVALID_ARGUMENT if the caller is a user, and the JSON text is nested too deeply. */
 export function checkNesting(request: FastifyRequest, json: string): void {
-  if (json.length <= depthMax || findCaller(request)?.session === undefined) return
-  let depth = 0
-  let isInString = false
-  for (let index = 0; index < json.length; index += 1) {
-    const character = json[index]
-    if (character === '\\') index += 1
-    else if (character === '"') isInString = !isInString
-    else if (isInString) continue
-    else if (character === '[' || character === '{') depth += 1
-    else if (character === ']' || character === '}') depth -= 1
-    if (depth > depthMax)
-      throw new GlynError(
-        'INVALID_ARGUMENT',
-        `the JSON is nested too deeply; allowed for a user: ${depthMax} levels`,
-      )
-  }
+  if (findCaller(request)?.session !== undefined) checkDepth(json)
 }
