@@ -12,6 +12,8 @@ export interface Clock {
   after(delayMs: number, action: () => void): Cancel
   /** Runs `action` once, after pending I/O has been processed (`setImmediate`). */
   soon(action: () => void): Cancel
+  /** Like `now`, but it stops while the process is paused. Only a real clock has it, for `codeDeadlines`. */
+  readonly activeTime?: () => number
   /** Only the clock of a test cluster skips idle time. */
   readonly skips?: TimeSkips
 }

@@ -1,8 +1,10 @@
 // The clock of the machine, and its protection against the fake timers of test runners.
+
 import { performance } from 'node:perf_hooks'
 import timersModule from 'node:timers'
 import type { Clock } from '../core/clock.ts'
 import { GlynError } from '../core/errors.ts'
+import { activeTime } from '../time/active-time.ts'
 import { nativeTimeout } from '../time/native-timers.ts'
 import { startTimer } from '../time/waiting.ts'
 
@@ -20,6 +22,7 @@ let timers: TimerFunctions = globalThis
 export const systemClock: Clock = {
   now: () => performance.now(),
   wallTime: () => Date.now(),
+  activeTime,
   after: (delayMs, action) => startTimer(delayMs, action, timers),
   soon(action) {
     const { setImmediate, clearImmediate } = timers

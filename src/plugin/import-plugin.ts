@@ -1,10 +1,12 @@
 // Imports a plugin file with a deadline, once per version of its content.
+
 import { basename } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { fullMessage, GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { errorLocationOf } from '../core/upcast.ts'
-import { realTimers, withHardDeadline } from '../time/waiting.ts'
+import { realCodeDeadlines } from '../time/code-deadlines.ts'
+import { withHardDeadline } from '../time/waiting.ts'
 import { importHint } from './import-hint.ts'
 import { inScope, noScope, type ScopeId } from './module-scope.ts'
 import { contentParameter, type PluginFile, plainStack } from './plugin-files.ts'
@@ -41,9 +43,7 @@ export async function importPlugin(
   const late = new GlynError('PLUGIN_FAILED', `${file}: its import did not finish within ${timeoutMs} ms`)
   let loaded: Record<string, unknown>
   try {
-    loaded = await withHardDeadline<Record<string, unknown>>(realTimers, timeoutMs, () => import(url), {
-      late: () => late,
-    })
+    loaded = await withHardDeadline(realCodeDeadlines, timeoutMs, () => import(url), { late: () => late })
   } catch (cause) {
     if (cause === late) throw late
     throw new GlynError(

@@ -1,8 +1,10 @@
 // The lifecycle of one plugin thread: it starts, must load within a deadline, is restarted after a crash or a failed
 // load, and is stopped. The messages that it exchanges depend on the kind of plugin.
+
 import type { Cancel, Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import type { Log, LogFields } from '../core/log.ts'
+import { codeDeadlines } from '../time/code-deadlines.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { type Backoff, backoffMs, within } from '../time/waiting.ts'
 import { type ErrorMemory, type ErrorText, toErrorText } from './error-text.ts'
@@ -193,7 +195,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
 
   expectOpen(waitMs: number, failureText: string): void {
     this.#openDeadline?.()
-    this.#openDeadline = this.#init.clock.after(waitMs, () => {
+    this.#openDeadline = codeDeadlines(this.#init.clock).after(waitMs, () => {
       const { file } = this.#init.owner
       const where = file === null ? '' : `${file}: `
       this.failToLoad({ message: `${where}${failureText} within ${waitMs} ms`, stack: null })
@@ -262,7 +264,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     const reason = new GlynError('UNAVAILABLE', `${owner.label()}: its file has changed`)
     this.#leave('loading', reason, { isBrief: true })
     // A stuck thread is abandoned.
-    this.#startWhen(within(clock, limits.closeMsMax, this.#end()), 0)
+    this.#startWhen(within(codeDeadlines(clock), limits.closeMsMax, this.#end()), 0)
   }
 
   async stop(reason: GlynError, lastMessage?: ToThread): Promise<void> {
@@ -347,7 +349,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#leave('loading', reason, { isBrief: true, move: { code, wasOpen: this.state === 'running' } })
     this.post(moves.closeMessage)
     const generation = this.#generation
-    const closed = within(clock, limits.closeMsMax, this.#gone)
+    const closed = within(codeDeadlines(clock), limits.closeMsMax, this.#gone)
     this.#startWhen(
       closed.then(() => (generation === this.#generation ? this.#end() : undefined)),
       0,
@@ -396,7 +398,7 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     const generation = this.#generation
     const { promise: ended, resolve } = Promise.withResolvers<void>()
     // A thread cannot be terminated inside a SQLite statement, or while it waits for a child process.
-    const late = clock.after(limits.closeMsMax, () => {
+    const late = codeDeadlines(clock).after(limits.closeMsMax, () => {
       if (this.#alive <= leftBehindMax) resolve()
       else if (generation === this.#generation && this.#phase !== 'stopped') this.#reportStuck()
     })
@@ -413,8 +415,8 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     }
     const before = lastError.last?.message ?? 'it was terminated'
     const message =
-      `${before}; its thread cannot be terminated, because it is running an SQL statement: ${owner.label()} continues when ` +
-      'the statement ends, its file changes, or the node restarts'
+      `${before}; its thread cannot be terminated, because it is running an SQL statement or a child process: ${owner.label()} continues when ` +
+      'that ends, its file changes, or the node restarts'
     lastError.remember({ message, stack: lastError.last?.stack ?? null })
     const text = `${owner.label()}: ${message}`
     log.error(owner.fields(), text)

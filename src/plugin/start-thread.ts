@@ -1,7 +1,9 @@
 // Starts a worker thread that isolates user code. All plugin threads are created here.
+
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads'
 import { type entryPoints, entryPointUrl } from '../core/entry-points.ts'
 import { GuardedWorker } from '../threads/guarded-worker.ts'
+import { activeTime } from '../time/active-time.ts'
 import { type ErrorText, toErrorText } from './error-text.ts'
 import { heapLimitMb, limitMemory } from './memory-limit.ts'
 import type { PluginFile } from './plugin-files.ts'
@@ -130,6 +132,8 @@ export function startWorker(
   onExit: (error: ErrorText | null, cause: { readonly isOutOfMemory: boolean }) => void,
 ): Worker {
   const { memoryMbMax } = code.limits
+  // The thread inherits this time only if it is already being measured.
+  activeTime()
   const { port1: hostPort, port2: collector } = new MessageChannel()
   let worker: Worker
   try {

@@ -1,12 +1,12 @@
 // The tools of Node.js work for a program with a node in it, including the code on its threads.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import t from 'tap'
-import { directoryOf } from '../support/directory-of.ts'
 import { eventually } from '../support/eventually.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
+import { writeProject } from '../support/write-project.ts'
 
 t.setTimeout(400_000)
 
@@ -26,7 +26,6 @@ const queryOf = (factor: number) => `
   }`
 
 const files = {
-  'package.json': '{ "type": "module" }',
   'config/aggregates/note.js': `export default { type: 'note', emptyState: {}, handle: () => ({ type: 'Added', data: {} }), apply: state => state }`,
   'config/queries/notes.js': queryOf(1),
   'preload.js': `
@@ -46,11 +45,7 @@ const files = {
 }
 
 function run(t, args: readonly string[], env = {}) {
-  const cwd = directoryOf(t)
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(cwd, name)), { recursive: true })
-    writeFileSync(join(cwd, name), text)
-  }
+  const cwd = writeProject(t, files)
   const command = withoutTapHooks(process.execPath, [...args, 'main.js'])
   const child = spawn(...command, { cwd, env: { ...process.env, ...env } })
   const exited = once(child, 'close')

@@ -22,7 +22,6 @@ export interface BlockWatchdog {
   readonly stop: Cancel
 }
 
-/** It counts checks instead of reading a clock, so that a pause of the whole process blames no plugin. */
 export function startBlockWatchdog(init: BlockWatchdogInit): BlockWatchdog {
   const { timers, limits } = init
   let last = init.sample()

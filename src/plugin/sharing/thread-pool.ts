@@ -1,7 +1,9 @@
 // Decides on which thread each file runs, and when it moves. README.md describes the rules.
+
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { counted } from '../../core/counted.ts'
 import type { Log } from '../../core/log.ts'
+import { codeDeadlines } from '../../time/code-deadlines.ts'
 import type { ErrorText } from '../error-text.ts'
 import type { StartThread, ThreadCode, ThreadEvents, ThreadHandle } from '../start-thread.ts'
 import type { CodeVerdicts } from './code-verdicts.ts'
@@ -147,7 +149,7 @@ export class ThreadPool {
       code,
       group,
       startWorker,
-      timers: clock,
+      timers: codeDeadlines(clock),
       limits,
       onLoaded: (tenant, loaded) => this.#onLoaded(thread, tenant, loaded),
       onReport: () => {

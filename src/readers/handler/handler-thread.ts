@@ -1,4 +1,5 @@
 // Runs a handler file on a worker thread, and identifies the responsible call when the thread is lost.
+
 import { blame } from '../../core/blame.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
@@ -8,6 +9,7 @@ import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import { createPluginThread, type PluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
 import { type StartThread, startThread } from '../../plugin/start-thread.ts'
 import { startTurns } from '../../plugin/start-turns.ts'
+import { codeDeadlines } from '../../time/code-deadlines.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import type { CallResult } from '../activity/activity-result.ts'
 import { withAdvice } from '../reactions/call-errors.ts'
@@ -71,6 +73,7 @@ export function createHandlerThread(init: {
 }): HandlerThread {
   const { plugin, clock, log } = init
   const { file } = plugin
+  const deadlines = codeDeadlines(clock)
   const calls = new Map<number, Call>()
   /** The calls that were running together when the thread was lost. Each is retried alone, until all have finished. */
   const suspects = new Set<Call>()
@@ -221,7 +224,7 @@ export function createHandlerThread(init: {
     const timeoutMs = settings?.timeoutMs ?? 0
     call.state = 'dispatched'
     thread.post(call.message)
-    call.stopTimer = clock.after(timeoutMs + graceMs, () => {
+    call.stopTimer = deadlines.after(timeoutMs + graceMs, () => {
       const message = `a call did not return within ${timeoutMs} ms, and blocks its thread`
       lose({ message, stack: null })
     })
@@ -232,7 +235,7 @@ export function createHandlerThread(init: {
     const message = 'an interrupted call did not return, and blocks its thread'
     interrupted.set(
       id,
-      clock.after(graceMs, () => lose({ message, stack: null })),
+      deadlines.after(graceMs, () => lose({ message, stack: null })),
     )
   }
 

@@ -5,6 +5,7 @@ import { GlynError } from '../../core/errors.ts'
 import { toErrorText } from '../../plugin/error-text.ts'
 import { type InsideThread, runPlugins } from '../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../plugin/release-memory.ts'
+import { activeTime } from '../../time/active-time.ts'
 import { startTimer } from '../../time/waiting.ts'
 import { findDefinitionFields } from '../definition-fields.ts'
 import { adviceOf } from '../reactions/call-errors.ts'
@@ -17,6 +18,7 @@ import { watchRejections } from './unhandled-rejections.ts'
 const clock: Clock = {
   now: () => performance.now(),
   wallTime: () => Date.now(),
+  activeTime,
   after: startTimer,
   soon(action) {
     const immediate = setImmediate(action)

@@ -1,8 +1,10 @@
 // Runs one call of a handler or an activity on the current thread, with a timeout.
+
 import type { Clock } from '../../core/clock.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
 import { isReadable } from '../../core/thrown-value.ts'
+import { codeDeadlines } from '../../time/code-deadlines.ts'
 import { skippingClock } from '../../time/skipping-clock.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import { type CallResult, toResult } from '../activity/activity-result.ts'
@@ -81,7 +83,7 @@ export async function runHandler(
   }
   try {
     const returned: unknown = await withHardDeadline(
-      skippingClock(clock),
+      codeDeadlines(skippingClock(clock)),
       timeoutMs,
       ending =>
         becauseOf({ event, traceparent, onSent }, () =>

@@ -1,9 +1,12 @@
 // Calls of the application's asynchronous code: handlers, and queries that are functions.
 // Such a call may wait for real I/O, so it stops virtual time, except while it waits for the cluster itself.
+
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { ActivityContext } from '../../readers/activity/define-activity.ts'
+import { activeTime } from '../../time/active-time.ts'
+import { codeDeadlines } from '../../time/code-deadlines.ts'
 import { nativeTimeout } from '../../time/native-timers.ts'
 import type { TimeDriver } from './time-driver.ts'
 
@@ -36,6 +39,8 @@ interface Call {
   release: Cancel | undefined
 }
 
+const deadlines = codeDeadlines({ after: nativeTimeout, activeTime })
+
 export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCalls {
   const current = new AsyncLocalStorage<Call>()
 
@@ -49,7 +54,7 @@ export function createUserCalls(driver: TimeDriver, ioTimeoutMs: number): UserCa
       return
     }
     call.release ??= driver.hold(() =>
-      nativeTimeout(ioTimeoutMs, () => driver.fail(stalledError(call.label, ioTimeoutMs))),
+      deadlines.after(ioTimeoutMs, () => driver.fail(stalledError(call.label, ioTimeoutMs))),
     )
   }
 

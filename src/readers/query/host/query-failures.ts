@@ -7,6 +7,7 @@ import { GlynError } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import type { ErrorMemory, ErrorText, LastError } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
+import { codeDeadlines } from '../../../time/code-deadlines.ts'
 import { throttledLog } from '../../../time/throttled-log.ts'
 import type { WorkMeter } from '../../../time/work-meter.ts'
 import type { QueryLimits } from '../query-limits.ts'
@@ -133,7 +134,7 @@ class Failures implements QueryFailures {
 
   begin({ work, ask, batch, question, isMessage = false }: Extract<FromRunner, { type: 'begin' }>): void {
     const { asks, clock, limits } = this.#init
-    const cancel = clock.after(limits.batchMsMax, () => {
+    const cancel = codeDeadlines(clock).after(limits.batchMsMax, () => {
       const handler = isMessage ? 'its onMessage' : 'its handler'
       const what = ask === null ? handler : asks.workOf(ask)
       this.#endThread(
@@ -292,7 +293,7 @@ function createWatchdog(init: WatchdogInit): Watchdog {
   const watch = (): void => {
     if (cancel !== undefined || !init.isActive()) return
     hasMoved = false
-    cancel = init.clock.after(init.stallMsMax, () => {
+    cancel = codeDeadlines(init.clock).after(init.stallMsMax, () => {
       cancel = undefined
       if (!init.isActive() || !init.isLagging()) return
       if (hasMoved || init.isBusy()) watch()
