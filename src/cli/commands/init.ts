@@ -22,9 +22,9 @@ Examples:
   # Create a web application in ./portal
   $ glyn-node init --web portal
 
-\`init\` also writes tsconfig.json and AGENTS.md, a guide for coding assistants,
-unless they exist. It never overwrites your files. A tsconfig.json of your own
-needs allowImportingTsExtensions.`
+\`init\` also writes tsconfig.json, .vscode/launch.json and AGENTS.md, a guide for
+coding assistants, unless they exist. It never overwrites your files. A
+tsconfig.json of your own needs allowImportingTsExtensions.`
 
 const nextSteps = {
   bank: `glyn-node dev
@@ -51,6 +51,9 @@ export function createInitCommand({ io }: CommandContext): Command {
       const template = flags.web === true ? 'web' : 'bank'
       const paths = template === 'web' ? await writeWeb(io.cwd, project) : await writeBank(io.cwd, config)
       if (await writeAgentsGuide(project, template)) paths.push(join(project, agentsFileName))
+      const launch = join(project, '.vscode', 'launch.json')
+      makeDirectory(dirname(launch), { what: 'the folder' })
+      if (await writeNewFile(launch, launchConfiguration(devCommands[template]))) paths.push(launch)
       const files = paths.map(path => relative(io.cwd, path))
       if (flags.json === true) return await writeJson(io.stdout, { config, files })
       const enter = dir === '.' ? '' : `cd ${dir.includes(' ') ? `"${dir}"` : dir} && `
@@ -115,6 +118,17 @@ const compilerSettings = `{
     "erasableSyntaxOnly": true,
     "skipLibCheck": true
   }
+}
+`
+
+const devCommands = { bank: 'npx glyn-node dev', web: 'npm run dev' }
+
+/** The debugger of VS Code attaches to the child processes of this command, and to their threads. */
+const launchConfiguration = (command: string): string => `{
+  "version": "0.2.0",
+  "configurations": [
+    { "name": "glyn-node dev", "type": "node-terminal", "request": "launch", "command": "${command}" }
+  ]
 }
 `
 
