@@ -14,6 +14,7 @@ import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
 import { parseToken } from '../../core/token.ts'
 import { hasPassed } from '../../store/ordered-reader.ts'
+import { codeDeadlines } from '../../time/code-deadlines.ts'
 import { backoffMs, pause, withHardDeadline } from '../../time/waiting.ts'
 import { checkProjection, type Projection } from './check-projection.ts'
 import { formatCheckpoint, isSameFilter, parseCheckpoint, positionsOf, sortedFilter } from './checkpoint.ts'
@@ -30,7 +31,7 @@ const failingMsMax = 60_000
 
 export interface ProjectNeeds {
   readonly projections: ProjectionsApi
-  readonly clock: Pick<Clock, 'now' | 'after'>
+  readonly clock: Pick<Clock, 'now' | 'after' | 'activeTime'>
   readonly random: Random
   readonly log: Pick<Log, 'warn'>
   /** Aborted when the node or client closes. */
@@ -303,7 +304,7 @@ class ProjectionRun {
         `the database or the handle function of projection ${name} took more than ${timeoutMs} ms. Lower max, or raise timeoutMs.`,
       )
     try {
-      return await withHardDeadline(this.#needs.clock, timeoutMs, work, { late })
+      return await withHardDeadline(codeDeadlines(this.#needs.clock), timeoutMs, work, { late })
     } catch (cause) {
       throw new DatabaseFailure(cause)
     }
