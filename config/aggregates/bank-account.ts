@@ -7,7 +7,7 @@
 //   CantDepositNegativeAmount           cant_deposit_negative_amount
 //   CantOperateOnUnopenedAccount        cant_operate_on_unopened_account
 //   CantWithdrawMoreThanCurrentBalance  cant_withdraw_more_than_current_balance
-import { defineAggregate, reject } from 'glyn-node'
+import { defineAggregate, type EventOf, reject } from 'glyn-node'
 import { z } from 'glyn-node/zod'
 
 export interface BankAccount {
@@ -19,33 +19,30 @@ export interface BankAccount {
 const account = z.strictObject({ accountId: z.string().min(1).optional() })
 const amount = z.strictObject({ amount: z.number('expected a number; on the command line: amount:=100') })
 
-export type Account = z.infer<typeof account>
+// The schemas of the events. `balance` is the balance after the deposit or withdrawal.
+const ofAccount = z.object({ accountId: z.string().optional() })
+const movement = z.object({ amount: z.number(), balance: z.number() })
 
-export interface Movement {
-  readonly amount: number
-  /** The balance after the deposit or withdrawal. */
-  readonly balance: number
-}
-
-export type BankEvent =
-  | { readonly type: 'AccountOpened'; readonly data: Account }
-  | { readonly type: 'CustomerDepositedCash'; readonly data: Movement }
-  | { readonly type: 'CustomerWithdrewCash'; readonly data: Movement }
-  | { readonly type: 'AccountClosed'; readonly data: Account }
-
-// The types are inferred: commands from the schemas, events from `apply`, and rejection codes from `reject`. A call such as
+// The types come from the schemas, and the rejection codes from `reject`. A call such as
 // `node.execute(bankAccount, 'acc-1', { type: 'DepositMoney', data: { amount: 100 } })` is therefore type-checked.
-export default defineAggregate({
+const bankAccount = defineAggregate({
   type: 'bank_account',
   emptyState: { status: 'unopened', balance: 0 },
   snapshotEvery: 100,
-  events: ['AccountOpened', 'CustomerDepositedCash', 'CustomerWithdrewCash', 'AccountClosed'],
   commands: {
     OpenAccount: account,
     DepositMoney: amount,
     WithDrawMoney: amount,
     CloseAccount: account,
   },
+  events: ['AccountOpened', 'CustomerDepositedCash', 'CustomerWithdrewCash', 'AccountClosed'],
+  eventSchemas: {
+    AccountOpened: ofAccount,
+    CustomerDepositedCash: movement,
+    CustomerWithdrewCash: movement,
+    AccountClosed: ofAccount,
+  },
+  typesFromSchemas: true,
 
   handle({ status, balance }: BankAccount, command) {
     // As in the original, every command in the wrong status gets the same code. The message names the status.
@@ -83,7 +80,7 @@ export default defineAggregate({
     }
   },
 
-  apply(state: BankAccount, event: BankEvent): BankAccount {
+  apply(state: BankAccount, event): BankAccount {
     switch (event.type) {
       case 'AccountOpened':
         return { status: 'open', balance: 0 }
@@ -95,3 +92,6 @@ export default defineAggregate({
     }
   },
 })
+
+export default bankAccount
+export type BankEvent = EventOf<typeof bankAccount>

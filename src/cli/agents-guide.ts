@@ -14,7 +14,7 @@ npx glyn-node events bank_account acc-1
 npx glyn-node query balance get id=acc-1`,
   web: `npm run dev                           # runs a node and the page in web/, and reloads files when they are saved
 npm run check && npm test
-npx glyn-node send-command organisation acme Invite user=ann role=admin   # key=string, key:=JSON
+npx glyn-node send-command organisation acme Add user=ann role=admin   # key=string, key:=JSON
 npx glyn-node events organisation acme
 npx glyn-node query portal members org=acme`,
 }
@@ -55,8 +55,9 @@ Each definition is the default export of one ES module. A node strips TypeScript
 | \`config/queries\` | \`defineQuery\` | a read model (projection) in SQLite, and its answers |
 | \`config/processes\` | \`defineProcess\` | a process manager (workflow): sends commands and sets timers |
 | \`config/handlers\` | \`defineHandler\`, \`defineActivity\` | side effects, such as emails and payments |
+| \`config/routes\` | \`defineRoute\` | HTTP handlers, such as webhooks and downloads |
 
-Give an aggregate \`commands\` schemas, and filter a reader with \`aggregates: [definition]\`.
+Give an aggregate \`commands\` schemas, \`events\`, \`eventSchemas\` and \`typesFromSchemas: true\`. Filter a reader with \`aggregates: [definition]\`.
 Settings are in \`config/glyn.yaml\`. Start the name of a shared module in these folders with \`_\`.
 
 ## Commands
@@ -73,8 +74,8 @@ npx glyn-node status                  # says what is wrong, and what to do
 1. **Keep an aggregate's \`handle\` and \`apply\`, and a process manager's \`react\`, pure and synchronous.** They use no I/O, clock or
    random numbers, and do not mutate the state. Send outside data in the command. \`handle\` gets the \`time\` in its third argument.
 2. **Return \`reject(code, message)\` when a business rule fails.** Do not throw. \`execute\` returns a rejection, so check \`outcome.type\`.
-3. **Stored events never change.** \`apply\` must accept every event that was ever stored. To change the name or shape of an event, add an
-   \`upcast\`. Never change an aggregate's \`type\`.
+3. **Stored events never change.** \`apply\` must accept every event that was ever stored. Keep the schema of an event that is no longer
+   written. To change the name or shape of an event, add an \`upcast\`. Never change an aggregate's \`type\`.
 4. **Events and states are JSON.** A \`Date\` is read back as a string.
 5. **One command changes one aggregate.** Use a process manager or \`grouped\` for several, and \`claims\` for unique values. Do not enforce
    a rule with a read model, because read models lag.

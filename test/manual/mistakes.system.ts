@@ -61,7 +61,9 @@ t.test('docs/build/types.md', async t => {
     expectedSequence: 0,
     commandId: 'booking-2',
     time: '2026-01-01T00:00:00Z',
-    events: [{ type: 'Booked', version: 1, data: { until: '' } }],
+    events: [
+      { type: 'Booked', version: 1, data: { from: '2030-05-01T00:00:00Z', until: '2030-05-03T00:00:00Z' } },
+    ],
   }
   await check(t, project, `${append} --data-binary '${JSON.stringify(booked)}'`, { output: /"appended"/ })
   await check(t, project, stays, { output: /r-2/ })
