@@ -4,7 +4,7 @@ import { findNearest } from '../api/suggest.ts'
 import type { AnyAggregate } from '../core/aggregate.ts'
 import { type EventFilter, formerNames, passesSinceRenamed, type RenamedTypes } from '../core/event-filter.ts'
 import { forgottenEventType, isSystemType } from '../core/system-types.ts'
-import { misfitOf, renamedTypes } from '../core/upcast.ts'
+import { currentVersion, misfitOf, renamedTypes } from '../core/upcast.ts'
 import type { EventKind } from '../store/store.ts'
 
 export interface FilterReader {
@@ -96,9 +96,25 @@ function findHiddenErasures(
 ): readonly string[] {
   const { eventTypes } = filter
   if (eventTypes === undefined || eventTypes.includes(forgottenEventType)) return []
-  const isRead = ({ type: aggregateType, events = eventTypes }: AnyAggregate): boolean =>
-    events.some(type => passesSinceRenamed(filter, { aggregateType, type }, renamed))
-  return definitions.filter(one => one.subject !== undefined && isRead(one)).map(({ type }) => type)
+  const isRead = (one: AnyAggregate): boolean =>
+    (one.events ?? eventTypes).some(
+      type =>
+        passesSinceRenamed(filter, { aggregateType: one.type, type }, renamed) && mayBePersonal(one, type),
+    )
+  return definitions.filter(isRead).map(({ type }) => type)
+}
+
+/** False if `subject` returns undefined for this event type without reading the data or the id. */
+function mayBePersonal(aggregate: AnyAggregate, type: string): boolean {
+  const { proxy: unreadable, revoke } = Proxy.revocable({}, {})
+  revoke()
+  try {
+    const event = { type, version: currentVersion(aggregate, type), data: unreadable }
+    return aggregate.subject?.(event, unreadable as string) !== undefined
+  } catch {
+    // Every use of a revoked proxy throws, so the result depends on the event.
+    return true
+  }
 }
 
 /** `what` continues "its filter …". */

@@ -106,10 +106,10 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
       }
     })
     const isComplete = countOf(report, 'skipped') === 0
-    const ok = countOf(report, 'failed') === 0 && (isComplete || flags.strict !== true)
+    const ok = countOf(report, 'failed') === 0 && (countUnchecked(report) === 0 || flags.strict !== true)
     if (!ok) setExitCode(1)
     if (flags.json === true) await writeJson(io.stdout, { ok, isComplete, ...report })
-    else await writeLine(io.stdout, asCalled(io, formatReport(io, report, ok)))
+    else await writeLine(io.stdout, asCalled(io, formatReport(io, report, ok, options.samplePercent)))
   })
 }
 
@@ -199,6 +199,9 @@ async function openNode(io: Io, flags: CheckFlags): Promise<Source> {
 const countOf = ({ findings }: CheckReport, state: ReleaseFinding['state']): number =>
   findings.filter(one => one.state === state).length
 
+const countUnchecked = ({ findings }: CheckReport): number =>
+  findings.filter(one => one.state === 'skipped' && one.isOutsideSample !== true).length
+
 /** In the order of the report, which ends with what matters most. */
 const marks = {
   ok: ['green', '✓', ''],
@@ -208,7 +211,7 @@ const marks = {
   failed: ['red', '✗', ''],
 } as const
 
-function formatReport(io: Io, report: CheckReport, ok: boolean): string {
+function formatReport(io: Io, report: CheckReport, ok: boolean, samplePercent: number): string {
   const paint = createPaint(io, io.stdout)
   const lines = Object.entries(marks).flatMap(([state, [style, mark, prefix]]) =>
     report.findings
@@ -225,7 +228,8 @@ function formatReport(io: Io, report: CheckReport, ok: boolean): string {
         ]
       }),
   )
-  const [failed, skipped] = [countOf(report, 'failed'), countOf(report, 'skipped')]
+  const [failed, skipped] = [countOf(report, 'failed'), countUnchecked(report)]
+  const sample = samplePercent < 100 ? `a sample of ${samplePercent} % of the aggregates, from ` : ''
   const unchecked = `${plural(skipped, 'part')} could not be checked`
   const risks = report.findings.filter(({ state, isRisk }) => isRisk && state === 'warning').length
   const doubts = [
@@ -237,6 +241,6 @@ function formatReport(io: Io, report: CheckReport, ok: boolean): string {
       ? `${plural(failed, 'check')} failed.${skipped === 0 ? '' : ` ${unchecked}.`}`
       : doubts.length > 0
         ? `No check failed, but ${doubts.join(', and ')}.`
-        : `All checks passed against ${plural(report.events, 'event')}.`
+        : `All checks passed against ${sample}${plural(report.events, 'event')}.`
   return [...lines, '', paint(ok ? (doubts.length > 0 ? 'yellow' : 'green') : 'red', verdict)].join('\n')
 }

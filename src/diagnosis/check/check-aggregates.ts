@@ -8,11 +8,12 @@ import { schemaIssues, validateSync } from '../../core/schema-issues.ts'
 import { isOwnEvent } from '../../core/system-types.ts'
 import { describeMisfit, misfitOf, upcastEvent } from '../../core/upcast.ts'
 import { createCodeWatch } from '../doctor/doctor-code.ts'
-import { type CheckContext, withProgress } from './context.ts'
+import { type CheckContext, leftOut, withProgress } from './context.ts'
+import { createFieldChanges } from './field-changes.ts'
 import { finding, formatCount, plural, type ReleaseFinding, type Subject, Tally } from './finding.ts'
 import { applyRecipe } from './recipes.ts'
-import { describeIssue, type Redaction, showBriefly } from './redaction.ts'
-import { type Definition, hasUnloaded } from './release.ts'
+import { describeIssue, type Redaction, showBriefly, wordsOf } from './redaction.ts'
+import { codeOf, type Definition, hasUnloaded } from './release.ts'
 import { StateComparison } from './state-comparison.ts'
 import type { StateDifference } from './state-difference.ts'
 
@@ -105,6 +106,9 @@ export async function checkAggregate(
   const { history, redaction } = context
   const { name: type, definition: aggregate } = loaded
   const before = context.old?.aggregates.get(type)?.definition
+  const newWords = new Set(wordsOf(codeOf(loaded)))
+  const isFormerWord = (word: string): boolean => redaction.isInCode(word) && !newWords.has(word)
+  const fields = createFieldChanges([before?.emptyState, aggregate.emptyState], isFormerWord)
   const watch = createCodeWatch()
   const [throws, threwBefore, differs, invalid, invalidBefore] = [
     new Tally(),
@@ -120,16 +124,17 @@ export async function checkAggregate(
   /** Compares the states after the last event. `handle` never sees a state between the events of one command. */
   function compareOnTheWay(replays: Replays): void {
     const { next, old, last, comparison } = replays
-    if (replays.earlier !== null || old?.failure !== null || next.failure !== null) return
+    if (old?.failure !== null || next.failure !== null) return
     const found = comparison.afterCommand(old.state, next.state)
     // Later events may mutate the values, so they are described now.
     if (found !== null)
-      replays.earlier = ` after its event ${last.sequence}${describeDifference(found, redaction)}`
+      replays.earlier ??= ` after its event ${last.sequence}${describeDifference(found, redaction)}`
   }
 
   function conclude(): void {
     if (current === undefined) return
     const { last, next, old, comparison, earlier } = current
+    const name = aggregateName({ type, id: last.aggregateId })
     counts.aggregates += 1
     if (next.failure !== null) {
       const { event, error } = next.failure
@@ -143,8 +148,9 @@ export async function checkAggregate(
       const found = comparison.whole(old.state, next.state)
       const where = found === null ? earlier : describeDifference(found, redaction)
       differsOnTheWay ||= found === null && earlier !== null
-      if (where !== null) differs.add(() => `${aggregateName({ type, id: last.aggregateId })}${where}`)
+      if (where !== null) differs.add(() => `${name}${where}`)
     }
+    fields.conclude(name, next.failure === null && old?.failure === null ? [old.state, next.state] : [])
   }
 
   const pages = withProgress(context, `replaying ${type}`, history.count([type]), history.byAggregate(type))
@@ -155,7 +161,7 @@ export async function checkAggregate(
         last: event,
         next: new Replay(aggregate, watch.apply),
         old: before && new Replay(before, applyStored),
-        comparison: new StateComparison(redaction.isInCode),
+        comparison: new StateComparison(redaction.isInCode, fields.observe),
         earlier: null,
       }
     } else if (current.last.index !== event.index) compareOnTheWay(current)
@@ -206,6 +212,7 @@ export async function checkAggregate(
       ),
     )
   }
+  findings.push(...fields.findings(loaded, formatCount(counts.aggregates)))
   if (invalid.count > 0)
     findings.push(
       finding(
@@ -224,7 +231,7 @@ export async function checkAggregate(
     if (state !== 'ok') findings.push(finding(state, 'replay', loaded, text.replace(`${type}: `, ''), remedy))
   if (findings.length > 0 || counts.unreadable > 0) return findings
   if (counts.events === 0 && history.kinds().some(kind => kind.aggregateType === type))
-    return [finding('skipped', 'replay', loaded, 'none of its events is in the checked part of the history')]
+    return [leftOut(context, 'replay', loaded, 'none of its events is in the checked part of the history')]
   const replayed = `replayed ${plural(counts.aggregates, 'aggregate')} with ${plural(counts.events, 'event')}`
   return [
     finding('ok', 'replay', loaded, before === undefined ? replayed : `${replayed}, and no state differs`),

@@ -8,7 +8,7 @@ import { describeUnscrubbed, unscrubbedAdvice } from '../../readers/query/thread
 import { type Build, buildReadModel, failuresMax, type TableDigest } from './build-read-model.ts'
 import { type AnswerCall, type Question, questionsOf } from './call-answers.ts'
 import { checkAnswers } from './check-answers.ts'
-import { type CheckContext, hasChangedUpcasts } from './context.ts'
+import { type CheckContext, hasChangedUpcasts, leftOut } from './context.ts'
 import { finding, plural, type ReleaseFinding } from './finding.ts'
 import { type Definition, hasUnloaded } from './release.ts'
 
@@ -69,7 +69,7 @@ export async function checkQuery(
     ]
   if (build.events === 0 && context.isPartial)
     return [
-      finding('skipped', 'query', query, 'none of its events is in the checked part of the history'),
+      leftOut(context, 'query', query, 'none of its events is in the checked part of the history'),
       ...ofBuild,
       ...rebuild,
     ]
@@ -116,10 +116,11 @@ function rebuildNotice(
 }
 
 function describeFailures(
-  { redaction, isPartial }: CheckContext,
+  context: CheckContext,
   query: Query,
   { build, old, isKept }: { readonly build: Built; readonly old: Built | null; readonly isKept: boolean },
 ): ReleaseFinding {
+  const { redaction, isPartial } = context
   const all = [...build.failures]
   const fresh = all.filter(([id]) => old?.failures.has(id) !== true)
   const shown = fresh.length > 0 ? fresh : all
@@ -135,7 +136,7 @@ function describeFailures(
   }
   const known = `${text}; the old code throws there too`
   if (isPartial)
-    return finding('skipped', 'query', query, `${known}, perhaps for lack of the events that were left out`)
+    return leftOut(context, 'query', query, `${known}, perhaps for lack of the events that were left out`)
   // A rebuild would stall at this event, even though the existing read model may be past it.
   if (!isKept && query.definition.onError !== 'park') return finding('failed', 'query', query, known, remedy)
   return isCutShort

@@ -21,7 +21,7 @@ export interface CheckOptions extends HistoryOptions {
   readonly config: string
   /** The config directory of the code that runs now. */
   readonly against: string | null
-  /** The failures that are intended, each as `<check>` or `<check>:<name>`. */
+  /** The failures that are intended, each as `<check>`, `<check>:<name>` or the `accept` of a finding. */
   readonly accept?: readonly string[] | undefined
   /** Turns each risk that is not accepted into a failure. */
   readonly failsOnRisk?: boolean | undefined
@@ -126,8 +126,8 @@ function withAccepted(
   findings: readonly ReleaseFinding[],
   accepted: readonly string[],
 ): readonly ReleaseFinding[] {
-  const isNamedBy = (value: string, { accept, check }: ReleaseFinding): boolean =>
-    accept !== null && (value === accept || value === check)
+  const isNamedBy = (value: string, { accept, check, name }: ReleaseFinding): boolean =>
+    accept !== null && [accept, check, `${check}:${name}`].includes(value)
   const unused = accepted.filter(value => !findings.some(one => isNamedBy(value, one)))
   return [
     ...findings.map(

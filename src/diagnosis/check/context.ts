@@ -5,6 +5,7 @@ import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts
 import type { EventLocator, StoredEvent } from '../../core/record.ts'
 import { upcastRow } from '../../core/upcast.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
+import { type CheckName, finding, type ReleaseFinding, type Subject } from './finding.ts'
 import type { HistoryFacts } from './read-history.ts'
 import type { Redaction } from './redaction.ts'
 import type { Release } from './release.ts'
@@ -23,10 +24,18 @@ export interface CheckContext {
   readonly facts: HistoryFacts
   /** True if events are missing from `history`, so that a reader may fail only for lack of them. */
   readonly isPartial: boolean
+  /** True if the operator asked for a sample. */
+  readonly isSample: boolean
   readonly code: UserCode
   readonly redaction: Redaction
   readonly onProgress: ReportProgress
 }
+
+/** Reports a part that was not checked for lack of events. Any other gap than a sample has a finding of its own. */
+export const leftOut = (
+  { isSample }: Pick<CheckContext, 'isSample'>,
+  ...about: readonly [CheckName, Subject, text: string]
+): ReleaseFinding => ({ ...finding('skipped', ...about), ...(isSample && { isOutsideSample: true }) })
 
 /** Returns what a reader of this release receives for a stored event: nothing, the upcast event, or its parts. */
 export function deliveredBy(release: Release, filter: EventFilter, row: StoredEvent): readonly StoredEvent[] {

@@ -55,6 +55,8 @@ export interface ReleaseFinding extends Subject {
   readonly accept: string | null
   /** True if the release may do harm, but the check has no evidence. It is a warning, unless `--fail-on-risk` is set. */
   readonly isRisk: boolean
+  /** Set if this part was skipped because of `--sample`, which `--strict` allows. */
+  readonly isOutsideSample?: true
 }
 
 export function finding(

@@ -2,6 +2,7 @@
 
 export const answerRecipe = 'docs/operate/check-findings.md#call-answers-with-examples'
 export const applyRecipe = 'docs/operate/check-findings.md#states-in-between'
+export const renameRecipe = 'docs/operate/check-findings.md#renamed-and-lost-fields'
 export const clientRecipes = 'docs/operate/check-findings.md#keep-running-clients-working'
 const processesPage = 'docs/build/process-migrations.md'
 export const versionsPage = `${processesPage}#write-a-migration`

@@ -17,19 +17,28 @@ const smallValuesMax = 16
 
 export class StateComparison {
   readonly #comparing: Comparing
+  readonly #observe: (comparing: Comparing) => void
   /** The values that were compared, but that no command has paid for yet. */
   #debt = 0
   /** The top-level fields that are not known to be large. Null until the state is too large for each command. */
   #smallFields: Set<string> | null = null
 
-  constructor(isFieldName: Comparing['isFieldName']) {
-    this.#comparing = { isFieldName, visited: 0 }
+  /** `observe` receives the fields that only one state has, after each comparison of the whole states. */
+  constructor(isFieldName: Comparing['isFieldName'], observe: (comparing: Comparing) => void = () => {}) {
+    this.#comparing = { isFieldName, visited: 0, gone: [], added: [] }
+    this.#observe = observe
   }
 
   /** Compares everything, whatever it costs. */
   whole(before: unknown, after: unknown): StateDifference | null {
-    this.#comparing.visited = 0
-    return stateDifference(before, after, this.#comparing)
+    const found = this.#compare(before, after)
+    this.#observe(this.#comparing)
+    return found
+  }
+
+  #compare(before: unknown, after: unknown): StateDifference | null {
+    Object.assign(this.#comparing, { visited: 0, gone: [], added: [] })
+    return stateDifference({ value: before }, after, this.#comparing)
   }
 
   afterCommand(before: unknown, after: unknown): StateDifference | null {
@@ -45,11 +54,12 @@ export class StateComparison {
     if (!isRecord(before) || !isRecord(after)) return null
     this.#smallFields ??= new Set(Object.keys(before).slice(0, smallFieldsMax))
     for (const field of this.#smallFields) {
-      const part = ownPart(before, field)
-      const found = part === undefined ? null : this.whole(part, ownPart(after, field))
+      const [part, next] = [ownPart(before, field), ownPart(after, field)]
+      const isShared = part !== undefined && next !== undefined
+      const found = isShared ? this.#compare(part, next) : null
       if (found !== null) return { ...found, path: [field, ...found.path] }
       // A large field is thus visited at most once more for each comparison of the whole state.
-      if (part === undefined || this.#comparing.visited > smallValuesMax) this.#smallFields.delete(field)
+      if (!isShared || this.#comparing.visited > smallValuesMax) this.#smallFields.delete(field)
     }
     return null
   }

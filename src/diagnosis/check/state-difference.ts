@@ -6,6 +6,15 @@ export interface StateDifference {
   readonly after: unknown
 }
 
+/** A value, and where it is in a state. The whole state has no parent. */
+export interface StatePart {
+  readonly value: unknown
+  readonly parent?: StatePart
+  readonly key?: PropertyKey
+  /** False if the key is data, such as an index or an id. */
+  readonly isField?: boolean
+}
+
 /** A state with a circular reference is compared only to this depth. */
 const depthMax = 100
 
@@ -13,18 +22,22 @@ export interface Comparing {
   readonly isFieldName: (key: string) => boolean
   /** Counts the compared values. */
   visited: number
+  /** Collects the fields that only the old state has. */
+  readonly gone: StatePart[]
+  /** Collects the fields that only the new state has. */
+  readonly added: StatePart[]
 }
 
 /**
- * Returns the first value that changed or disappeared, or null. A new field is no difference. A new key that is data,
- * as in an object of items by id, is one.
+ * Returns the first value that changed, or null. A field that only one state has is collected instead. A new or missing
+ * key that is data, as in an object of items by id, is a change.
  */
 export function stateDifference(
-  before: unknown,
+  old: StatePart,
   after: unknown,
   comparing: Comparing,
-  ancestors: unknown[] = [],
 ): StateDifference | null {
+  const { value: before } = old
   comparing.visited += 1
   if (before === after || Object.is(before, after)) return null
   if (
@@ -36,21 +49,45 @@ export function stateDifference(
     return { path: [], before, after }
   if (before instanceof Date)
     return Object.is(before.getTime(), (after as Date).getTime()) ? null : { path: [], before, after }
-  if (ancestors.length >= depthMax || ancestors.includes(before)) return null
-  const [old, next] = [partsOf(before), partsOf(after)]
-  const hasFields = isRecord(before)
-  ancestors.push(before)
-  for (const key of keysOf(old, next)) {
-    const part = ownPart(old, key)
-    if (hasFields && part === undefined && comparing.isFieldName(String(key))) {
+  if (isCircular(old)) return null
+  const [oldParts, newParts] = [partsOf(before), partsOf(after)]
+  const isField = hasFields(before, comparing)
+  let first: StateDifference | null = null
+  for (const key of keysOf(oldParts, newParts)) {
+    const [value, next] = [ownPart(oldParts, key), ownPart(newParts, key)]
+    const part = { value, parent: old, key, isField }
+    if (value === undefined && isRecord(before) && comparing.isFieldName(String(key))) {
       comparing.visited += 1
-      continue
+      if (next !== undefined) comparing.added.push({ ...part, value: next })
+    } else if (next === undefined && isField && value !== undefined) comparing.gone.push(part)
+    else {
+      const found = stateDifference(part, next, comparing)
+      first ??= found && { ...found, path: [key, ...found.path] }
     }
-    const found = stateDifference(part, ownPart(next, key), comparing, ancestors)
-    if (found !== null) return { ...found, path: [key, ...found.path] }
   }
-  ancestors.pop()
-  return null
+  return first
+}
+
+/** Returns the plain values and empty collections in a part. */
+export function leavesOf(part: StatePart, comparing: Comparing): readonly StatePart[] {
+  const { value } = part
+  comparing.visited += 1
+  const entries = isObject(value) && !isCircular(part) ? Object.entries(partsOf(value)) : []
+  if (entries.length === 0) return [part]
+  const isField = hasFields(value, comparing)
+  return entries.flatMap(([key, inner]) =>
+    inner === undefined ? [] : leavesOf({ value: inner, parent: part, key, isField }, comparing),
+  )
+}
+
+/** An id may happen to be a word of the source code, so one key that is data makes all keys of its object data. */
+const hasFields = (value: unknown, { isFieldName }: Comparing): boolean =>
+  isRecord(value) && Object.keys(value).every(key => isFieldName(key))
+
+function isCircular({ value, parent }: StatePart): boolean {
+  for (let depth = 1, above = parent; above !== undefined; depth += 1, above = above.parent)
+    if (depth >= depthMax || above.value === value) return true
+  return false
 }
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null

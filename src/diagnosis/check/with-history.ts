@@ -1,7 +1,7 @@
 // Copies a history into a scratch database, and prepares the context in which checks run against it.
 import { GlynError } from '../../core/errors.ts'
 import { isReadModelFailure } from '../../readers/query/thread/read-model.ts'
-import type { CheckContext, ReportProgress } from './context.ts'
+import { type CheckContext, leftOut, type ReportProgress } from './context.ts'
 import { decryptHistory, type OpenKeys } from './decrypt-history.ts'
 import { finding, plural, type ReleaseFinding, wholeHistory } from './finding.ts'
 import type { ReadHistory } from './read-history.ts'
@@ -58,7 +58,9 @@ export async function withHistory<Result>(
       keys = (await options.openKeys?.(facts.cluster.clusterId, signal)) ?? null
       gaps.push(...(await decryptHistory(history, { keys, facts, signal })))
     }
-    if (samplePercent < 100) gaps.push(gap(`the aggregates outside of the sample of ${samplePercent} %`))
+    const isSample = samplePercent < 100
+    const rest = `the aggregates outside of the sample of ${samplePercent} %`
+    if (isSample) gaps.push(leftOut({ isSample }, 'history', wholeHistory, rest))
 
     const parts = [next, old ?? next].flatMap(definitionsOf).flatMap(definition => definition.parts)
     const sources = [...new Map(parts.map(part => [part.hash, part])).values()].map(sourceOf)
@@ -68,6 +70,7 @@ export async function withHistory<Result>(
       history,
       facts,
       isPartial: gaps.length > 0,
+      isSample,
       code: createUserCode({ signal, stallMs: options.stallMs ?? stallMsDefault }),
       redaction: createRedaction(sources, { showsValues: options.showsValues === true }),
       onProgress,

@@ -110,13 +110,19 @@ t.test('--accept query lets a function query pass --strict, but never a query th
   t.match(textsOf(await check(faulty, '--accept query:orders'), 'failed'), [/^query orders: throws/])
 })
 
-t.test('--sample checks a part of the aggregates, and --strict fails for the rest', async t => {
-  const { check } = await runShop(t, shop, { orders: 60 })
+t.test('--sample checks a part of the aggregates, and --strict allows that', async t => {
+  const { check, cli } = await runShop(t, shop, { orders: 60 })
   const [, differing = 0] =
     /(\d+) of \1 states/.exec(textsOf(await check(doubled(shop), '--sample 25'), 'failed').join()) ?? []
   t.ok(Number(differing) > 5 && Number(differing) < 30, `${differing} of 60`)
   t.match(await check(shop, '--sample 25'), { code: 0, isComplete: false, events: 60 })
-  t.match(await check(shop, '--sample 25 --strict'), { code: 1, ok: false })
+  t.match(await cli(shop, '--sample 25 --strict --fail-on-risk'), {
+    code: 0,
+    out: /All checks passed against a sample of 25 % of the aggregates, from 60 events/,
+  })
+  t.match(await check(shop, '--sample 0.001 --strict'), { code: 0 }, 'also if it has no event of a reader')
+  const unlisted = edited(shop, ['aggregates', "events: ['Opened', 'Expired'],", ''])
+  t.match(await check(unlisted, '--sample 25 --strict'), { code: 1 }, 'but no other unchecked part')
 })
 
 t.test('a fault that the old code has too is a warning, unless a rebuild would stall at it', async t => {

@@ -10,6 +10,20 @@ t.test('a filter that excludes glyn.Forgotten is a warning', async t => {
   t.match([report.code, textsOf(report, 'warning').join()], [0, warning])
   const corrected = await check(edited(personal, ['queries', "'Opened'", "'Opened', 'glyn.Forgotten'"]))
   t.notMatch(textsOf(corrected, 'warning').join(), warning)
+  for (const [subject, isPersonal] of [
+    ["type === 'Expired' ? data.email : undefined", false],
+    ["type === 'Opened' ? data.email : undefined", true],
+    ["id.startsWith('user') ? id : undefined", true],
+  ] as const) {
+    const { findings } = await check(
+      edited(personal, ['aggregates', '(_, id) => id', `({ type, data }, id) => ${subject}`]),
+    )
+    t.equal(
+      findings.some(({ text }) => text.includes('glyn.Forgotten')),
+      isPersonal,
+      subject,
+    )
+  }
 })
 
 t.test(
