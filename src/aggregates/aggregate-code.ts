@@ -2,7 +2,7 @@
 // identifies that event.
 import type { AnyAggregate } from '../core/aggregate.ts'
 import type { AggregateGroup, AggregateKey, CommandContext, CommandEnvelope } from '../core/command.ts'
-import { applyEvent, applyNew, decide } from '../core/decide.ts'
+import { applyEvent, applyNew, decide, timed } from '../core/decide.ts'
 import { type DecidedInGroup, decideInGroup, type Member, noGroup } from '../core/decide-in-group.ts'
 import { deepFreeze } from '../core/deep-freeze.ts'
 import { GlynError, hasCode } from '../core/errors.ts'
@@ -156,7 +156,11 @@ export function applyStored(definition: AnyAggregate, state: unknown, event: Sto
   const { type, version } = event
   const data = JSON.parse(event.data) as unknown
   try {
-    return applyEvent(definition, copyState(state, false), { type, version, data })
+    return applyEvent(
+      definition,
+      copyState(state, false),
+      timed(definition, { type, version, data }, event.timeMs),
+    )
   } catch (error) {
     throw misfitAt(error, event)
   }

@@ -436,6 +436,9 @@ const marksOf = ({ isMissing, replaces }: ClusterNode): Pick<ClusterNode, 'isMis
 export const members = ({ nodes }: ClusterState): readonly ClusterNode[] =>
   [...nodes.values()].filter(({ state }) => state !== 'removed')
 
+/** Returns the highest level that all members understand. The cluster's own level may be lower. */
+export const membersLevel = (state: ClusterState): number => Math.min(...members(state).map(levelOf))
+
 /**
  * Guards requests that only members may make. Throws MEMBER_REMOVED for a removed peer, and UNAVAILABLE for an unknown
  * one, which may have joined a moment ago.

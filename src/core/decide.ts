@@ -20,6 +20,7 @@ import {
   forgottenEventType,
   isLossEvent,
   isOwnEvent,
+  processPrefix,
   removedEventType,
 } from './system-types.ts'
 import {
@@ -77,7 +78,8 @@ export function decide(
   for (const event of domainEvents) {
     const { recorded, data } = record(aggregate, command, event)
     const { type, version } = recorded
-    const apply = (own: unknown): unknown => applyNew(aggregate, own, { type, version, data })
+    const apply = (own: unknown): unknown =>
+      applyNew(aggregate, own, timed(aggregate, { type, version, data }, context?.time))
     next = access.change(next, type, apply, events.length > 0)
     events.push(recorded)
   }
@@ -112,6 +114,10 @@ export function checkCarried(
     `${what} must rebuild the whole state from emptyState; ${found.path} would be ${showValue(found.other)} instead of ${showValue(found.one)}. Put it into the event, and let apply set it`,
   )
 }
+
+/** Adds its time to the event of a process instance, which derives the due times of its timers from it. */
+export const timed = <Event>({ type }: AnyAggregate, event: Event, time?: string | number): Event =>
+  type.startsWith(processPrefix) ? { ...event, time } : event
 
 /** Like {@link applyEvent}, for a new event. Throws if `apply` returns no state, so that the event is never stored. */
 export function applyNew(aggregate: AnyAggregate, state: unknown, event: Required<DomainEvent>): unknown {

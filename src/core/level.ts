@@ -39,6 +39,9 @@ export const levelForLockingCommits = 7
 /** Members that understand this level respect the pause of a process manager. The cluster's own level may be lower. */
 export const levelForProcessPauses = 8
 
+/** Members that understand this level let a migration move a timer. Earlier releases can read the result. */
+export const levelForMovedTimers = 8
+
 /** Returns the error for a member whose release is too old for the cluster's data. */
 export function releaseTooOld(
   who: string,

@@ -28,6 +28,7 @@ import { retentionAggregate } from '../features/retention/index.ts'
 import { tracedCommand } from '../platform/tracing.ts'
 import type { NodePubsub } from '../pubsub/assemble-pubsub.ts'
 import { activityAggregate, activityOf } from '../readers/activity/activity-steps.ts'
+import { applyStep } from '../readers/process/process-aggregate.ts'
 import type { Reactions } from '../readers/reaction-host/reactions.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import type { SharedStore } from '../store/shared-store.ts'
@@ -36,6 +37,8 @@ import type { SubjectCipher } from '../store/subject-cipher.ts'
 
 /** The code version of the built-in aggregates. Snapshots of another version are ignored. */
 const ownCode = 'glyn:1'
+/** The snapshots of process instances up to release 0.7.0 lack the due times of timers. */
+const instanceCode = 'glyn:2'
 const ownAggregates = new Map(
   [claimAggregate, secretAggregate, cutsAggregate, retentionAggregate].map(one => [one.type, one]),
 )
@@ -91,7 +94,8 @@ export function assembleHost(init: {
     if (own.has(type)) return own.get(type)
     const definition =
       ownAggregates.get(type) ?? init.reactions.aggregates.get(type) ?? activityAggregate(type)
-    if (definition !== undefined) own.set(type, { definition, definitionId: ownCode })
+    const definitionId = definition?.apply === applyStep ? instanceCode : ownCode
+    if (definition !== undefined) own.set(type, { definition, definitionId })
     return own.get(type)
   }
   /** A typo gets a suggestion instead. */

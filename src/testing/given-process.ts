@@ -332,13 +332,23 @@ function runStep(process: AnyProcess, scenario: Scenario, instance: string, comm
     what: `${process.name} is not pure: the second result of ${describeCommand(command)}`,
     from: runStep,
   })
-  // A migration may precede the step.
-  const reacted = eventsIn(decided).at(-1)
+  // A migration may precede the step, and set timers too.
+  const steps = eventsIn(decided)
+  const reacted = steps.at(-1)
   if (decided.type !== 'accepted' || reacted === undefined) return scenario
   const { sends = [], timers = [] } = reacted
   const stored = deepFreeze(decided.state) as InstanceState
   const step = stored.sequence
   warnOfTimeZones(process, timers)
+  const set = steps.flatMap(({ timers = [] }, index) =>
+    timers.map(timer => ({
+      instance,
+      name: timer.name,
+      setBy: before.sequence + 1 + index,
+      dueMs: scenario.nowMs + timer.delayMs,
+      scheduledFor: scheduledDate(timer, scenario.nowMs),
+    })),
+  )
   const isPending = (timer: Timer): boolean =>
     stored.timers[currentName(stored.timers, timer) ?? '']?.setBy === timer.setBy
   return {
@@ -346,13 +356,7 @@ function runStep(process: AnyProcess, scenario: Scenario, instance: string, comm
     instances: new Map(scenario.instances).set(instance, stored),
     timers: [
       ...scenario.timers.filter(timer => timer.instance !== instance || isPending(timer)),
-      ...timers.map(timer => ({
-        instance,
-        name: timer.name,
-        setBy: step,
-        dueMs: scenario.nowMs + timer.delayMs,
-        scheduledFor: scheduledDate(timer, scenario.nowMs),
-      })),
+      ...set.filter(isPending),
     ],
     sent: [...scenario.sent, ...sends.map(send => ({ instance, step, send, schedule: scheduleOf(reacted) }))],
   }

@@ -1,6 +1,6 @@
 // Releases of a process manager are deployed and rolled back in a simulated cluster. worlds.long.ts runs more seeds.
 import t from 'tap'
-import { defineProcess, send } from '../../src/index.ts'
+import { defineProcess, every, send } from '../../src/index.ts'
 import { addLoadAndQuery, counter, tally, totals } from '../../src/testing/default-setup.ts'
 import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
 import { worlds } from './worlds.ts'
@@ -46,6 +46,24 @@ t.test('a migration that is not pure is reported', async t => {
   const second = defineProcess({ ...first, version: 2, migrations: [{ to: 2, state }] })
   const { violation } = await simulate({ ...calm, releases: [[second]] })
   t.match(violation, /process counting, instance all: its migration to version 2 left .*, and not /)
+})
+
+t.test('the simulator follows a timer that a migration moves', async t => {
+  const react = () => [
+    every('1s', send('tally', 'all', { type: 'Count', data: { by: 1 } }), { name: 'count', keep: true }),
+  ]
+  let moves = 0
+  function timer({ dueAt }) {
+    moves += 1
+    return { dueAt: new Date(Date.parse(dueAt) + 300) }
+  }
+  const second = defineProcess({ ...first, react, version: 2, migrations: [{ to: 2, timer }] })
+  const { violation } = await simulate({
+    ...calm,
+    processes: [defineProcess({ ...first, react })],
+    releases: [[second]],
+  })
+  t.same([violation, moves > 0], [null, true])
 })
 
 t.test('releases that a cluster could not deploy are refused', async t => {

@@ -1,10 +1,13 @@
 // Migrates every stored instance of a process manager as a node would, and compares its version with the active one.
 import { levelForProcessVersions } from '../../cluster/cluster-state.ts'
+import { formatDuration } from '../../core/format.ts'
+import { levelForMovedTimers } from '../../core/level.ts'
 import { schemaIssues, validateSync } from '../../core/schema-issues.ts'
 import { type ProcessMigration, versionOf } from '../../readers/process/define-migrations.ts'
 import type { AnyProcess } from '../../readers/process/define-process.ts'
 import { migrateInstance } from '../../readers/process/migrate-instance.ts'
 import { stateOf } from '../../readers/process/migration-step.ts'
+import { isSameTime, timeOf } from '../../readers/process/move-timer.ts'
 import type { InstanceState } from '../../readers/process/process-aggregate.ts'
 import { checkFeatures } from './check-level.ts'
 import type { CheckContext } from './context.ts'
@@ -49,6 +52,7 @@ export function createMigrationCheck(context: CheckContext, process: Definition<
   const misfits = new Map<string, Misfit & { readonly isOld: boolean; readonly tally: Tally }>()
   let newestStored = 1
   let migrated = 0
+  let [moved, leastMs, mostMs] = [0, Infinity, -Infinity]
 
   /** The error of a node may quote the state, so the cause is determined again, in parts that can be redacted. */
   function explain(id: string, stored: InstanceState): Misfit {
@@ -79,12 +83,30 @@ export function createMigrationCheck(context: CheckContext, process: Definition<
     }
   }
 
+  function describeMoves(): readonly ReleaseFinding[] {
+    const far = [leastMs, mostMs].map(ms => `${formatDuration(Math.abs(ms))} ${ms < 0 ? 'earlier' : 'later'}`)
+    const text = `the migration moves ${plural(moved, 'waiting timer')}: ${[...new Set(far)].join(' to ')}`
+    const remedy = `After the rollout, run \`glyn-node processes migrate ${process.name}\` for the idle instances.`
+    const moves = finding('warning', 'timers', process, text, remedy)
+    if ((context.facts.membersLevel ?? Infinity) >= levelForMovedTimers) return [moves]
+    const tooOld = `moving a timer needs level ${levelForMovedTimers}, which a member does not understand`
+    return [moves, finding('failed', 'level', process, tooOld, 'Upgrade all members first.')]
+  }
+
   return {
     load(id, stored) {
       newestStored = Math.max(newestStored, versionOf(stored))
       if (stored.ended) return stored
       const loaded = tryToLoad(definition, stored, id)
       if (loaded !== null && versionOf(stored) < version) migrated += 1
+      for (const timer of Object.values(loaded?.timers ?? {})) {
+        const old = timer.setBy > stored.sequence ? stored.timers[timer.moved?.from ?? ''] : undefined
+        if (old === undefined || isSameTime(timeOf(old), timeOf(timer))) continue
+        const byMs = timeOf(timer).dueMs - timeOf(old).dueMs
+        moved += 1
+        leastMs = Math.min(leastMs, byMs)
+        mostMs = Math.max(mostMs, byMs)
+      }
       // `checkVersion` reports an instance that is newer than the code.
       if (loaded !== null || versionOf(stored) > version) return loaded
       const misfit = explain(id, stored)
@@ -106,6 +128,7 @@ export function createMigrationCheck(context: CheckContext, process: Definition<
       return [
         ...faults,
         ...(faults.length > 0 || migrated === 0 ? [] : [finding('ok', 'migration', process, success)]),
+        ...(moved === 0 ? [] : describeMoves()),
         ...checkVersion(context, process, { newestStored, hasFaults: faults.length > 0 }),
       ]
     },

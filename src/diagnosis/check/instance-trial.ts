@@ -105,7 +105,10 @@ export function runTrial(setting: TrialSetting, views: InstanceViews): Trial {
 
   function tryTimer([old, timer]: readonly [string, InstanceTimer]): WaitingTimer | readonly [] {
     const { setBy } = timer
-    const next = currentName(views.storedNew.timers, { name: nameWhenSet(timer, old, setBy), setBy })
+    const { timers } = views.storedNew
+    const next =
+      currentName(timers, { name: nameWhenSet(timer, old, setBy), setBy }) ??
+      Object.keys(timers).find(name => timers[name]?.moved?.from === old)
     if (next === undefined) return []
     const names = { old, next }
     const locator = views.storedNew.timers[next]?.again

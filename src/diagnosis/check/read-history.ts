@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { setImmediate as turn } from 'node:timers/promises'
 import type { NodeApi } from '../../api/node-api.ts'
-import type { ClusterSettings } from '../../cluster/cluster-state.ts'
+import { type ClusterSettings, membersLevel } from '../../cluster/cluster-state.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
 import { activeVersionOf } from '../../cluster/process-versions.ts'
@@ -28,6 +28,8 @@ export interface HistoryFacts {
   readonly cluster: Pick<ClusterSettings, 'clusterId' | 'cuts' | 'groupedTypes' | 'store'>
   /** The cluster's format version, or null if the source does not record it. */
   readonly level: number | null
+  /** The highest level that all members understand, if the source shows it. */
+  readonly membersLevel?: number | undefined
   /** Returns the active version of a process manager, or undefined if the source does not show it. */
   readonly activeVersion?: (storedName: string) => number | undefined
   /** One finding for each reason why events are missing. */
@@ -108,6 +110,7 @@ export const fromNode =
         throw error
       })
     const level = status?.cluster.level ?? null
+    const levels = status?.members.filter(({ state }) => state !== 'removed').map(({ level }) => level)
     const activeVersion = (storedName: string): number | undefined =>
       status?.reactions.find(
         ({ kind, name, formerly = name }) => kind === 'process' && formerly === storedName,
@@ -126,7 +129,7 @@ export const fromNode =
           signal,
         })
       }
-      return { ...facts, level, activeVersion, decrypted }
+      return { ...facts, level, membersLevel: levels && Math.min(...levels), activeVersion, decrypted }
     } catch (error) {
       // Only a cluster on a shared store refuses to make a backup.
       if (!hasCode(error, 'INVALID_ARGUMENT')) throw error
@@ -216,7 +219,8 @@ export const fromDataDirectory =
         ...(absent.length === 0 ? [] : [`this node has no replica of partition ${formatIds(absent)}`]),
         ...(offloaded === 0 ? [] : [`${offloaded} log entries are only in the archive`]),
       ].map(text => finding('skipped', 'history', wholeHistory, text, remedy))
-      return { cluster, level: state.level, activeVersion: name => activeVersionOf(state, name), gaps }
+      const levels = { level: state.level, membersLevel: membersLevel(state) }
+      return { cluster, ...levels, activeVersion: name => activeVersionOf(state, name), gaps }
     } finally {
       store.close()
     }

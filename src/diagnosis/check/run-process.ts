@@ -105,7 +105,7 @@ export async function runProcess(
         return
       }
       const data = step.data as Reacted
-      current.instance = applyStep(current.instance, { type: step.type, data })
+      current.instance = applyStep(current.instance, { type: step.type, data, time: event.time })
       observer.onStep(data, event)
       if (data.timers !== undefined)
         observer.onTimers?.(data, { id, instance: current.instance, received: [...current.kinds.keys()] })

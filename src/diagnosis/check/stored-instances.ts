@@ -41,7 +41,8 @@ export async function visitStoredInstances(
     if (row.type === removedEventType) instance = empty
     if (row.type !== reactedType) return
     const step = JSON.parse(row.data) as Reacted
-    instance = applyStep({ ...instance, sequence: row.sequence - 1 }, { type: row.type, data: step })
+    const stored = { type: row.type, data: step, time: row.timeMs }
+    instance = applyStep({ ...instance, sequence: row.sequence - 1 }, stored)
     visitor.onStep?.(step, row, instance)
   }
 

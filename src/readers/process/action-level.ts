@@ -1,5 +1,7 @@
 // Some timers have a stored form that earlier releases would misread, so they wait for the cluster's level.
+import { levelForMovedTimers } from '../../core/level.ts'
 import type { ProcessAction } from './actions.ts'
+import type { Reacted } from './instance-state.ts'
 
 /** Release 0.3.0 would fire a recurring timer only once, and send nothing for `again()`. */
 const levelForSchedules = 4
@@ -42,5 +44,13 @@ export function requireLevel(action: ProcessAction, level: number): void {
   )
 }
 
-/** Whether `requireLevel` caused the error. The input is then retried rather than parked. */
+/** Throws if this migration moves a timer, and a member understands only `level`. It would migrate its instances otherwise. */
+export function requireLevelToMove({ timers, over }: Reacted, level: number): void {
+  if ((timers ?? over) === undefined || level >= levelForMovedTimers) return
+  throw new Error(
+    `moving a timer ${waitsText}: every member must understand level ${levelForMovedTimers}. Upgrade all members, and the process then continues automatically`,
+  )
+}
+
+/** Whether one of the above caused the error. The input is then retried rather than parked. */
 export const waitsForLevel = ({ message }: Error): boolean => message.includes(waitsText)

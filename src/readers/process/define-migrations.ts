@@ -1,6 +1,6 @@
 // Defines and validates the version of a process manager, and the migrations that bring stored instances to it.
 import { checkSynchronous } from '../../core/check-definition.ts'
-import type { Send } from './actions.ts'
+import type { ScheduleOptions, Send } from './actions.ts'
 
 /** A waiting timer, as a migration sees it. */
 export interface WaitingTimer {
@@ -10,14 +10,27 @@ export interface WaitingTimer {
   readonly sends: readonly Send[]
   /** Whether the timer was set with `every`. */
   readonly isRecurring: boolean
+  /** When the timer is due next, as ISO 8601 in UTC. */
+  readonly dueAt: string
+  /** The arguments of `every`, such as `{ every: '08:00', timeZone: 'UTC' }`, or null if the timer fires only once. */
+  readonly schedule: ({ readonly every: string } & Pick<ScheduleOptions, 'timeZone' | 'on'>) | null
 }
 
 /**
- * What a migration does with a waiting timer: give it another name or other commands, cancel it, or, with undefined,
- * leave it as it is. The timer keeps its due time, its schedule and its options.
+ * What a migration does with a waiting timer: give it another name, time or other commands, cancel it, or, with
+ * undefined, leave it as it is. The timer keeps its options.
  */
 export type TimerMigration =
-  | { readonly name?: string; readonly sends?: Send | readonly Send[] }
+  | {
+      readonly name?: string | null
+      readonly sends?: Send | readonly Send[]
+      /** The new due time. As in `at`, a string without an offset is in `timeZone`, or else UTC. */
+      readonly dueAt?: string | Date
+      readonly timeZone?: string
+      readonly schedule?: WaitingTimer['schedule']
+      /** How far the new time may be in the past, such as `1h`. An older one is dropped. It defaults to `forever`. */
+      readonly late?: string
+    }
   | 'cancel'
   | undefined
 
@@ -84,7 +97,11 @@ function checkMigration(migration: unknown, expectedTo: number, complain: Compla
   if (state !== undefined && typeof state !== 'function')
     complain('.state', state, 'a function (old) => the new state')
   if (timer !== undefined && typeof timer !== 'function')
-    complain('.timer', timer, "a function (timer) => { name?, sends? }, 'cancel' or undefined")
+    complain(
+      '.timer',
+      timer,
+      "a function (timer) => { name?, sends?, dueAt?, schedule? }, 'cancel' or undefined",
+    )
   if (oldEmptyState !== undefined && to !== 2)
     complain('.oldEmptyState', oldEmptyState, 'none, because instances of later versions store their state')
 }

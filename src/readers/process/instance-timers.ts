@@ -37,9 +37,21 @@ export interface StoredTimer extends TimerBody {
   readonly pastMs?: number
   /** The time zone in which the date was read. It is stored only for warnings. */
   readonly timeZone?: string
+  /** Set by a migration that moves the timer: its name until then, and the step whose metadata its firing inherits. */
+  readonly moved?: { readonly from: string; readonly origin: number } | undefined
 }
 
-export interface InstanceTimer extends TimerBody, TimerOrigin {}
+export interface InstanceTimer extends TimerBody, TimerOrigin, Pick<StoredTimer, 'moved'> {
+  /** The date of a timer that fires only once. It follows from the time of its step. */
+  readonly dueMs?: number
+}
+
+/** When a timer fires next. A moved timer is dropped if that is more than `lateMs` in the past. */
+export interface TimerTime {
+  readonly dueMs: number
+  readonly schedule?: Schedule | undefined
+  readonly lateMs?: number | undefined
+}
 
 /** A timer as stored in the migration that renames it or replaces its commands. */
 export interface ChangedTimer {
@@ -137,8 +149,26 @@ const dueAt = (atMs: number, timeMs: number): Due =>
   atMs < timeMs ? { delayMs: 0, dated: true, pastMs: atMs } : { delayMs: atMs - timeMs, dated: true }
 
 /** Returns the date for which a timer is scheduled, in ISO 8601. `setMs` is the time of the step that set it. */
-export const scheduledDate = ({ every, pastMs, delayMs }: StoredTimer, setMs: number): string =>
-  new Date(every?.turnMs ?? pastMs ?? setMs + delayMs).toISOString()
+export const scheduledDate = (timer: StoredTimer, setMs: number): string =>
+  new Date(timer.every?.turnMs ?? dateMsOf(timer, setMs)).toISOString()
+
+const dateMsOf = ({ pastMs, delayMs }: StoredTimer, setMs: number): number => pastMs ?? setMs + delayMs
+
+/** Returns a waiting timer as a step at `timeMs` sets it for another time, or undefined if that time is over. */
+export function withTime(
+  timer: InstanceTimer,
+  { dueMs, schedule, lateMs = Infinity }: TimerTime,
+  timeMs: number,
+): Omit<StoredTimer, 'name'> | undefined {
+  const body = copyBody(timer)
+  const isOver = dueMs + lateMs < timeMs
+  if (schedule === undefined)
+    return isOver
+      ? undefined
+      : { ...body, ...dueAt(dueMs, timeMs), ...(body.skip && { skip: { ...body.skip, dueMs } }) }
+  const turnMs = isOver ? nextOccurrence(schedule, timeMs - lateMs - 1, dueMs) : dueMs
+  return { ...body, ...occurrence({ ...body.every, schedule, turnMs }, timeMs) }
+}
 
 function bodyOf(
   action: After,
@@ -249,8 +279,13 @@ export function withoutTarget(
   return { name, ...copyBody(timer), sends, ...occurrence(timer.every, timeMs) }
 }
 
-/** Returns the timers after the step with this sequence. */
-export function applyTimers(before: InstanceTimers, step: TimerStep, sequence: number): InstanceTimers {
+/** Returns the timers after the step with this sequence. They get a `dueMs` only if the step's time is known. */
+export function applyTimers(
+  before: InstanceTimers,
+  step: TimerStep,
+  sequence: number,
+  time?: string | number,
+): InstanceTimers {
   const timers = { ...before }
   for (const name of step.cancelled ?? []) delete timers[name]
   // Two timers may swap their names, so all old names go first.
@@ -266,7 +301,9 @@ export function applyTimers(before: InstanceTimers, step: TimerStep, sequence: n
       earlier !== undefined && isSameOccurrence(earlier, timer)
         ? { firstSetBy: earlier.firstSetBy ?? earlier.setBy, ...formerNamesOf(earlier) }
         : {}
-    timers[timer.name] = { setBy: sequence, ...kept, ...copyBody(timer) }
+    const { every, moved } = timer
+    const due = every === undefined && time !== undefined && { dueMs: dateMsOf(timer, +new Date(time)) }
+    timers[timer.name] = { setBy: sequence, ...kept, ...copyBody(timer), ...due, ...(moved && { moved }) }
   }
   return timers
 }
@@ -274,7 +311,7 @@ export function applyTimers(before: InstanceTimers, step: TimerStep, sequence: n
 const formerNamesOf = ({ formerNames }: InstanceTimer): Pick<InstanceTimer, 'formerNames'> =>
   formerNames === undefined ? {} : { formerNames }
 
-function changeTimer(
+export function changeTimer(
   timer: InstanceTimer,
   { from, name, sends }: ChangedTimer,
   until: number,

@@ -10,7 +10,7 @@ import { applyStep, type InstanceState, reactedType } from './process-aggregate.
 export function migrateInstance(process: AnyProcess, instance: InstanceState, id: string): InstanceState {
   refuseNewerInstance(process, instance)
   if (isOutdated(process, instance))
-    return applyStep(instance, { type: reactedType, data: migrationStep(process, instance, id) })
+    return applyStep(instance, { type: reactedType, data: migrationStep(process, instance, id), time: 0 })
   checkStoredState(process, instance)
   return instance
 }

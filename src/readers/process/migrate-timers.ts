@@ -4,7 +4,16 @@ import { toJson } from '../../core/json.ts'
 import { checkTimerName, type Send, send } from './actions.ts'
 import type { TimerMigration, WaitingTimer } from './define-migrations.ts'
 import type { InstanceState, Reacted } from './instance-state.ts'
-import { type ChangedTimer, type InstanceTimer, storedSend } from './instance-timers.ts'
+import {
+  type ChangedTimer,
+  changeTimer,
+  type InstanceTimer,
+  type StoredTimer,
+  storedSend,
+  type TimerTime,
+  withTime,
+} from './instance-timers.ts'
+import { isSameTime, movedTime, showTime, timeOf } from './move-timer.ts'
 import { currentName, nameWhenSet } from './timer-names.ts'
 
 /** A timer on its way through the migrations. */
@@ -13,12 +22,13 @@ export interface MigratingTimer {
   readonly from: string
   readonly stored: InstanceTimer
   readonly name: string
+  readonly time: TimerTime
   /** Set once a migration has replaced the commands. */
   readonly sends?: InstanceTimer['sends']
 }
 
 export const migratingTimers = ({ timers }: InstanceState): readonly MigratingTimer[] =>
-  Object.entries(timers).map(([name, stored]) => ({ from: name, stored, name }))
+  Object.entries(timers).map(([name, stored]) => ({ from: name, stored, name, time: timeOf(stored) }))
 
 /** Returns the timers that remain after one migration. Throws if `migrate` throws or returns something invalid. */
 export function migrateTimers(
@@ -34,10 +44,11 @@ export function migrateTimers(
   return remaining
 }
 
-const shown = ({ name, stored, sends = stored.sends }: MigratingTimer): WaitingTimer => ({
+const shown = ({ name, stored, time, sends = stored.sends }: MigratingTimer): WaitingTimer => ({
   name: name.startsWith('#') ? null : name,
   sends: sends.map(one => toJson({ type: 'send', ...one }, 'sends') as Send),
   isRecurring: stored.every !== undefined,
+  ...showTime(time),
 })
 
 function withResult(timer: MigratingTimer, result: unknown): MigratingTimer | readonly [] {
@@ -45,15 +56,15 @@ function withResult(timer: MigratingTimer, result: unknown): MigratingTimer | re
   if (result === 'cancel') return []
   const refuse = (): never => {
     throw new Error(
-      `timer returned ${showValue(result, 200)} for ${timer.name}; allowed: { name?, sends? } with one or more send(…), 'cancel' or undefined`,
+      `timer returned ${showValue(result, 200)} for ${timer.name}; allowed: { name?, sends?, dueAt?, timeZone?, schedule?, late? } with one or more send(…), 'cancel' or undefined`,
     )
   }
   if (result === null || Object.getPrototypeOf(result) !== Object.prototype) return refuse()
   // `{ ...timer, name }` is a natural way to rename, so the fields of the argument are accepted.
-  const { name = null, sends, isRecurring: _, ...unknown } = result as Record<string, unknown>
-  if (Object.keys(unknown).length > 0) refuse()
+  const { name = null, sends, isRecurring: _, ...change } = result as Record<string, unknown>
+  if (Object.keys(change).some(field => !['dueAt', 'timeZone', 'schedule', 'late'].includes(field))) refuse()
   if (name !== null) checkTimerName(name)
-  const renamed = { ...timer, name: name ?? timer.name }
+  const renamed = { ...timer, name: name ?? timer.name, time: movedTime(timer.time, change) }
   if (sends === undefined) return renamed
   const list = [sends].flat() as readonly (Send | null)[]
   if (list.length === 0) return (timer.sends ?? timer.stored.sends).length === 0 ? renamed : refuse()
@@ -63,15 +74,28 @@ function withResult(timer: MigratingTimer, result: unknown): MigratingTimer | re
   return { ...renamed, sends: toJson(checked, 'sends') as InstanceTimer['sends'] }
 }
 
-/** Returns the timer fields of the migration's step. */
+/** Returns the timer fields of the migration's step at `timeMs`. */
 export function timerChanges(
   { timers, waiting = [] }: InstanceState,
   remaining: readonly MigratingTimer[],
-): Pick<Reacted, 'cancelled' | 'changed'> {
-  const kept = new Set(remaining.map(({ from }) => from))
+  timeMs: number,
+): Pick<Reacted, 'cancelled' | 'changed' | 'timers' | 'over' | 'overLimit'> {
+  // A moved timer is cancelled and set again, so a firing for its old time finds no timer. `trackTimers` of every
+  // release handles either renamed or new timers in one step, so a renamed timer beside a moved one is set again too.
+  const isMoved = ({ stored, time }: MigratingTimer): boolean => !isSameTime(timeOf(stored), time)
+  const moving = remaining.some(isMoved) ? remaining.filter(one => isMoved(one) || one.name !== one.from) : []
+  const over: string[] = []
+  const set = moving.flatMap(({ from, stored, name, time, sends }): StoredTimer | readonly [] => {
+    const change = { from, name, ...(sends && { sends }) }
+    const timer = withTime(changeTimer(stored, change, 0), time, timeMs)
+    if (timer === undefined) over.push(showTime(time).dueAt)
+    return timer ? { name, ...timer, moved: { from, origin: stored.moved?.origin ?? stored.setBy } } : []
+  })
+  const staying = remaining.filter(one => !moving.includes(one))
+  const kept = new Set(staying.map(({ from }) => from))
   const cancelled = Object.keys(timers).filter(name => !kept.has(name))
   const queued = new Set(waiting.map(input => (input.type === 'timer' ? currentName(timers, input) : null)))
-  const changed = remaining.flatMap(({ from, stored, name, sends }): ChangedTimer | readonly [] => {
+  const changed = staying.flatMap(({ from, stored, name, sends }): ChangedTimer | readonly [] => {
     const hasNewSends = sends !== undefined && JSON.stringify(sends) !== JSON.stringify(stored.sends)
     if (name === from && !hasNewSends) return []
     const setAs = { name: nameWhenSet(stored, from, stored.setBy), setBy: stored.setBy }
@@ -82,5 +106,10 @@ export function timerChanges(
       ...(name === from || queued.has(from) ? {} : { setAs }),
     }
   })
-  return { ...(cancelled.length === 0 ? {} : { cancelled }), ...(changed.length === 0 ? {} : { changed }) }
+  return {
+    ...(cancelled.length === 0 ? {} : { cancelled }),
+    ...(changed.length === 0 ? {} : { changed }),
+    ...(set.length === 0 ? {} : { timers: set }),
+    ...(over.length === 0 ? {} : { over, overLimit: over }),
+  }
 }

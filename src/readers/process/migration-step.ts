@@ -34,7 +34,7 @@ export function checkStoredState(process: AnyProcess, instance: InstanceState): 
 }
 
 /** Returns one step for all versions up to the current one. Throws if a migration fails or has been deleted. */
-export function migrationStep(process: AnyProcess, instance: InstanceState, id: string): Reacted {
+export function migrationStep(process: AnyProcess, instance: InstanceState, id: string, timeMs = 0): Reacted {
   const [from, version] = [versionOf(instance), versionOf(process)]
   const migrations = (process.migrations ?? []).filter(({ to }) => to > from)
   const [first] = migrations
@@ -62,7 +62,7 @@ export function migrationStep(process: AnyProcess, instance: InstanceState, id: 
     input: { type: 'migration', from },
     version,
     state,
-    ...timerChanges(instance, timers),
+    ...timerChanges(instance, timers, timeMs),
   }
   const bytes = Buffer.byteLength(JSON.stringify(step))
   if (bytes > limits.dataBytesMax)

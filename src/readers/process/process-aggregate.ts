@@ -6,7 +6,7 @@ import type { Command, CommandContext } from '../../core/command.ts'
 import type { DomainEvent, EventEnvelope } from '../../core/event.ts'
 import { type EventLocator, partIn } from '../../core/record.ts'
 import { forgottenEventType, processPrefix } from '../../core/system-types.ts'
-import { requireLevel } from './action-level.ts'
+import { requireLevel, requireLevelToMove } from './action-level.ts'
 import { type Actions, type Firing, noActions, type ProcessAction, sortActions } from './actions.ts'
 import { versionOf } from './define-migrations.ts'
 import type { AnyProcess, ProcessReaction, ProcessRejection } from './define-process.ts'
@@ -131,6 +131,8 @@ export const emptyInstance = ({ emptyState }: Pick<AnyProcess, 'emptyState'>): I
 export interface InstanceCluster {
   /** Returns the cluster's level, for which newer kinds of timers wait. By default, all are allowed. */
   readonly level?: (() => number) | undefined
+  /** Returns the highest level that all members understand. */
+  readonly membersLevel?: (() => number) | undefined
   /** Returns the only version that may decide. It defaults to the version of the code. */
   readonly activeVersion?: (() => number) | undefined
   /** Called with the version of an instance that newer code has stored, before its input is refused. */
@@ -141,6 +143,7 @@ export function processAggregate(
   process: AnyProcess,
   {
     level = () => Number.POSITIVE_INFINITY,
+    membersLevel = () => Number.POSITIVE_INFINITY,
     activeVersion = () => versionOf(process),
     onNewerInstance,
   }: InstanceCluster = {},
@@ -169,7 +172,11 @@ export function processAggregate(
     const instance = stored.hasEmptyState === true ? { ...stored, state: stateOf(process, stored) } : stored
     if (needsCurrentVersion(instance, command)) {
       if (isOutdated(process, instance)) {
-        const migration = { type: reactedType, data: migrationStep(process, instance, context?.id ?? '') }
+        const migration = {
+          type: reactedType,
+          data: migrationStep(process, instance, context?.id ?? '', timeMs),
+        }
+        requireLevelToMove(migration.data, membersLevel())
         return [migration, receive(applyStep(instance, migration), command, timeMs)].flat()
       }
       checkStoredState(process, instance)
@@ -409,10 +416,10 @@ export function normalizeReaction(reaction: unknown): {
   return { state, actions: actions === undefined ? noActions : sortActions(actions) }
 }
 
-/** Applies a step without the process's code. */
+/** Applies a step without the process's code. A migration needs the due times that follow from its `time`. */
 export function applyStep(
   instance: InstanceState,
-  { type, data }: DomainEvent<string, Reacted>,
+  { type, data, time }: DomainEvent<string, Reacted> & { readonly time?: string | number },
 ): InstanceState {
   const sequence = instance.sequence + 1
   if (type === unlistedType) return { ...instance, sequence }
@@ -432,7 +439,7 @@ export function applyStep(
   return {
     ...stored,
     sequence,
-    timers: applyTimers(instance.timers, data, sequence),
+    timers: applyTimers(instance.timers, data, sequence, time),
     ended: data.ended ?? false,
     ...(waiting.length === 0 ? {} : { waiting }),
     ...(restartedBy === undefined ? {} : { restartedBy }),

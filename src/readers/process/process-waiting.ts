@@ -203,6 +203,7 @@ async function deliver(
     const { metadata, asked } = await timerInputOf(environment, step, {
       name: next.name,
       signal: performing.signal,
+      read: sequence => readStep(context, row, sequence),
     })
     const data = { name: next.name, setBy: next.setBy, waited: next.step, ...asked }
     const command = { type: 'Fire', data }

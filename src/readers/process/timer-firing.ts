@@ -71,10 +71,12 @@ export function createTimerFiring(init: {
   }
 
   async function readStep(aggregate: AggregateKey, { name, setBy }: TimerIdentity): Promise<TimerInput> {
-    const range = { partition, fromSequence: setBy, throughIndex: init.commitIndex(), limit: 1 }
-    const [row] = await environment.store.readAggregate(aggregate, range)
+    const range = { partition, throughIndex: init.commitIndex(), limit: 1 }
+    const read = (fromSequence: number) =>
+      environment.store.readAggregate(aggregate, { ...range, fromSequence })
+    const [row] = await read(setBy)
     if (row === undefined) return { metadata: {}, asked: {} }
-    return await timerInputOf(environment, row, { name, signal })
+    return await timerInputOf(environment, row, { name, signal, read })
   }
 
   async function fire(timer: PendingTimer): Promise<void> {
@@ -163,15 +165,17 @@ interface TimerInput {
 
 type TimerSource = Pick<ReactionEnvironment, 'readEvent' | 'log'>
 type SettingStep = Pick<StoredEvent, 'data' | 'metadata' | 'timeMs' | 'aggregateType' | 'aggregateId'>
+type ReadStep = (sequence: number) => Promise<readonly SettingStep[]> | readonly SettingStep[]
 
-/** Returns the input for a timer that this step set. */
+/** Returns the input for a timer that this step set. `read` returns another step of its instance. */
 export async function timerInputOf(
   source: TimerSource,
   step: SettingStep,
-  { name, signal }: { readonly name: string; readonly signal: AbortSignal },
+  { name, signal, read }: { readonly name: string; readonly signal: AbortSignal; readonly read: ReadStep },
 ): Promise<TimerInput> {
-  const metadata = JSON.parse(step.metadata) as Metadata
   const timer = (JSON.parse(step.data) as Reacted).timers?.find(one => one.name === name)
+  const [origin = step] = timer?.moved === undefined ? [] : await read(timer.moved.origin)
+  const metadata = JSON.parse(origin.metadata) as Metadata
   if (timer === undefined) return { metadata, asked: {} }
   const scheduledFor = scheduledDate(timer, step.timeMs)
   const event = timer.again && (await readTimerEvent(source, step, timer.again, { name, signal }))

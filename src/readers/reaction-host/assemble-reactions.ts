@@ -2,7 +2,7 @@
 
 import type { AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { type RemoteAggregates, sendCommand } from '../../aggregates/remote-aggregates.ts'
-import type { ClusterState } from '../../cluster/cluster-state.ts'
+import { type ClusterState, membersLevel } from '../../cluster/cluster-state.ts'
 import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { invariant } from '../../core/assert.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -126,6 +126,7 @@ export function assembleReactions(init: {
         type !== undefined && init.aggregates.has(type) ? undefined : init.aggregateProblems?.()[0],
       reasons: createReasons(cipher, init.isPersonal),
       level: init.level,
+      membersLevel: () => membersLevel(init.state()),
       ...(shared === undefined ? {} : { checkpointScope: () => `${init.clusterId()}/` }),
       ...(!shared && { places: logEngine ? storeInNotes(logEngine.notes) : createCheckpointNotes(init) }),
       clock,

@@ -309,6 +309,7 @@ export function createHostedReactions(init: {
     )
     const aggregate = processAggregate(watched, {
       level: environment.level,
+      membersLevel: environment.membersLevel,
       activeVersion: () => activeVersions.of(formerly),
       onNewerInstance: version => activeVersions.foundStored(formerly, version),
     })

@@ -212,7 +212,7 @@ export async function handOverProcess(
       const delayMs = Math.max(0, timer.dueMs - environment.clock.wallTime())
       // Unnamed timers are named after the step that set them. No real step has the number 0.
       const name = timer.name.startsWith('#') ? `#0.${ordinal}` : timer.name
-      return { ...(delayMs === 0 ? { pastMs: timer.dueMs } : {}), ...set, name, delayMs }
+      return { ...(delayMs === 0 ? { pastMs: timer.dueMs } : {}), ...set, name, delayMs, moved: undefined }
     })
     const data: TakenOver = {
       timers: taken,

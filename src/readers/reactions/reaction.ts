@@ -186,6 +186,8 @@ export interface ReactionEnvironment {
   readonly reasons: Reasons
   /** Returns the cluster's feature level. */
   readonly level: () => number
+  /** Returns the highest level that all members understand. */
+  readonly membersLevel: () => number
   /** Set on a shared store, whose history successive clusters may use. Returns a part of checkpoint ids. */
   readonly checkpointScope?: () => string
   /** Omitted on a shared store, where all positions go into the log. */

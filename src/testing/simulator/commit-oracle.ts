@@ -3,7 +3,7 @@
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import { applyEvent } from '../../core/decide.ts'
+import { applyEvent, timed } from '../../core/decide.ts'
 import type { RenamedTypes } from '../../core/event-filter.ts'
 import { copyState } from '../../core/own-state.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
@@ -253,7 +253,7 @@ export class CommitOracle {
     for (const row of rows) {
       history.events.push(row)
       const { type, version, data } = row
-      const event = { type, version, data: JSON.parse(data) as unknown }
+      const event = timed(definition, { type, version, data: JSON.parse(data) as unknown }, row.timeMs)
       history.states.push(applyEvent(definition, copyState(history.states.at(-1), true), event))
     }
     this.#init.onCommand(history, rows, !isWithNext(payload))

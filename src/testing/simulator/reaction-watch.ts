@@ -341,6 +341,7 @@ export class ReactionWatch {
     }
     if (input.type === 'migration') {
       this.#migrated(process, instance, reacted)
+      this.#setTimers(process, row, reacted)
       return
     }
     if (first !== undefined && next === undefined)
@@ -380,22 +381,26 @@ export class ReactionWatch {
         if (one.process === process && one.instance === instance)
           checkNotOvertaken(deliveryKey.slice(process.length + 1))
     for (const name of reacted.cancelled ?? []) this.#timers.delete(timerOf(process, instance, name))
-    for (const timer of reacted.timers ?? []) {
-      const { name, delayMs, every } = timer
-      const earlier = this.#timers.get(timerOf(process, instance, name))
-      this.#timers.set(timerOf(process, instance, name), {
-        setBy: sequence,
-        delayMs,
-        dueMs: row.timeMs + delayMs,
-        isRepeated: every !== undefined,
-        deadline: deadlines.deadlineOf(timer, row.timeMs, earlier?.deadline),
-      })
-    }
+    this.#setTimers(process, row, reacted)
     const because = input.type === 'rejection' ? this.#decided.get(input.commandId)?.basis : undefined
     for (const [ordinal, { aggregate }] of (reacted.sends ?? []).entries()) {
       const id = outputId(process, instance, { sequence, ordinal })
       const nothingYet = { outcome: 'none', isRejectionDelivered: false, isListed: false } as const
       this.#decided.set(id, { aggregate, process, instance, sequence, because, ...nothingYet })
+    }
+  }
+
+  #setTimers(process: string, row: StoredEvent, reacted: Reacted): void {
+    for (const timer of reacted.timers ?? []) {
+      const { name, delayMs, every } = timer
+      const earlier = this.#timers.get(timerOf(process, row.aggregateId, name))
+      this.#timers.set(timerOf(process, row.aggregateId, name), {
+        setBy: row.sequence,
+        delayMs,
+        dueMs: row.timeMs + delayMs,
+        isRepeated: every !== undefined,
+        deadline: this.#init.deadlines.deadlineOf(timer, row.timeMs, earlier?.deadline),
+      })
     }
   }
 

@@ -184,7 +184,7 @@ t.test('a migration that cannot be stored fails with the reason', async t => {
     [release([renaming({ a: 'b' })]), /the timers a and b would both be called b/],
     [release([renaming({ a: '__proto__' })]), /the name of a timer/],
     [release([{ timer: () => null as never }]), /timer returned null for a/],
-    [release([{ timer: () => ({ send: bill() }) as never }]), /allowed: { name\?, sends\? }/],
+    [release([{ timer: () => ({ send: bill() }) as never }]), /allowed: { name\?, sends\?, dueAt\?/],
     [release([{ timer: () => ({ sends: [] }) }]), /one or more send/],
     [release([{ timer: () => ({ sends: again() as never }) }]), /one or more send/],
     [release([], { version: 2 }), /it is at version 1, and the code has no migration to version 2/],

@@ -8,6 +8,7 @@ import type { StoredEvent } from '../../../core/record.ts'
 import { type ProcessMigration, versionOf } from '../../../readers/process/define-migrations.ts'
 import type { InstanceState, Reacted } from '../../../readers/process/instance-state.ts'
 import type { InstanceTimer } from '../../../readers/process/instance-timers.ts'
+import { showTime, timeOf } from '../../../readers/process/move-timer.ts'
 import { processOf, reactedType } from '../../../readers/process/process-aggregate.ts'
 import type { AggregateHistory, CommitOracle } from '../commit-oracle.ts'
 import type { TraceSubject } from '../trace.ts'
@@ -59,8 +60,10 @@ export function createMigrationWatch(init: {
   ): string | null {
     const [from, to] = [versionOf(before), versionOf(after)]
     if (to <= from) return `it was migrated from version ${from} to ${to}`
-    if (step.sends !== undefined || step.timers !== undefined)
+    if (step.sends !== undefined || step.timers?.some(({ moved }) => moved === undefined))
       return 'its migration sends commands or sets timers'
+    // The model below has no times. `ReactionWatch` checks that a moved timer fires.
+    if ((step.timers ?? step.over) !== undefined) return null
     const process = init.releases.flat().findLast(one => one.name === name && versionOf(one) === to)
     // The state of such an instance depends on the `emptyState` of the code, and so may its timers.
     if (process === undefined || before.hasEmptyState === true) return null
@@ -100,7 +103,9 @@ export function createMigrationWatch(init: {
 /** What a migration may change, or must keep. */
 interface Content {
   readonly state: unknown
-  readonly timers: Readonly<Record<string, Pick<InstanceTimer, 'sends' | 'setBy' | 'every' | 'skip'>>>
+  readonly timers: Readonly<
+    Record<string, Pick<InstanceTimer, 'sends' | 'setBy' | 'every' | 'skip' | 'dueMs'>>
+  >
 }
 
 const contentOf = ({ state, timers }: InstanceState): Content =>
@@ -108,9 +113,9 @@ const contentOf = ({ state, timers }: InstanceState): Content =>
     {
       state,
       timers: Object.fromEntries(
-        Object.entries(timers).map(([name, { sends, setBy, every, skip }]) => [
+        Object.entries(timers).map(([name, { sends, setBy, every, skip, dueMs }]) => [
           name,
-          { sends, setBy, every, skip },
+          { sends, setBy, every, skip, dueMs },
         ]),
       ),
     },
@@ -125,6 +130,7 @@ function migrated(old: Content, migration: ProcessMigration, id: string): Conten
       name: name.startsWith('#') ? null : name,
       sends: timer.sends.map(one => ({ type: 'send' as const, ...one })),
       isRecurring: timer.every !== undefined,
+      ...showTime(timeOf(timer)),
     }
     const change = migration.timer?.(waiting, { id, state })
     if (change === 'cancel') return []
