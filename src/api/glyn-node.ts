@@ -213,7 +213,7 @@ export function withDefinitions<Calls extends NamedCalls>(
     query: async (
       query: string | AnyQuery,
       question: string,
-      parameters: Readonly<Record<string, unknown>>,
+      parameters: Readonly<Record<string, unknown>> = {},
       options?: QueryOptions,
     ) => {
       checkOptionNames('query', options, optionsOf.query)
@@ -222,7 +222,7 @@ export function withDefinitions<Calls extends NamedCalls>(
     watch: (
       query: string | AnyQuery,
       question: string,
-      parameters: Readonly<Record<string, unknown>>,
+      parameters: Readonly<Record<string, unknown>> = {},
       options?: WatchOptions,
     ) => {
       checkOptionNames('watch', options, optionsOf.watch)

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
-import { defineAggregate, defineHandler } from '../../src/index.ts'
+import { defineAggregate, defineHandler, defineQuery } from '../../src/index.ts'
 import { createTestCluster, type TestCluster } from '../../src/testing/index.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { root } from '../support/snippets.ts'
@@ -197,4 +197,21 @@ t.test('bad arguments are refused', async t => {
   await t.rejects(cluster.stop('b'), refused(/node is "b"; allowed: a/))
   await t.rejects(cluster.advance('a week'), refused(/"a week"/))
   await t.rejects(Promise.all([cluster.advance('1d'), cluster.advance('1d')]), refused(/one call at a time/))
+})
+
+t.test('a question without parameters gets an empty object', async t => {
+  const echo = defineQuery({
+    name: 'echo',
+    init() {},
+    handle() {},
+    answer: { back: (_db, parameters) => parameters },
+  })
+  await using cluster = await createTestCluster({ aggregates, queries: [echo] })
+  const [node] = cluster.nodes
+  t.strictSame(await node.query(echo, 'back'), {})
+  t.strictSame(await node.query('echo', 'back', undefined, { after: 'now' }), {})
+  t.equal(Buffer.from(await node.queryJson('echo', 'back')).toString(), '{}')
+  const updates = node.watch(echo, 'back')[Symbol.asyncIterator]()
+  t.strictSame((await updates.next()).value.answer, {})
+  await updates.return()
 })

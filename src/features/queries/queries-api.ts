@@ -51,7 +51,7 @@ export function createQueriesApi(needs: QueriesApiNeeds): RunningQueriesApi {
     return await queries.ask(name, question, parameters, { ...options, ...resolved, timeoutMs })
   }
 
-  const queryJson: NodeApi['queryJson'] = async (name, question, parameters, options) =>
+  const queryJson: NodeApi['queryJson'] = async (name, question, parameters = {}, options) =>
     await suggesting(
       { UNKNOWN_QUERY: name, UNKNOWN_QUESTION: question },
       timed(`${name} ${question}`, ask(name, question, parameters, options)),
