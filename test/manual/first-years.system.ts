@@ -58,6 +58,9 @@ t.test('docs/build/changing-an-application.md', async t => {
     await follow(t, project, stepsOf('docs/build/changing-an-application.md'), {
       Correct: { after: async () => t.equal(await owes('ann'), 250) },
     })
+    t.equal(await owes('cy'), 200)
+    await follow(t, project, stepsOf('docs/build/changing-an-application.md#correct-many-events').slice(1))
+    t.equal(await owes('cy'), 200, 'a second run corrects nothing twice')
     project.copy('examples/fines/payments.ndjson', 'payments.ndjson')
     const batch = 'npx glyn-node send-command --batch payments.ndjson'
     await check(t, project, `${batch} && ${batch}`)
