@@ -12,6 +12,7 @@ import { createSeenFields, type UnknownField } from '../core/unknown-fields.ts'
 import { checkNodeOptions } from '../options/check-node-options.ts'
 import type { StartOptions } from '../options/node-defaults.ts'
 import type { NodeOptions } from '../options/node-options.ts'
+import { webListenerOf } from '../options/web-listener-of.ts'
 import { clearingRealTimers, pinRealTimers } from '../platform/system-clock.ts'
 import { assertNodeVersion } from '../platform/version.ts'
 import type { ServedNode } from '../server/serve-node.ts'
@@ -46,7 +47,7 @@ async function startChecked(options: StartOptions): Promise<GlynNode> {
 async function startAndServe(options: StartOptions): Promise<GlynNode> {
   const { startNode } = await import('./start-node.ts')
   const { control = false, http } = options
-  if (control === false && http === undefined) return await startNode(options)
+  if (control === false && http === undefined && options.web === undefined) return await startNode(options)
 
   // Once a plugin's load hook is installed, Node 22.18 gives CommonJS packages a `require` that cannot load ES modules.
   // Fastify's dependencies may need that, so there it loads first. Otherwise it loads while the node opens its store.
@@ -62,6 +63,7 @@ async function startAndServe(options: StartOptions): Promise<GlynNode> {
   const served: ServedNode<GlynNode> | undefined = await serveNode({
     server: {
       log,
+      web: webListenerOf(options),
       users: (options.users ?? false) === false ? undefined : 'production',
       ...(control === false ? {} : { socketPath: socketPathOf(control, dataDirectory) }),
       ...(http === undefined
@@ -94,8 +96,8 @@ async function startAndServe(options: StartOptions): Promise<GlynNode> {
         },
       }),
   })
-  const { node, socketPath, url, close } = served
-  return { ...node, control: socketPath, http: url, close }
+  const { node, socketPath, url, web, close } = served
+  return { ...node, control: socketPath, http: url, ...(web !== undefined && { web }), close }
 }
 
 function socketPathOf(control: true | string, dataDirectory: string | null | undefined): string {

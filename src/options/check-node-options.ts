@@ -9,7 +9,7 @@ import {
 } from '../core/unknown-fields.ts'
 import type { GlynStore } from '../features/glyn-store/index.ts'
 import type { TlsFiles } from '../server/tls-files.ts'
-import type { HttpOptions, NodeOptions } from './node-options.ts'
+import type { HttpOptions, NodeOptions, WebOptions } from './node-options.ts'
 import { optionRows, optionTable } from './option-table.ts'
 
 const httpOptions: OptionNames<HttpOptions> = {
@@ -22,6 +22,15 @@ const httpOptions: OptionNames<HttpOptions> = {
   accessLog: true,
   keepAliveMs: true,
 }
+const webOptions: OptionNames<WebOptions> = {
+  host: true,
+  port: true,
+  static: true,
+  tls: true,
+  accessLog: true,
+  keepAliveMs: true,
+}
+const keyPair = { cert: true, key: true } as const
 const tlsFiles: OptionNames<TlsFiles> = { cert: true, key: true, clientCa: true }
 const timing: OptionNames<NonNullable<NodeOptions['timing']>> = {
   tickMs: true,
@@ -32,7 +41,8 @@ const timing: OptionNames<NonNullable<NodeOptions['timing']>> = {
 const nodeOptions: AnyFieldNames = {
   ...Object.fromEntries(optionRows.map(([name]) => [name, true] as const)),
   http: { ...httpOptions, tls: tlsFiles },
-  listenTls: { cert: true, key: true },
+  web: { ...webOptions, tls: keyPair },
+  listenTls: keyPair,
   timing,
 }
 
@@ -45,6 +55,8 @@ export function checkNodeOptions(options: NodeOptions): readonly UnknownField[] 
   checkOptionNames('createNode', options, optionTable)
   checkOptionNames('createNode({ http })', options.http, httpOptions)
   checkOptionNames('createNode({ http: { tls } })', options.http?.tls, tlsFiles)
+  checkOptionNames('createNode({ web })', options.web, webOptions)
+  checkOptionNames('createNode({ web: { tls } })', options.web?.tls, keyPair)
   checkOptionNames('createNode({ timing })', options.timing, timing)
   const stores = [options.store, (options.store as Partial<GlynStore> | undefined)?.inner]
   return [...findUnknownFields(options, nodeOptions), ...stores.flatMap(droppedFieldsOf)]

@@ -132,6 +132,11 @@ export interface NodeOptions {
    */
   readonly http?: HttpOptions
   /**
+   * Opens the public listener. It serves the routes in `routes/` of the config directory, a static folder and, with `users`,
+   * the API of signed-in users. It serves no administration, and accepts no access token.
+   */
+  readonly web?: WebOptions
+  /**
    * Accepts the JWTs of signed-in users over HTTP, and refuses anonymous calls. With `true`, the rules are in `users.ts` of
    * the config directory, and are reloaded when they change. If omitted, that file is never imported.
    */
@@ -208,4 +213,14 @@ export interface HttpOptions {
    * timeout.
    */
   readonly keepAliveMs?: number
+}
+
+/** The settings of a node's public listener. */
+export interface WebOptions extends Pick<HttpOptions, 'host' | 'accessLog' | 'keepAliveMs'> {
+  /** Port 0 picks a free port, which `node.web` reports. */
+  readonly port: number
+  /** The folder with the built page. It must not hold the config directory, the data directory or a key. */
+  readonly static?: string
+  /** PEM files for TLS, which also enables HTTP/2. They are read again when they change. */
+  readonly tls?: Pick<TlsFiles, 'cert' | 'key'>
 }

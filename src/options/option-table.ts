@@ -16,6 +16,7 @@ export const settingGroups = [
   'Network',
   'Archive and tiered storage',
   'HTTP API',
+  'Public listener',
   'Logging',
 ] as const
 export type SettingGroup = (typeof settingGroups)[number]
@@ -424,6 +425,46 @@ export const optionTable = {
           allowed:
             'a time of at most a day, such as 72s, 10m: longer than the idle timeout of your load balancer',
         }),
+      },
+    ],
+  },
+  web: {
+    check(web) {
+      if (Number.isInteger(web?.port)) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        'web has no port; allowed: an object such as { port: 3000 }, or left out',
+      )
+    },
+    inputs: [
+      {
+        group: 'Public listener',
+        flag: [
+          '--web <host:port>',
+          'serve config/routes, static files and the API of signed-in users on this address, and no administration',
+        ],
+        value: ({ hostAndPort }) => ({
+          schema: hostAndPort.optional(),
+          allowed: 'host:port, such as 0.0.0.0:3000',
+        }),
+      },
+      {
+        group: 'Public listener',
+        flag: ['--web-static <folder>', 'the folder with the built page, such as dist'],
+        value: ({ file }) => file('a folder'),
+      },
+      {
+        group: 'Public listener',
+        flag: [
+          '--web-cert <file>',
+          'the PEM certificate that enables TLS and HTTP/2 for --web; reloaded when it changes',
+        ],
+        value: ({ file }) => file('a PEM certificate file'),
+      },
+      {
+        group: 'Public listener',
+        flag: ['--web-key <file>', 'the private key of --web-cert'],
+        value: ({ file }) => file('a PEM file with the private key of web-cert'),
       },
     ],
   },

@@ -93,7 +93,10 @@ const isTokenOfNode = (hash: string, tokenHash: Buffer | undefined): boolean =>
   tokenHash !== undefined && timingSafeEqual(Buffer.from(hash, 'latin1'), tokenHash)
 
 /** A proxy may turn a cookie into the JWT, so a JWT alone does not prove that the user's own page sent the request. */
-function checkUserOrigin(request: FastifyRequest, { origins = [], users }: Access): void {
+export function checkUserOrigin(
+  request: FastifyRequest,
+  { origins = [], users }: Pick<Access, 'origins' | 'users'>,
+): void {
   const { origin } = request.headers
   if (isFromAllowedPage(request, origins) || (origin !== undefined && users?.allowsOrigin(origin) === true))
     return
@@ -110,7 +113,7 @@ async function checkTicketAccess(request: FastifyRequest, ticket: string, access
 }
 
 /** Authorises the call after the body is read, because the body may name its target. Throws FORBIDDEN. */
-export function checkRight(request: FastifyRequest, callers: Callers): Pending<void> {
+export function checkRight(request: FastifyRequest, callers: Pick<Callers, 'learn'>): Pending<void> {
   const right = operationOf(request)?.right ?? 'any'
   if (right === 'open' || right === 'any') return
   // A user's permissions do not depend on the access tokens, so a refusal must not make the node ask the cluster.

@@ -5,7 +5,7 @@ import { hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { statusOf } from './call-log.ts'
 import { findCaller } from './callers.ts'
-import { operationOf } from './request-route.ts'
+import { labelOf, operationOf } from './request-route.ts'
 
 /** Repeated refusals of one caller are logged with exponential backoff, starting at this interval. */
 const refusedAgainMsMin = 60_000
@@ -96,4 +96,5 @@ const describe = (
   requestId: request.id,
 })
 
-const routeOf = ({ method, routeOptions: { url } }: FastifyRequest): string => `${method} ${url ?? '…'}`
+const routeOf = (request: FastifyRequest): string =>
+  `${request.method} ${labelOf(request) ?? request.routeOptions.url ?? '…'}`

@@ -6,6 +6,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { Log, LogFields } from '../core/log.ts'
 import { isProbe } from './access.ts'
 import { findCaller } from './callers.ts'
+import { labelOf } from './request-route.ts'
 
 const idHeader = 'x-request-id'
 /** Ids appear in log lines, so they must be short and contain no spaces. */
@@ -22,7 +23,9 @@ export function requestIdOf({ headers }: IncomingMessage): string {
 export const fieldsOf = (request: FastifyRequest): LogFields => ({
   requestId: request.id,
   method: request.method,
-  url: request.url.replace(/([?&]ticket=)[^&]*/g, '$1…').replace(/\beyJ[\w-]+\.eyJ[\w.-]*/g, '…'),
+  url:
+    labelOf(request) ??
+    request.url.replace(/([?&]ticket=)[^&]*/g, '$1…').replace(/\beyJ[\w-]+\.eyJ[\w.-]*/g, '…'),
 })
 
 /** Returns the status of a finished call, or null if the caller disconnected before the response. */
@@ -45,5 +48,5 @@ function logCall(reply: FastifyReply, log: Log): void {
   const caller = findCaller(request)?.name ?? null
   const fields = { ...fieldsOf(request), status, ms: Math.round(reply.elapsedTime * 10) / 10, caller }
   const end = status ?? 'got no response: the caller disconnected'
-  log.info(fields, `http: ${request.method} ${request.url.split('?')[0]} ${end}`)
+  log.info(fields, `http: ${request.method} ${labelOf(request) ?? request.url.split('?')[0]} ${end}`)
 }

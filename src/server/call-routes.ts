@@ -124,10 +124,12 @@ export function refuseOtherType(request: FastifyRequest): void {
   const { headers } = request
   const allowed = 'lines' in body ? ndjson : 'application/json'
   if (headers['content-type'] === allowed) return
-  const hasBody = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
   const [type = ''] = (headers['content-type'] ?? '').toLowerCase().split(';')
-  if (hasBody && type.trim() !== allowed) throw otherType(headers['content-type'], allowed)
+  if (hasBody(request) && type.trim() !== allowed) throw otherType(headers['content-type'], allowed)
 }
+
+export const hasBody = ({ headers }: Pick<FastifyRequest, 'headers'>): boolean =>
+  headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
 
 const otherTypeHeader = 'content-type'
 

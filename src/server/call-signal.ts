@@ -1,7 +1,7 @@
 // Aborts a call when its caller disconnects or loses access.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { GlynError } from '../core/errors.ts'
-import { callerOf } from './callers.ts'
+import { findCaller } from './callers.ts'
 import { onSocketClose } from './on-socket-close.ts'
 
 /** The longest time that a stream continues after its token is revoked or expires. */
@@ -21,16 +21,19 @@ export const isDisconnect = ({ raw }: FastifyRequest, error: unknown): boolean =
 export function createCallSignal(reply: FastifyReply): AbortSignal {
   const gone = new AbortController()
   const { raw } = reply
-  const caller = callerOf(reply.request)
+  const caller = findCaller(reply.request)
   const checkToken = (): void => {
     try {
-      caller.checkToken()
+      caller?.checkToken()
     } catch (error) {
       gone.abort(error)
     }
   }
   // A user's calls are short, and a command that may have run must not report UNAUTHORIZED. Streams use `guardStream`.
-  const mayLoseAccess = (caller.name !== null || caller.isRestricted === true) && caller.session === undefined
+  const mayLoseAccess =
+    caller !== undefined &&
+    (caller.name !== null || caller.isRestricted === true) &&
+    caller.session === undefined
   const watch = mayLoseAccess ? setInterval(checkToken, checkTokenMs).unref() : undefined
   const onClose = (): void => {
     clearInterval(watch)

@@ -15,6 +15,11 @@ interface Part {
   readonly release: Cancel | undefined
 }
 
+/** Destroys the connection, or the stream of HTTP/2. Without an error, that stream would look complete. */
+export function cutResponse({ req }: ServerResponse): void {
+  req.socket.destroy(req.httpVersionMajor === 2 ? new Error('the response was cut') : undefined)
+}
+
 export class ClientStream {
   readonly #response: ServerResponse
   readonly #socket: Socket
@@ -75,10 +80,10 @@ export class ClientStream {
     if (this.isFlushed) this.#finish()
   }
 
-  /** Cuts the connection. Clients treat that as a failure of the network, and retry or resume. */
+  /** Cuts the response. Clients treat that as a failure of the network, and retry or resume. */
   destroy(): void {
     this.#close()
-    this.#socket.destroy()
+    cutResponse(this.#response)
   }
 
   #writeSlice(): void {

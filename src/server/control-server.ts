@@ -1,86 +1,54 @@
-// The HTTP API of one node: over its unix socket always, over TCP when asked for.
+// The HTTP servers of one node: the API over its unix socket always, and over TCP and the public listener when asked for.
 
 import { randomBytes } from 'node:crypto'
 import type { Server } from 'node:https'
-import type { AddressInfo, Socket } from 'node:net'
+import type { AddressInfo } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
-import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { standingOf } from '../api/cluster-standing.ts'
-import { parseJson } from '../api/command-request.ts'
 import { bindSocket } from '../api/control-socket.ts'
-import { decodeText } from '../api/decode-text.ts'
 import type { NodeApi } from '../api/node-api.ts'
-import { statusOfError } from '../api/status-of-error.ts'
-import { GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
+import { GlynError, isGlynError } from '../core/errors.ts'
 import { concealIdentity } from '../core/history-identity.ts'
-import { mayBeRounded } from '../core/json.ts'
-import { limits } from '../core/limits.ts'
 import type { Log } from '../core/log.ts'
 import { startStallDetector } from '../core/stall-detector.ts'
 import { systemClock } from '../platform/system-clock.ts'
-import { type Access, checkAccess, checkRight, isProbe, toTokenHash } from './access.ts'
-import { addAggregateRoutes } from './aggregate-routes.ts'
+import { type Access, checkAccess, toTokenHash } from './access.ts'
 import { addAppendRoute } from './append-route.ts'
 import { createAudit } from './audit.ts'
 import { addBackupRoute } from './backup-route.ts'
-import { addBatchRoute } from './batch-route.ts'
-import { applyCors } from './browsers/cors.ts'
 import { createErrorBodyFor } from './browsers/hidden-errors.ts'
 import { createRestrictedTickets } from './browsers/restricted-tickets.ts'
 import { parseTicketOrigins } from './browsers/ticket-requests.ts'
-import { addTicketRoutes, checkTicketScope } from './browsers/ticket-routes.ts'
-import { fieldsOf, logCalls, requestIdOf } from './call-log.ts'
-import {
-  addCallRoutes,
-  addQueryRoute,
-  isOtherType,
-  otherType,
-  refuseOtherType,
-  refuseUnknownParameters,
-} from './call-routes.ts'
-import { isDisconnect } from './call-signal.ts'
+import { addTicketRoutes } from './browsers/ticket-routes.ts'
 import { createCallers } from './callers.ts'
 import { addClusterRoutes } from './cluster-routes.ts'
-import { addCommandsRoute } from './commands-route.ts'
+import {
+  addRoutesForUsers,
+  createApp,
+  headerBytesMax,
+  headersMsMax,
+  idleMsMax,
+  keepAliveMsDefault,
+} from './create-app.ts'
 import { addDashboardRoute } from './dashboard/dashboard-route.ts'
-import { addEventRoutes } from './event-routes.ts'
-import { refuseOtherCluster } from './expected-cluster.ts'
-import { watchIdleSockets } from './idle-sockets.ts'
-import { countLongResponses } from './long-responses.ts'
+import { type OpenSockets, watchIdleSockets } from './idle-sockets.ts'
 import { isLoopback } from './loopback.ts'
 import { createMetrics } from './metrics.ts'
 import { addOpenApiRoute } from './openapi-route.ts'
-import { endHook, whenReady } from './pending.ts'
 import { addProgressRoutes } from './progress-routes.ts'
 import { watchForProxy } from './proxy-watch.ts'
-import { callOf } from './request-route.ts'
-import { createRequestTurns } from './request-turns.ts'
 import type { ServerContext } from './server-context.ts'
-import { isSplitPath, splitPathAdvice } from './split-path.ts'
 import { createTickets } from './tickets.ts'
 import { readTlsFiles, type TlsFiles, type TlsWatch, watchTlsFiles } from './tls-files.ts'
 import { createServerUsers, type UsersMode } from './users/server-users.ts'
 import { addSignInRoute } from './users/sign-in-route.ts'
-import { admitBytes, checkNesting } from './users/user-input.ts'
-import { limitBody } from './users/user-requests.ts'
-import { addWatchRoute } from './watch-route.ts'
+import type { WebListener } from './web/web-listener.ts'
 
-/** Leaves room for a command's names and metadata beside its data. */
-const bodyBytesMax = 2 * limits.dataBytesMax
-/**
- * The timeout of a socket with no traffic and no call awaiting its response. Streams send heartbeats more often
- * (`streamHeartbeatMs`).
- */
-const idleMsMax = 60_000
-const headersMsMax = 10_000
-/** Longer than the 60 s of most load balancers, because the server must not be the side that closes first. */
-const keepAliveMsDefault = 72_000
-/** Headers include the URL, which may hold two percent-encoded position tokens for the maximum number of partitions. */
-const headerBytesMax = 128 * 1024
 /** How long a closing server waits for calls in flight. The node has answered them by then. */
 const closeMsMax = 1000
-/** Two names of 256 bytes, percent-encoded. */
-const parameterCharactersMax = 1024
+
+type Address = Pick<WebListener, 'host' | 'port' | 'tls'>
 
 export interface ControlServerOptions {
   /** Omitted while the node is starting. Calls then get UNAVAILABLE with the startup progress. */
@@ -95,6 +63,7 @@ export interface ControlServerOptions {
     /** If set, the server accepts only TLS. */
     readonly tls?: TlsFiles
   }
+  readonly web?: WebListener | undefined
   /** The public origins of this node behind a proxy, such as `https://glyn.example.org`. */
   readonly origins?: readonly string[]
   /** The origins whose pages may use restricted tickets (CORS). */
@@ -112,9 +81,11 @@ export interface ControlServer {
   readonly socketPath: string | null
   /** `http://host:port`, or `https://…`. Null without TCP. */
   readonly url: string | null
+  /** The URL of the public listener, if there is one. */
+  readonly web: string | undefined
   /** Routes calls to this node from now on. */
   attach(node: NodeApi): void
-  /** Returns when the TLS certificate expires, or null without TLS. */
+  /** Returns when the first TLS certificate expires, or null without TLS. */
   certificateEnds(): Date | null
   /** Describes the first proxied request if the server has no access token. Otherwise returns null. */
   proxyNote(): string | null
@@ -131,7 +102,7 @@ export interface ControlServer {
 
 /** Listens. Throws INSECURE_LISTEN for TCP off loopback without a token, ALREADY_RUNNING for a socket in use. */
 export async function createControlServer(options: ControlServerOptions): Promise<ControlServer> {
-  const { tcp, socketPath, log, origins = [] } = options
+  const { tcp, web, socketPath, log, origins = [] } = options
   const ticketOrigins = parseTicketOrigins(options.ticketOrigins ?? [])
   if (tcp !== undefined && tcp.token === undefined && !isLoopback(tcp.host)) {
     throw new GlynError(
@@ -177,27 +148,36 @@ export async function createControlServer(options: ControlServerOptions): Promis
   }
   const users = options.users === undefined ? undefined : createServerUsers(options.users, context)
   const shared = { tickets, restrictedTickets, ticketOrigins, callers, users }
-  const apps: FastifyInstance[] = []
+  const listeners: { app: FastifyInstance; isTcp: boolean; sockets: OpenSockets }[] = []
   const nodeForOperator = (): NodeApi => {
     const standing = standingOf(node)
     return standing?.isMistaken() === true ? { ...context.node(), ...standing.forOperator } : context.node()
   }
   /** Ends open streams, which would otherwise keep their clients on the mistaken cluster. */
-  let releaseClients = (): void => {}
-  const watchStanding = (): void => standingOf(node)?.onMistaken(() => releaseClients())
-  watchStanding()
-  const open = (access: Omit<Access, keyof typeof shared>, tls?: SecureContextOptions): FastifyInstance => {
-    const app = createApp(
-      access.isTcp ? context : { ...context, node: nodeForOperator },
-      { ...access, ...shared, isLogged: options.accessLog === true, keepAliveMs: options.keepAliveMs },
-      tls,
-    )
-    const sockets = watchIdleSockets(app.server)
-    apps.push(app)
-    closers.push(async () => sockets.close())
-    return app
+  const releaseClients = (): void => {
+    for (const { isTcp, sockets } of listeners) if (isTcp) sockets.destroy()
   }
-  const closers: (() => Promise<void>)[] = []
+  const watchStanding = (): void => standingOf(node)?.onMistaken(releaseClients)
+  watchStanding()
+  const track = (app: FastifyInstance, isTcp: boolean): void =>
+    void listeners.push({ app, isTcp, sockets: watchIdleSockets(app.server) })
+  const certificates: TlsWatch[] = []
+  /** Listens on TCP, and returns the URL. */
+  async function listen(
+    app: FastifyInstance,
+    at: Address,
+    name: 'http' | 'web',
+    first?: SecureContextOptions,
+  ) {
+    const { host, port, tls: files } = at
+    track(app, true)
+    if (files !== undefined && first !== undefined)
+      certificates.push(watchTlsFiles(app.server as Server, { files, first, log, name }))
+    await app.listen({ host, port })
+    const bound = app.server.address() as AddressInfo
+    return `${files === undefined ? 'http' : 'https'}://${host.includes(':') ? `[${host}]` : host}:${bound.port}`
+  }
+  let releaseSocket: (() => Promise<void>) | undefined
   const refuseCalls = (): void => {
     if (stop.signal.aborted) return
     stop.abort(new GlynError('SHUTTING_DOWN', 'this node is stopping. Send the call to another node'))
@@ -206,11 +186,13 @@ export async function createControlServer(options: ControlServerOptions): Promis
     refuseCalls()
     const cut = setTimeout(() => {
       log.warn({ closeMsMax }, 'closing the connections of HTTP calls that did not finish in time')
-      for (const app of apps) app.server.closeAllConnections()
+      for (const { sockets } of listeners) sockets.destroy()
     }, closeMsMax)
     try {
-      const closing = apps.map(app => app.close())
-      await Promise.all(closers.map(release => release()))
+      const closing = listeners.map(({ app }) => app.close())
+      for (const { sockets } of listeners) sockets.close()
+      for (const certificate of certificates) certificate.stop()
+      await releaseSocket?.()
       await Promise.all(closing)
     } finally {
       clearTimeout(cut)
@@ -220,12 +202,14 @@ export async function createControlServer(options: ControlServerOptions): Promis
   }
   let closed: Promise<void> | null = null
   let url: string | null = null
-  let certificate: TlsWatch | null = null
+  let webUrl: string | undefined
   let proxyNote: ControlServer['proxyNote'] = () => null
   try {
     if (socketPath !== undefined) {
-      const app = open({ isTcp: false, origins })
-      closers.push(await bindSocket(socketPath, async path => void (await app.listen({ path }))))
+      const access = { isTcp: false, origins, ...shared }
+      const app = createApiApp({ ...context, node: nodeForOperator }, access, options)
+      track(app, false)
+      releaseSocket = await bindSocket(socketPath, async path => void (await app.listen({ path })))
     }
     if (tcp !== undefined) {
       const access = {
@@ -234,17 +218,14 @@ export async function createControlServer(options: ControlServerOptions): Promis
         ...(token === undefined ? {} : { tokenHash: toTokenHash(token) }),
       }
       const tls = tcp.tls === undefined ? undefined : await readTlsFiles(tcp.tls)
-      const app = open(access, tls)
-      releaseClients = () => app.server.closeAllConnections()
+      const app = createApiApp(context, { ...access, ...shared }, options, tls)
       if (token === undefined) proxyNote = watchForProxy(app, log)
-      if (tls !== undefined && tcp.tls !== undefined) {
-        certificate = watchTlsFiles(app.server as Server, { files: tcp.tls, first: tls, log })
-        const { stop: stopReading } = certificate
-        closers.push(async () => stopReading())
-      }
-      await app.listen({ host: tcp.host, port: tcp.port })
-      const { port } = app.server.address() as AddressInfo
-      url = `${tls === undefined ? 'http' : 'https'}://${tcp.host.includes(':') ? `[${tcp.host}]` : tcp.host}:${port}`
+      url = await listen(app, tcp, 'http', tls)
+    }
+    if (web !== undefined) {
+      const { createWebApp } = await import('./web/web-listener.ts')
+      const tls = web.tls === undefined ? undefined : await readTlsFiles(web.tls, 'web')
+      webUrl = await listen(await createWebApp(context, web, { users, tls }), web, 'web', tls)
     }
   } catch (cause) {
     await close()
@@ -253,6 +234,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
   return {
     socketPath: socketPath ?? null,
     url,
+    web: webUrl,
     attach(attached) {
       node = attached
       watchStanding()
@@ -260,7 +242,8 @@ export async function createControlServer(options: ControlServerOptions): Promis
     progress(text) {
       progress = text
     },
-    certificateEnds: () => certificate?.ends() ?? null,
+    certificateEnds: () =>
+      certificates.map(({ ends }) => ends()).sort((a, b) => a.getTime() - b.getTime())[0] ?? null,
     proxyNote,
     refuseCalls,
     close() {
@@ -270,158 +253,32 @@ export async function createControlServer(options: ControlServerOptions): Promis
   }
 }
 
-/** Routes validate their own input. This stub keeps every node from loading unused JSON Schema compilers. */
-function noSchemas(): never {
-  throw new GlynError(
-    'INTERNAL',
-    'a route of the HTTP API has a Fastify schema, but routes must validate their own input',
-  )
-}
-
-function createApp(
+function createApiApp(
   context: ServerContext,
-  access: Access & { readonly isLogged: boolean; readonly keepAliveMs: number | undefined },
+  access: Access,
+  { accessLog = false, keepAliveMs = keepAliveMsDefault }: ControlServerOptions,
   tls?: SecureContextOptions,
 ): FastifyInstance {
-  const server = { headersTimeout: headersMsMax, maxHeaderSize: headerBytesMax }
+  const http = { headersTimeout: headersMsMax, maxHeaderSize: headerBytesMax }
   // A client without a certificate may have a token, so authentication happens per call.
   const certificates = { requestCert: tls?.ca !== undefined, rejectUnauthorized: false }
-  const app = fastify({
-    bodyLimit: bodyBytesMax,
-    genReqId: requestIdOf,
+  const server = {
     connectionTimeout: idleMsMax,
-    keepAliveTimeout: access.keepAliveMs ?? keepAliveMsDefault,
-    forceCloseConnections: 'idle',
-    // Our own response says what to do.
-    return503OnClosing: false,
-    routerOptions: { maxParamLength: parameterCharactersMax },
-    // Handles errors that occur before routing.
-    frameworkErrors(error, _request, reply) {
-      const isTooLong = error.code === 'FST_ERR_MAX_PARAM_LENGTH'
-      const text = isTooLong
-        ? `a name in the URL is too long; allowed: ${limits.nameBytesMax} bytes for each name`
-        : `the URL is not valid: ${error.message}`
-      void (reply as FastifyReply)
-        .code(400)
-        .send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })
-    },
-    // Routes are the same for HTTP and HTTPS, and use the HTTP types.
-    ...(tls === undefined ? { http: server } : ({ https: { ...server, ...tls, ...certificates } } as object)),
-    schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
-  })
-  const inTurn = createRequestTurns()
-  app.addHook('onRequest', (_request, _reply, done) => inTurn(done))
-  logCalls(app, { log: context.log, isOn: access.isLogged })
-  app.setErrorHandler((error, request, reply) => {
-    const known = toKnownError(error, request.headers['content-type'])
-    if (known.code === 'INTERNAL' && !isDisconnect(request, known)) {
-      context.log.error({ ...fieldsOf(request), err: error }, 'an HTTP call failed')
-    }
-    const status = isOtherType(known) ? 415 : statusOfError[known.code]
-    if (status === 503 || status === 429) reply.header('retry-after', retryAfterOf(known))
-    if (status === 401) reply.header('www-authenticate', 'Bearer realm="glyn-node"')
-    return reply.code(status).send({ error: context.errorBodyFor(request, known) })
-  })
-  app.setNotFoundHandler(answerNoRoute)
-  /** Connections that were opened after shutdown began. */
-  const late = new WeakSet<Socket>()
-  const remember = (socket: Socket): void => void (context.closing.aborted && late.add(socket))
-  app.server.on('connection', remember).on('secureConnection', remember)
-  app.addHook('onRequest', (request, reply, done) => {
-    if (applyCors(request, reply, access)) return
-    // This comes before the access check, which would only tell a ticket's holder that the route is forbidden.
-    if (request.is404 && isSplitPath(callOf(request))) return answerNoRoute(request, reply)
-    if (context.closing.aborted) {
-      // Close the connection, or the client would send its next call here too. One last call is accepted on an existing
-      // connection, because a client behind a load balancer could not know about the shutdown.
-      reply.header('connection', 'close')
-      const isKept = access.isTcp && !late.has(request.raw.socket)
-      if (!isProbe(request) && !isKept) throw context.closing.reason
-    }
-    if (access.isTcp && refuseOtherCluster(request, reply, context)) return
-    const check = whenReady(checkAccess(request, access), () => {
-      refuseUnknownParameters(request)
-      refuseOtherType(request)
-    })
-    endHook(check, done)
-  })
-  if (access.users !== undefined)
-    app.addHook('preParsing', (request, _reply, payload, done) => done(null, limitBody(request, payload)))
-  app.addHook('preHandler', (request, _reply, done) => {
-    checkTicketScope(request)
-    endHook(checkRight(request, access.callers), done)
-  })
-  const parseBody = app.getDefaultJsonParser('error', 'error')
-  app.addContentTypeParser('application/json', { parseAs: 'buffer' }, (request, body, done) => {
-    try {
-      admitBytes(request, body.length)
-      const text = decodeText(body as Buffer, 'the body')
-      checkNesting(request, text)
-      if (mayBeRounded(text)) parseJson(text, 'the body')
-      parseBody(request, text, (error, value) => {
-        if (error === null) return done(null, value)
-        // If the text is valid JSON, the parser refused it for a field that could pollute a prototype.
-        if (text.trim() !== '') parseJson(text, 'the body')
-        done(text.trim() === '' ? error : prototypeField())
-      })
-    } catch (error) {
-      done(error as Error)
-    }
-  })
-  countLongResponses(app, context)
-  context.metrics.observe(app)
-  context.audit.observe(app)
+    keepAliveTimeout: keepAliveMs,
+    ...(tls === undefined ? { http } : { https: { ...http, ...tls, ...certificates } }),
+  }
+  const authenticate = (request: FastifyRequest) => checkAccess(request, access)
+  const app = createApp(context, { ...access, server, isLogged: accessLog, authenticate })
   addOpenApiRoute(app, context)
   addDashboardRoute(app)
-  addAggregateRoutes(app, context)
+  addRoutesForUsers(app, context)
   addProgressRoutes(app, context)
-  addBatchRoute(app, context)
-  addCommandsRoute(app, context)
   addAppendRoute(app, context)
-  addEventRoutes(app, context)
   addBackupRoute(app, context)
-  addQueryRoute(app, context)
-  addWatchRoute(app, context)
   addTicketRoutes(app, access.restrictedTickets)
   addSignInRoute(app, access.users?.signIn)
-  addCallRoutes(app, context)
   addClusterRoutes(app, context)
   return app
-}
-
-function answerNoRoute(request: FastifyRequest, reply: FastifyReply): void {
-  const call = callOf(request)
-  const text = `there is no ${call}; GET /openapi.json lists the routes${isSplitPath(call) ? `. ${splitPathAdvice}` : ''}`
-  void reply.code(404).send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })
-}
-
-function retryAfterOf({ details }: GlynError): string {
-  const { retryAfterMs = 1000 } = (details ?? {}) as { readonly retryAfterMs?: number }
-  return String(Math.ceil(retryAfterMs / 1000))
-}
-
-const prototypeField = (): GlynError =>
-  new GlynError(
-    'INVALID_ARGUMENT',
-    'the body has a field __proto__, or constructor.prototype; allowed: fields of any other name',
-  )
-
-function toKnownError(error: unknown, contentType: string | undefined): GlynError {
-  if (isGlynError(error)) return error
-  const { code, statusCode, message } = error as { code?: unknown; statusCode?: unknown; message?: unknown }
-  if (statusCode === 413) {
-    return new GlynError('MESSAGE_TOO_LARGE', `the body is too large; allowed: ${bodyBytesMax} bytes`)
-  }
-  if (statusCode === 415) return otherType(contentType)
-  if (
-    typeof code === 'string' &&
-    code.startsWith('FST_ERR_') &&
-    typeof statusCode === 'number' &&
-    statusCode < 500
-  ) {
-    return new GlynError('INVALID_ARGUMENT', String(message), { cause: error })
-  }
-  return new GlynError('INTERNAL', String(message), { cause: error })
 }
 
 function listenError(cause: unknown): unknown {

@@ -1,8 +1,9 @@
 // Tracks idle HTTP connections, so that a closing server waits only for calls, and the idle timeout does not cut a call
 // that awaits its response.
 import type { Server, ServerResponse } from 'node:http'
+import type { ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
-import { Server as TlsServer } from 'node:tls'
+import { type TLSSocket, Server as TlsServer } from 'node:tls'
 
 interface Connection {
   /** The number of calls in flight. With pipelining, there can be several. */
@@ -11,16 +12,27 @@ interface Connection {
   newest: ServerResponse | undefined
 }
 
+export interface OpenSockets {
+  /** Ends idle connections at once, and the others after their calls. */
+  close(): void
+  /** Ends all connections at once. */
+  destroy(): void
+}
+
 /**
- * Returns `close`, which ends idle connections at once and the others after their call. Node's `closeIdleConnections`
- * misses connections that never had a call, and clients do open some in advance.
+ * Node's `closeIdleConnections` misses connections that never had a call, and clients do open some in advance.
  *
  * A connection that reaches the idle timeout is destroyed, as in Node, unless it has a fully read request without a
  * response. That call has its own deadline, which may be later.
  */
-export function watchIdleSockets(server: Server): { close(): void } {
+export function watchIdleSockets(server: Server): OpenSockets {
   const connections = new Map<Socket, Connection>()
+  const sessions = new Set<ServerHttp2Session>()
   let isClosing = false
+  server.on('session', (session: ServerHttp2Session) => {
+    sessions.add(session)
+    session.once('close', () => sessions.delete(session))
+  })
   server.on('timeout', (socket: Socket) => {
     const response = connections.get(socket)?.newest
     if (response === undefined || !response.req.complete || response.headersSent) socket.destroy()
@@ -61,7 +73,12 @@ export function watchIdleSockets(server: Server): { close(): void } {
     close() {
       isClosing = true
       for (const socket of handshaking.values()) socket.destroy()
-      for (const [socket, { calls }] of connections) if (calls === 0) socket.destroy()
+      for (const session of sessions) session.close()
+      for (const [socket, { calls }] of connections)
+        if (calls === 0 && (socket as TLSSocket).alpnProtocol !== 'h2') socket.destroy()
+    },
+    destroy() {
+      for (const socket of connections.keys()) socket.destroy()
     },
   }
 }

@@ -5,7 +5,7 @@ import { ClientStream } from './client-stream.ts'
 import type { ServerContext } from './server-context.ts'
 
 /** A shorter response fits into the buffer of its socket. */
-const longResponseLength = 64 * 1024
+export const longResponseLength = 64 * 1024
 
 export function countLongResponses(app: FastifyInstance, context: ServerContext): void {
   app.addHook('onSend', (request, reply, payload, done) => {

@@ -8,7 +8,7 @@ import { isGlynError } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { durationsMs } from '../core/timings.ts'
 import { createLoopDelays, neverMs } from './loop-delays.ts'
-import { routeOf } from './request-route.ts'
+import { labelOf, routeOf } from './request-route.ts'
 import { metricsOfUnsent } from './unsent-metrics.ts'
 
 export interface Metrics {
@@ -56,7 +56,7 @@ export function createMetrics(findNode: () => NodeApi | null): Metrics {
   return {
     observe(app) {
       app.addHook('onResponse', (request, reply, done) => {
-        const route = routeOf(request).url ?? 'none'
+        const route = labelOf(request) ?? routeOf(request).url ?? 'none'
         calls.observe({ route, status: String(reply.statusCode) }, reply.elapsedTime / 1000)
         done()
       })

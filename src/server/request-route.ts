@@ -16,7 +16,8 @@ export interface RequestRoute {
 }
 
 const routeField = Symbol('route')
-type RoutedRequest = FastifyRequest & { [routeField]?: RequestRoute }
+const labelField = Symbol('label')
+type RoutedRequest = FastifyRequest & { [routeField]?: RequestRoute; [labelField]?: string }
 
 const noRoute: RequestRoute = { url: undefined, key: '', operation: undefined, parameterNames: null }
 /** The keys are Fastify's `config` objects. Each method of each route has its own. */
@@ -26,6 +27,13 @@ export function routeOf(request: RoutedRequest): RequestRoute {
   request[routeField] ??= findRoute(request)
   return request[routeField]
 }
+
+/** Sets what logs and metrics show instead of the URL, because the application's own URLs may hold secrets. */
+export function setLabel(request: RoutedRequest, label: string): void {
+  request[labelField] = label
+}
+
+export const labelOf = (request: RoutedRequest): string | undefined => request[labelField]
 
 /** Returns `METHOD /path` as it arrived, without the query. */
 export const callOf = ({ method, url }: FastifyRequest): string => `${method} ${url.split('?')[0]}`

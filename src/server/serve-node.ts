@@ -11,6 +11,8 @@ export interface ServedNode<Node> {
   readonly socketPath: string | null
   /** `http://host:port`, or null without TCP. */
   readonly url: string | null
+  /** The URL of the public listener, if there is one. */
+  readonly web: string | undefined
   /**
    * Refuses new calls at once. The node transfers its leaderships and finishes calls in flight before it closes.
    * Idempotent.
@@ -69,6 +71,7 @@ export async function serveNode<Node extends NodeApi>(init: {
       node,
       socketPath: server.socketPath,
       url: server.url,
+      web: server.web,
       close() {
         closing ??= close()
         return closing

@@ -1,4 +1,4 @@
-// Loads the certificate and key of the HTTP API, and reloads renewed files for new connections.
+// Loads the certificate and key of a listener, and reloads renewed files for new connections.
 import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import type { Server } from 'node:https'
@@ -18,6 +18,9 @@ export interface TlsFiles {
   readonly clientCa?: string
 }
 
+/** The prefix of the listener's flags, for messages. */
+type ListenerName = 'http' | 'web'
+
 const pollIntervalMs = 2000
 const dayMs = 86_400_000
 /** A daily warning starts this many days before the certificate expires. */
@@ -27,19 +30,22 @@ const renewDays = 14
  * Throws INVALID_CONFIGURATION that names the bad file, or both if they do not match. Node.js treats an empty file as
  * absent, and would start without a key or trust all its default CAs.
  */
-export async function readTlsFiles(files: TlsFiles): Promise<SecureContextOptions> {
-  const read = async (name: string, path: string): Promise<string> => {
+export async function readTlsFiles(
+  files: TlsFiles,
+  name: ListenerName = 'http',
+): Promise<SecureContextOptions> {
+  const read = async (flag: string, path: string): Promise<string> => {
     try {
       return decodeFile(await readFile(path), 'its content')
     } catch (cause) {
-      throw new GlynError('INVALID_CONFIGURATION', `${name} ${path} cannot be read: ${messageOf(cause)}`, {
+      throw new GlynError('INVALID_CONFIGURATION', `${flag} ${path} cannot be read: ${messageOf(cause)}`, {
         cause,
       })
     }
   }
   const options = {
-    cert: await read('http-cert', files.cert),
-    key: await read('http-key', files.key),
+    cert: await read(`${name}-cert`, files.cert),
+    key: await read(`${name}-key`, files.key),
     ...(files.clientCa === undefined ? {} : { ca: await read('http-client-ca', files.clientCa) }),
   }
   if (options.ca !== undefined) {
@@ -61,7 +67,7 @@ export async function readTlsFiles(files: TlsFiles): Promise<SecureContextOption
     const others = files.clientCa === undefined ? '' : `, with http-client-ca ${files.clientCa}`
     throw new GlynError(
       'INVALID_CONFIGURATION',
-      `http-cert ${files.cert} and http-key ${files.key}${others} are not a certificate and its private key in PEM format: ${messageOf(cause)}`,
+      `${name}-cert ${files.cert} and ${name}-key ${files.key}${others} are not a certificate and its private key in PEM format: ${messageOf(cause)}`,
       { cause },
     )
   }
@@ -73,15 +79,16 @@ export interface TlsWatch {
   stop(): void
 }
 
+interface WatchedFiles {
+  readonly files: TlsFiles
+  readonly first: SecureContextOptions
+  readonly log: Log
+  readonly name?: ListenerName
+}
+
 /** Polls the files until stopped. Invalid files leave the current certificate in use. */
-export function watchTlsFiles(
-  server: Pick<Server, 'setSecureContext'>,
-  {
-    files,
-    first,
-    log,
-  }: { readonly files: TlsFiles; readonly first: SecureContextOptions; readonly log: Log },
-): TlsWatch {
+export function watchTlsFiles(server: Pick<Server, 'setSecureContext'>, watched: WatchedFiles): TlsWatch {
+  const { files, first, log, name = 'http' } = watched
   let ends = endOf(first)
   let used = JSON.stringify(first)
   let complaint = ''
@@ -92,25 +99,25 @@ export function watchTlsFiles(
     const time = ends.toISOString()
     log.warn(
       { ...files, ends: time },
-      `http: the certificate expires at ${time}, and clients refuse it from then on. Renew it`,
+      `${name}: the certificate expires at ${time}, and clients refuse it from then on. Renew it`,
     )
   }
   warnOfExpiry()
   const stop = repeat(realTimers, pollIntervalMs, async () => {
     try {
-      const options = await readTlsFiles(files)
+      const options = await readTlsFiles(files, name)
       complaint = ''
       if (JSON.stringify(options) === used) return warnOfExpiry()
       server.setSecureContext(options)
       used = JSON.stringify(options)
       ends = endOf(options)
       warnOfExpiry()
-      log.info({ ...files }, 'http: the new certificate is in use')
+      log.info({ ...files }, `${name}: the new certificate is in use`)
     } catch (error) {
       const found = messageOf(error)
       // A file may be in the middle of being written, so warn only if the next poll fails too.
       if (complaint === found) return
-      if (complaint !== '') log.warn({ ...files }, `http: the previous certificate stays in use: ${found}`)
+      if (complaint !== '') log.warn({ ...files }, `${name}: the previous certificate stays in use: ${found}`)
       complaint = complaint === '' ? waiting : found
     }
   })

@@ -8,7 +8,7 @@ import type { NodeApi } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { nodeDefaults } from '../../options/node-defaults.ts'
-import type { NodeOptions } from '../../options/node-options.ts'
+import type { NodeOptions, WebOptions } from '../../options/node-options.ts'
 import {
   type NodeSettingName,
   nodeFlags,
@@ -16,6 +16,7 @@ import {
   optionsFromSettings,
 } from '../../options/node-settings.ts'
 import { settingGroups } from '../../options/option-table.ts'
+import { webListenerOf } from '../../options/web-listener-of.ts'
 import { installResolveHook } from '../../plugin/resolve-hook.ts'
 import { isLoopback } from '../../server/loopback.ts'
 import { type ServedNode, serveNode } from '../../server/serve-node.ts'
@@ -41,6 +42,9 @@ Examples:
 
   # Serve the HTTP API and the dashboard
   $ glyn-node start --topic bank_events --http 127.0.0.1:8080
+
+  # Serve a web application: its page, its routes and its users' API
+  $ glyn-node start --topic bank_events --users --web 0.0.0.0:3000 --web-static dist
 
   # Keep the log in PostgreSQL; the same command starts the next node
   $ GLYN_STORE='postgres://bank:secret@db.example/bank?mode=log' glyn-node start --topic bank_events
@@ -142,6 +146,7 @@ async function runNode(
       : undefined
   const token = configured ?? generated
   const tls = tlsFilesOf(io, settings)
+  const web = webOptionsOf(io, settings)
   const { unknownVariables, notes } = run.loaded
   for (const note of notes) log.warn({}, note)
   if (unknownVariables.length > 0)
@@ -156,11 +161,22 @@ async function runNode(
   const unguard = guardProcess(log, error => end.fail(error))
   let served: ServedNode<NodeApi> | null = null
   try {
-    const options = await optionsWithStore(run.loaded)
+    const options: NodeOptions = {
+      ...(await optionsWithStore(run.loaded)),
+      dataDirectory: settings.store === 'memory' ? null : dataDirectory,
+      configDirectory,
+      ...(tls === undefined ? {} : { listenTls: { cert: tls.cert, key: tls.key } }),
+      ...(web === undefined ? {} : { web }),
+    }
+    const secretFiles = (['secret-file', 'next-secret-file', 'http-token-file'] as const).map(name => [
+      `the file of --${name}`,
+      settings[name] && resolve(io.cwd, settings[name]),
+    ])
     served = await serveNode({
       server: {
         socketPath: join(dataDirectory, controlSocketName),
         log,
+        web: webListenerOf({ ...options, dataDirectory }, Object.fromEntries(secretFiles)),
         origins: settings['http-origin'],
         ticketOrigins: settings['http-ticket-origin'],
         users: settings.users ? (run.isDev ? 'development' : 'production') : undefined,
@@ -180,12 +196,9 @@ async function runNode(
       create: ({ signal, onProgress, ...ofServer }) =>
         run.createNode({
           ...options,
-          dataDirectory: settings.store === 'memory' ? null : dataDirectory,
-          configDirectory,
           ...(run.isDev ? { reload: true } : {}),
           ...(secret === undefined ? {} : { secret }),
           ...(nextSecret === undefined ? {} : { nextSecret }),
-          ...(tls === undefined ? {} : { listenTls: { cert: tls.cert, key: tls.key } }),
           ownProcess: true,
           ...ofServer,
           log,
@@ -202,6 +215,7 @@ async function runNode(
     await announceReady(io, node, {
       socketPath,
       url,
+      web: served.web,
       token: generated,
       isJson: run.isJson,
       isLog: isLog(options.store),
@@ -288,6 +302,7 @@ async function announceReady(
   ready: {
     readonly socketPath: string | null
     readonly url: string | null
+    readonly web: string | undefined
     /** The access token that `dev` has generated. */
     readonly token: string | undefined
     readonly isJson: boolean
@@ -297,11 +312,21 @@ async function announceReady(
   const { peerId, clusterId } = node
   const addresses = node.addresses()
   if (ready.isJson) {
-    const { socketPath: control, url: http, token } = ready
-    return await writeJson(io.stdout, { event: 'ready', peerId, clusterId, addresses, control, http, token })
+    const { socketPath: control, url: http, web, token } = ready
+    return await writeJson(io.stdout, {
+      event: 'ready',
+      peerId,
+      clusterId,
+      addresses,
+      control,
+      http,
+      web,
+      token,
+    })
   }
   const paint = createPaint(io, io.stdout)
   const url = ready.url === null ? null : addressToOpen(ready.url)
+  const web = ready.web && addressToOpen(ready.web)
   if (io.stdout.isTTY !== true) {
     const http =
       url === null
@@ -309,7 +334,7 @@ async function announceReady(
         : `; dashboard and HTTP API at ${url}${ready.token === undefined ? '' : ` with the access token ${ready.token}`}`
     return await writeLine(
       io.stdout,
-      `${paint('green', 'ready')} in cluster ${clusterId} at ${addresses.join(' ')}${http}; Ctrl-C stops it`,
+      `${paint('green', 'ready')} in cluster ${clusterId} at ${addresses.join(' ')}${web === undefined ? '' : `; application at ${web}`}${http}; Ctrl-C stops it`,
     )
   }
   const { aggregates, queries } = node.definitions()
@@ -318,6 +343,7 @@ async function announceReady(
     `  aggregates  ${[...aggregates.keys()].join(', ') || 'none'}`,
     `  queries     ${queries.join(', ') || 'none'}`,
     `  others join with ${ready.isLog ? 'the same --store' : `--bootstrap ${addresses[0]}`}`,
+    ...(web === undefined ? [] : [`  application: ${paint('bold', web)}`]),
     ...(url === null ? [] : [`  dashboard and HTTP API: ${paint('bold', url)}`]),
     ...(ready.token === undefined ? [] : [`  access token for the dashboard: ${ready.token}`]),
   ]
@@ -391,6 +417,25 @@ function tlsFilesOf(io: Io, settings: StartSettings['settings']): TlsFiles | und
     'INVALID_CONFIGURATION',
     `${missing} is missing; TLS needs --http-cert and --http-key, and --http-client-ca only with them`,
   )
+}
+
+/** Returns undefined without `--web`. Throws INVALID_CONFIGURATION if its settings are incomplete. */
+function webOptionsOf(io: Io, settings: StartSettings['settings']): WebOptions | undefined {
+  const { web, 'web-static': folder, 'web-cert': cert, 'web-key': key } = settings
+  if ((web ?? folder ?? cert ?? key) === undefined) return undefined
+  if (web === undefined || (cert === undefined) !== (key === undefined))
+    throw new GlynError(
+      'INVALID_CONFIGURATION',
+      `${web === undefined ? 'web' : cert === undefined ? 'web-cert' : 'web-key'} is missing; the options of the public listener need --web, and TLS needs --web-cert and --web-key`,
+    )
+  const keepAliveMs = settings['http-keep-alive']
+  return {
+    ...splitHostPort(web),
+    accessLog: settings['access-log'],
+    ...(keepAliveMs !== undefined && { keepAliveMs }),
+    ...(folder !== undefined && { static: resolve(io.cwd, folder) }),
+    ...(cert && key && { tls: { cert: resolve(io.cwd, cert), key: resolve(io.cwd, key) } }),
+  }
 }
 
 function splitHostPort(text: string): { host: string; port: number } {

@@ -21,13 +21,24 @@ type UserRequest = FastifyRequest & { [jwtField]?: true }
 /** True even if the JWT could not be verified. */
 export const hasJwt = (request: UserRequest): boolean => request[jwtField] === true
 
-/** Verifies the JWT and counts the request. Throws FORBIDDEN for every route that is not marked `isForUsers`. */
-export function admitUser(request: UserRequest, jwt: string, users: () => SignedInUsers): Pending<void> {
+/** Verifies the JWT, makes its user the caller, and counts the request. */
+export function identifyUser(
+  request: UserRequest,
+  jwt: string,
+  users: () => SignedInUsers,
+): Pending<UserSession> {
   request[jwtField] = true
   return whenReady(users().sessionOf(jwt), session => {
     setCaller(request, callerOfSession(session))
     session.current()
     session.countRequest()
+    return session
+  })
+}
+
+/** Like {@link identifyUser}, for the API. Throws FORBIDDEN for every route that is not marked `isForUsers`. */
+export function admitUser(request: FastifyRequest, jwt: string, users: () => SignedInUsers): Pending<void> {
+  return whenReady(identifyUser(request, jwt, users), session => {
     const { key, url, operation } = routeOf(request)
     if (url === undefined) return
     if (operation?.isForUsers !== true)

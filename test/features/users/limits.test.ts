@@ -1,7 +1,5 @@
 // One user cannot exhaust a node. The users' clock stands still, so no allowance is refilled unless a test moves it.
 
-import { once } from 'node:events'
-import { request } from 'node:http'
 import t from 'tap'
 import { packToken } from '../../../src/core/token.ts'
 import { realTimers } from '../../../src/time/waiting.ts'
@@ -19,7 +17,11 @@ t.test('all JWTs of a user share one rate, and other users have their own', asyn
   const { ask, advance } = await serveUsers(t, node, { limits: { requestsPerSecond: 2, burst: 3 } })
   const statusOf = async (as: string, route = question): Promise<number> => (await ask(route, { as })).status
   t.same(
-    [await statusOf(asAnn), await statusOf(asAnn, 'GET /v1/access'), await statusOf(asAnn)],
+    [
+      await statusOf(asAnn),
+      await statusOf(asAnn, 'GET /v1/queries/desk/list?org=globex'),
+      await statusOf(asAnn),
+    ],
     [200, 403, 200],
   )
   const refused = await ask(question, { as: await provider.sign({ ...ann, jti: 'renewed' }) })
@@ -71,15 +73,14 @@ t.test('a user follows one aggregate, never the whole log', async t => {
 })
 
 t.test('the size of a body, also without a length, and of a line is limited', async t => {
-  const { ask, send, url } = await serveUsers(t, node, { limits: { bodyBytes: 1000 } })
+  const { ask, send, visitor } = await serveUsers(t, node, { limits: { bodyBytes: 1000 } })
   const large = { data: { text: 'x'.repeat(1000) } }
   t.equal((await send(asAnn, 'ticket/acme/1', 'Open', large)).status, 413)
   t.equal((await send('master', 'ticket/acme/1', 'Open', large)).status, 200)
-  const chunked = await fetch(`${url}/v1/commands`, {
+  const chunked = await visitor.fetch('/v1/commands', {
     method: 'POST',
     headers: { authorization: `Bearer ${asAnn}`, 'content-type': 'application/json' },
     body: ReadableStream.from([Buffer.from(JSON.stringify({ commands: [{ ...command, ...large }] }))]),
-    duplex: 'half',
   })
   t.equal(chunked.status, 413)
   const small = Array.from({ length: 30 }, () => command)
@@ -94,17 +95,12 @@ t.test('a body that never ends is refused for its size, or for its time', async 
     [{ bodyBytes: 100, timeoutMs: 600_000 }, 413],
     [{ timeoutMs: 20 }, 504],
   ] as const) {
-    const { url } = await serveUsers(t, node, { limits })
+    const { visitor } = await serveUsers(t, node, { limits })
     const headers = { authorization: `Bearer ${asAnn}`, 'content-type': 'application/json' }
-    const sent = request(`${url}/v1/commands`, {
-      method: 'POST',
-      headers,
-      signal: AbortSignal.timeout(20_000),
-    })
-    sent.write(' '.repeat(200))
-    const [response] = await once(sent, 'response')
-    t.equal(response.statusCode, status)
-    sent.on('error', () => {}).destroy()
+    const call = visitor.begin('POST', '/v1/commands', headers)
+    call.body.write(' '.repeat(200))
+    t.equal((await call.response).status, status)
+    call.leave()
   }
 })
 
@@ -222,7 +218,7 @@ t.test('JSON may have 1,000 levels, wherever a user sends it', async t => {
 })
 
 t.test('disconnects log no warning, and the timeouts of one user hide no real failure', async t => {
-  const { ask, follow, url, logged } = await serveUsers(t, node)
+  const { ask, follow, visitor, logged } = await serveUsers(t, node)
   const parameters = '{"org":"acme"}'
   for (const [route, body] of [
     [`GET /v1/watch/desk/list?parameters=${parameters}`],
@@ -232,10 +228,10 @@ t.test('disconnects log no warning, and the timeouts of one user hide no real fa
     (await follow(route, { as: asAnn, body })).close()
   for (const [path, type] of Object.entries({ commands: 'json', batch: 'x-ndjson' })) {
     const headers = { authorization: `Bearer ${asAnn}`, 'content-type': `application/${type}` }
-    const sent = request(`${url}/v1/${path}`, { method: 'POST', headers }).on('error', () => {})
-    await new Promise(resolve => sent.write('{', resolve))
+    const call = visitor.begin('POST', `/v1/${path}`, headers)
+    await new Promise(resolve => call.body.write('{', resolve))
     await ask(question, { as: asAnn })
-    sent.destroy()
+    call.leave()
   }
   await eventually(() => logged.filter(line => line.startsWith('info')).length === 7, 'all calls have ended')
   await ask(question, { as: asAnn })

@@ -9,6 +9,7 @@ import type { Clock } from '../../../src/core/clock.ts'
 import type { fetchKeys } from '../../../src/features/users/fetch-keys.ts'
 import { startUsers, type UsersDefinition } from '../../../src/features/users/index.ts'
 import { type ControlServerOptions, createControlServer } from '../../../src/server/control-server.ts'
+import { createVisitor, type Protocol, tls, type Visitor } from '../../server/web/visitor.ts'
 import { issuer, rules } from './help-desk.ts'
 import { recordLog } from './record-log.ts'
 
@@ -60,20 +61,25 @@ export interface Sent {
   readonly signal?: AbortSignal
 }
 
-export function httpAt(url: string | null) {
+/** A `visitor` sends all calls that have no access token. */
+export function httpAt(url: string | null, visitor?: Visitor) {
   function open(route: string, { as, body, lines, headers, signal }: Sent = {}): Promise<Response> {
     const [method = '', path = ''] = route.split(' ')
     const text = lines?.map(line => `${JSON.stringify(line)}\n`).join('') ?? JSON.stringify(body)
-    return fetch(url + path, {
-      method,
-      headers: {
-        ...(as !== undefined && { authorization: `Bearer ${as}` }),
-        ...(text !== undefined && { 'content-type': lines ? 'application/x-ndjson' : 'application/json' }),
-        ...headers,
+    const isPublic = visitor !== undefined && (as === undefined || as.startsWith('ey'))
+    return (isPublic ? visitor.fetch : fetch)(
+      isPublic ? path.replaceAll(/[ "{}]/g, encodeURIComponent) : url + path,
+      {
+        method,
+        headers: {
+          ...(as !== undefined && { authorization: `Bearer ${as}` }),
+          ...(text !== undefined && { 'content-type': lines ? 'application/x-ndjson' : 'application/json' }),
+          ...headers,
+        },
+        ...(text !== undefined && { body: text }),
+        signal: AbortSignal.any([AbortSignal.timeout(60_000), ...(signal === undefined ? [] : [signal])]),
       },
-      ...(text !== undefined && { body: text }),
-      signal: AbortSignal.any([AbortSignal.timeout(60_000), ...(signal === undefined ? [] : [signal])]),
-    })
+    )
   }
   /** `json` is the body, or the list of its lines. */
   async function ask(route: string, sent?: Sent) {
@@ -109,16 +115,18 @@ export function httpAt(url: string | null) {
   return { open, ask, follow, send }
 }
 
-/** The access token of the server is `master`. */
+/** The access token of the server is `master`. With `protocol`, or the variable LISTENER, users call the public listener. */
 export async function serveUsers(
   t: Test,
   node: NodeApi,
   {
     server: serverOptions,
     fetchKeys: fetch,
+    protocol = process.env['LISTENER'] as Protocol | undefined,
     ...changes
   }: Partial<UsersDefinition> & {
     readonly server?: Partial<ControlServerOptions>
+    readonly protocol?: Protocol
     readonly fetchKeys?: typeof fetchKeys
   } = {},
 ) {
@@ -152,10 +160,21 @@ export async function serveUsers(
     accessLog: true,
     log,
     ...serverOptions,
+    ...(protocol && { web: { host: '127.0.0.1', port: 0, tls, accessLog: true, ...serverOptions?.web } }),
   })
+  const visitor = createVisitor(t, server.web ?? String(server.url), protocol)
   t.teardown(async () => {
     closed.abort()
+    visitor.close()
     await server.close()
   })
-  return { ...httpAt(server.url), url: server.url, advance, logged, health: users.health }
+  return {
+    ...httpAt(server.url, protocol && visitor),
+    url: server.url,
+    server,
+    visitor,
+    advance,
+    logged,
+    health: users.health,
+  }
 }

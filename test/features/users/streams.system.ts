@@ -14,18 +14,17 @@ const as = await provider.sign({ ...ann, exp: startSeconds + 60 })
 const write = (text: string, id = 'acme/1') => node.execute('ticket', id, { type: 'Open', data: { text } })
 
 t.test('idle streams end', { timeout: 120_000 }, async t => {
-  const { follow, advance, url } = await serveUsers(t, node)
+  const { follow, advance, visitor } = await serveUsers(t, node)
   await write('early')
   const streams = [await follow(watch, { as }), await follow(events, { as })]
   for (const stream of streams) await stream.until(/early/)
   const lines = new TransformStream()
   const line = { type: 'ticket', id: 'acme/2', command: 'Open' }
   void lines.writable.getWriter().write(Buffer.from(`${JSON.stringify(line)}\n`))
-  const batch = await fetch(`${url}/v1/batch`, {
+  const batch = await visitor.fetch('/v1/batch', {
     method: 'POST',
     headers: { authorization: `Bearer ${as}`, 'content-type': 'application/x-ndjson' },
     body: lines.readable,
-    duplex: 'half',
     signal: AbortSignal.timeout(60_000),
   })
   await advance(60_000)

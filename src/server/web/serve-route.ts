@@ -1,0 +1,89 @@
+// Passes a request to a route of the application: finds its user, applies CORS, and sends the route's response.
+import type { OutgoingHttpHeaders } from 'node:http'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { NodeApi } from '../../api/node-api.ts'
+import { type MatchedRoute, routesOf } from '../../api/routes-api.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
+import { checkUserOrigin } from '../access.ts'
+import { unlistedUserOrigin } from '../browsers/cors.ts'
+import { bearerOf } from '../browsers/ticket-requests.ts'
+import { hasBody } from '../call-routes.ts'
+import { createCallSignal } from '../call-signal.ts'
+import { setLabel } from '../request-route.ts'
+import type { ServerUsers } from '../users/server-users.ts'
+import { identifyUser, isLikeJwt } from '../users/user-requests.ts'
+import { sendResponse } from './send-response.ts'
+
+const hostPattern = /^([\w.-]+|\[[\da-f:.]+\])(:\d+)?$/i
+
+/** Resolves with false if no route has this path. */
+export async function serveRoute(
+  reply: FastifyReply,
+  path: string,
+  { node, users }: { readonly node: NodeApi; readonly users: ServerUsers | undefined },
+): Promise<boolean> {
+  const { request } = reply
+  const { id, method, raw } = request
+  const route = routesOf(node)?.match(method, path)
+  if (route === undefined) return false
+  setLabel(request, route.pattern)
+  if (applyRouteCors(reply, route, users)) return true
+  const { host = 'localhost' } = request.headers
+  const url = `${request.protocol}://${host}${request.url}`
+  if (!hostPattern.test(host) || !URL.canParse(url))
+    throw new GlynError('INVALID_ARGUMENT', 'the host header is not valid; allowed: host or host:port')
+  const session = users && (await findUser(request, route, users))
+  const signal = createCallSignal(reply)
+  const isRead = hasBody(raw) && method !== 'GET' && method !== 'HEAD'
+  const body = isRead ? raw.iterator({ destroyOnReturn: false }) : null
+  const response = await route.serve({ id, method, url, headers: raw.rawHeaders, body, session, signal })
+  const headers = reply.getHeaders() as OutgoingHttpHeaders
+  for (let index = 0; index < response.headers.length; index += 2) {
+    const [name = '', value = ''] = response.headers.slice(index, index + 2)
+    const before = name === 'set-cookie' || name === 'vary' ? headers[name] : undefined
+    headers[name] = before === undefined ? value : [...[before].flat().map(String), value]
+  }
+  await sendResponse(reply, { ...response, headers }, { node, signal })
+  return true
+}
+
+async function findUser(request: FastifyRequest, { access }: MatchedRoute, users: ServerUsers) {
+  const jwt = bearerOf(request)
+  if (!isLikeJwt(jwt)) return undefined
+  try {
+    const session = await identifyUser(request, jwt, users.ofNode)
+    checkUserOrigin(request, { users })
+    return session
+  } catch (error) {
+    // A webhook may send a JWT of its own. One of ours that has expired is refused, so that the page renews it.
+    const isForeign = hasCode(error, 'UNAUTHORIZED') && Object(error.details).reason === 'invalid'
+    if (isForeign && access === 'anyone') return undefined
+    throw error
+  }
+}
+
+/**
+ * Lets the pages in `origins` of config/users.ts call routes, never with cookies. Returns true if it has answered a preflight
+ * request. A route for anyone answers those of other origins itself.
+ */
+function applyRouteCors(reply: FastifyReply, { access }: MatchedRoute, users?: ServerUsers): boolean {
+  const { headers, method } = reply.request
+  const { origin, 'access-control-request-method': asked } = headers
+  const isPreflight = method === 'OPTIONS' && asked !== undefined
+  if (origin === undefined || users?.allowsOrigin(origin) !== true) {
+    if (isPreflight && access === 'users') throw unlistedUserOrigin(origin)
+    return false
+  }
+  reply.headers({
+    'access-control-allow-origin': origin,
+    'access-control-expose-headers': '*',
+    vary: 'origin',
+  })
+  if (!isPreflight) return false
+  reply.header('access-control-allow-headers', headers['access-control-request-headers'] ?? '')
+  void reply
+    .code(204)
+    .headers({ 'access-control-allow-methods': asked, 'access-control-max-age': 600 })
+    .send()
+  return true
+}

@@ -1,0 +1,95 @@
+// Creates the server of the public listener. With TLS it also speaks HTTP/2, whose requests and responses it makes behave like
+// those of HTTP/1.1, so that no check elsewhere has to know the protocol.
+import http, { type IncomingMessage, type RequestListener, type Server } from 'node:http'
+import http2, { type Http2ServerRequest, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2'
+import type { Writable } from 'node:stream'
+import type { SecureContextOptions } from 'node:tls'
+import { hasBody } from '../call-routes.ts'
+import { headerBytesMax, headersMsMax, idleMsMax } from '../create-app.ts'
+
+/** A tab needs one stream for its watches. Clients queue the requests beyond this number. */
+const streamsMax = 256
+/** How long the rest of a refused body is discarded. A client that is cut while it sends may never read the response. */
+const lingerMs = 2000
+
+export function createWebServer(
+  handle: RequestListener,
+  keepAliveMs: number,
+  tls?: SecureContextOptions,
+): Server {
+  const settings = { maxConcurrentStreams: streamsMax, maxHeaderListSize: headerBytesMax }
+  const both = { allowHTTP1: true, settings, Http2ServerResponse: AdaptedResponse }
+  const server = (tls ? http2.createSecureServer({ ...tls, ...both }) : http.createServer()) as Server
+  Object.assign(server, {
+    headersTimeout: headersMsMax,
+    requestTimeout: 0,
+    keepAliveTimeout: keepAliveMs,
+    maxHeaderSize: headerBytesMax,
+    timeout: idleMsMax,
+  })
+  server.on('session', (session: ServerHttp2Session) => closeWhenIdle(session, keepAliveMs))
+  return server.on('request', (request, response) => {
+    const stream =
+      request.httpVersionMajor === 2 ? adapt(request as unknown as Http2ServerRequest) : undefined
+    if (hasBody(request)) (stream ?? (response as Writable)).once('finish', () => discardRest(request))
+    handle(request, response)
+  })
+}
+
+function discardRest(request: IncomingMessage): void {
+  if (request.complete) return
+  request.unpipe().removeAllListeners('readable').removeAllListeners('data').resume()
+  setTimeout(() => request.complete || request.socket.destroy(), lingerMs).unref()
+}
+
+/** Replaces the server's timeout, which would also end a session whose calls await their responses. */
+function closeWhenIdle(session: ServerHttp2Session, keepAliveMs: number): void {
+  let streams = 0
+  const timer = setTimeout(() => streams === 0 && session.destroy(), keepAliveMs).unref()
+  session.setTimeout(0)
+  session.once('close', () => clearTimeout(timer))
+  session.on('stream', stream => {
+    streams += 1
+    stream.once('close', () => {
+      streams -= 1
+      if (!session.destroyed) timer.refresh()
+    })
+  })
+}
+
+function adapt(request: Http2ServerRequest): ServerHttp2Stream {
+  const { headers, stream } = request
+  headers.host = request.authority
+  // Fastify, like our own checks, takes a request without either header for empty.
+  if (!stream.endAfterHeaders && headers['content-length'] === undefined)
+    headers['transfer-encoding'] = 'chunked'
+  // Node would end the body of a reset stream as if it were complete. Whoever reads the body has a listener of its own.
+  request.on('error', () => {}).once('aborted', () => request.destroy(new Error('aborted')))
+  // As in `watchIdleSockets`, a call that awaits its response has a deadline of its own.
+  stream.setTimeout(idleMsMax)
+  stream.on('timeout', () => {
+    if (stream.headersSent || stream.state.remoteClose !== 1) stream.destroy(new Error('the stream is idle'))
+  })
+  return stream
+}
+
+class AdaptedResponse extends http2.Http2ServerResponse {
+  constructor(stream: ServerHttp2Stream) {
+    super(stream)
+    stream.prependOnceListener('close', () => {
+      // Node has no `closed` here, and its `writableFinished` is true after a reset too.
+      Object.defineProperties(this, {
+        closed: { value: true },
+        writableFinished: { value: this.writableEnded },
+      })
+      // Otherwise the response to HEAD would emit no `close`.
+      if (this.req.method === 'HEAD') this.end()
+    })
+  }
+
+  /** HTTP/2 has no `connection` header, and Node would print a warning. */
+  override writeHead(status: number, headers?: unknown): this {
+    const { connection: _, ...others } = (headers ?? {}) as http.OutgoingHttpHeaders
+    return super.writeHead(status, others)
+  }
+}
