@@ -242,7 +242,7 @@ export type { Allow, Grant, GrantedIds, Grants, IdSelector } from './features/us
 export type { LogStoreChoice } from './log-engine/log-choice.ts'
 export { postgresLog } from './log-engine/postgres/postgres-log.ts'
 export { createNode } from './node/create-node.ts'
-export type { HttpOptions, NodeOptions } from './options/node-options.ts'
+export type { HttpOptions, NodeOptions, WebOptions } from './options/node-options.ts'
 export type { LastError } from './plugin/error-text.ts'
 export {
   type ActivityCommands,

@@ -188,6 +188,8 @@ export interface GlynNode
   readonly control: string | null
   /** The address of its HTTP API, `http://host:port`; null without one. */
   readonly http: string | null
+  /** The address of its public listener; absent without one. */
+  readonly web?: string
 }
 
 /** The calls of {@link TypedCalls} and {@link TypedInspection} by name only. */
