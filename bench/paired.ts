@@ -1,63 +1,76 @@
-// Compares this checkout with another one: three nodes with default settings and one read model, each through the
-// `connect` of its own package. The clusters take short turns, so that a change in the machine's speed affects both.
+// Compares this checkout with another one: three nodes with default settings and one read model, with plain requests and
+// through the `connect` of their own package. The clusters take short turns, so that a change in the machine's speed affects both.
 import { mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { connect } from '../src/client/connect.ts'
 import { executable } from '../test/support/executable.ts'
-import { createDriver, warmUpTogether } from './load/driver.ts'
+import { createDriver, type Sample, warmUpTogether } from './load/driver.ts'
 import { startHttpCluster } from './load/glyn-bank.ts'
 import { usageOf } from './nodes.ts'
-import { inMicros, inMs, median, plain, type Row, row } from './report/figures.ts'
+import { inFlightColumn, inMicros, inMs, median, plain, type Row, row } from './report/figures.ts'
 import { runPart } from './run-part.ts'
 import type { BenchSettings, CleanUp } from './settings.ts'
 
-const inFlight = 32
-
-interface Turn {
-  readonly perSecond: number
-  readonly p99Ms: number
+interface Turn extends Sample {
   /** Of all nodes and the client, per command. */
   readonly cpuMicros: number
   readonly syncs: number
-  /** The median latency with one command in flight. */
-  readonly loneMs: number
 }
+
+type Side = Awaited<ReturnType<typeof startSide>>
 
 async function startSide(built: string, folder: string, settings: BenchSettings, cleanUp: CleanUp) {
   mkdirSync(folder)
   const options = { nodes: 3, queries: ['balance.ts'], executable: join(built, 'bin/glyn-node.js') }
   const cluster = await startHttpCluster(folder, cleanUp, options)
   const library: { connect: typeof connect } = await import(pathToFileURL(join(built, 'dist/index.js')).href)
-  await cluster.useClient(library.connect)
-  const driver = createDriver(cluster.bank, { ...settings, inFlight: [inFlight] })
+  const driver = createDriver(cluster.bank, settings)
   const ids = await driver.openAccounts()
-  const turns: Turn[] = []
-  async function takeTurn(): Promise<void> {
+  async function takeTurn(inFlight: number): Promise<Turn> {
     const before = await usageOf(cluster.nodes)
-    const { perSecond, p99Ms, count, generatorMicros } = await driver.sample(ids, inFlight)
+    const sample = await driver.sample(ids, inFlight, settings.durationMs / 2)
     const after = await usageOf(cluster.nodes)
-    const lone = await driver.sample(ids, 1, settings.durationMs / 4)
-    turns.push({
-      perSecond,
-      p99Ms,
-      cpuMicros: ((after.cpuSeconds - before.cpuSeconds) * 1e6) / count + generatorMicros,
-      syncs: (after.syncs - before.syncs) / count,
-      loneMs: lone.p50Ms,
-    })
+    return {
+      ...sample,
+      cpuMicros: ((after.cpuSeconds - before.cpuSeconds) * 1e6) / sample.count + sample.generatorMicros,
+      syncs: (after.syncs - before.syncs) / sample.count,
+    }
   }
-  return { turns, takeTurn, driver }
+  return { takeTurn, driver, useClient: () => cluster.useClient(library.connect) }
 }
 
 function rowOf(label: string, turns: readonly Turn[]): Row {
   const middle = (name: keyof Turn): number => median(turns, turn => turn[name])[name]
   return row('paired', label, {
-    [`commands per second, ${inFlight} in flight`]: plain(middle('perSecond')),
+    'commands per second': plain(middle('perSecond')),
+    p50: inMs(middle('p50Ms')),
     p99: inMs(middle('p99Ms')),
     'CPU time per command': inMicros(middle('cpuMicros')),
     'fsyncs per command': plain(middle('syncs')),
-    'p50 of a lone command': inMs(middle('loneMs')),
   })
+}
+
+/** The ratio is the median over pairs of adjacent turns. The side that goes first alternates. */
+async function compare(way: string, other: Side, own: Side, settings: BenchSettings): Promise<Row[]> {
+  const rows: Row[] = []
+  for (const inFlight of settings.inFlight) {
+    const theirs: Turn[] = []
+    const ours: Turn[] = []
+    for (let pair = 0; pair < 2 * settings.samples + 1; pair += 1)
+      for (const side of pair % 2 === 0 ? [other, own] : [own, other])
+        (side === own ? ours : theirs).push(await side.takeTurn(inFlight))
+    const ratios = ours.map((turn, pair) => turn.perSecond / (theirs[pair] as Turn).perSecond)
+    const load = `${way}, ${inFlightColumn(inFlight)}`
+    rows.push(
+      rowOf(`${load}, the other checkout`, theirs),
+      rowOf(`${load}, this checkout`, ours),
+      row('ratios', `three nodes, ${load}, this checkout ÷ the other`, {
+        value: plain(median(ratios, ratio => ratio)),
+      }),
+    )
+  }
+  return rows
 }
 
 await runPart(async (settings, cleanUp) => {
@@ -65,22 +78,10 @@ await runPart(async (settings, cleanUp) => {
   const other = await startSide(settings.otherPackage, join(settings.folder, 'other'), settings, cleanUp)
   const own = await startSide(dirname(dirname(executable)), join(settings.folder, 'own'), settings, cleanUp)
   await warmUpTogether([other.driver, own.driver], 2 * settings.compileMs)
-  for (let turn = 0; turn < 2 * settings.samples - 1; turn += 1)
-    for (const side of turn % 2 === 0 ? [other, own] : [own, other]) await side.takeTurn()
+  const rows = await compare('plain requests', other, own, settings)
+  for (const side of [other, own]) await side.useClient()
+  await warmUpTogether([other.driver, own.driver], settings.compileMs / 2)
+  rows.push(...(await compare('through `connect`', other, own, settings)))
   for (const side of [other, own]) await side.driver.verify()
-  const ratioOf = (name: keyof Turn) =>
-    plain(
-      median(
-        own.turns.map((turn, index) => turn[name] / (other.turns[index]?.[name] ?? Number.NaN)),
-        ratio => ratio,
-      ),
-    )
-  return [
-    rowOf('the other checkout', other.turns),
-    rowOf('this checkout', own.turns),
-    row('ratios', `three nodes through \`connect\`, ${inFlight} in flight, this checkout ÷ the other`, {
-      value: ratioOf('perSecond'),
-    }),
-    row('ratios', 'latency of a lone command, this checkout ÷ the other', { value: ratioOf('loneMs') }),
-  ]
+  return rows
 })

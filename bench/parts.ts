@@ -100,7 +100,7 @@ export const parts: readonly Part[] = [
   {
     name: 'paired',
     isOptIn: true,
-    summary: 'three nodes through connect, against another checkout (--against)',
+    summary: 'the rates of three nodes, against another checkout (--against)',
   },
   {
     name: 'aged',

@@ -5,7 +5,7 @@ export const tableHeadings = {
   throughput: 'commands per second',
   latency: 'latency of a command',
   'slow-syncs': 'commands per second with slow syncs',
-  paired: 'three nodes through `connect`',
+  paired: 'three nodes',
   variants: 'commands per second',
   'hot-aggregate': 'commands per second',
   http: 'requests per second',
