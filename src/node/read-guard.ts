@@ -1,10 +1,13 @@
 // A node that is out of touch with its database may have missed an erasure, so it must not answer from its own copies.
 // Nor must a node that formed a second cluster by mistake: it would report that existing data does not exist.
 // Requests enter a node through its API or as calls of members. Both refuse whatever this file does not exempt.
-import { mistakenClusterError } from '../api/cluster-standing.ts'
+import { type ClusterStanding, mistakenClusterError } from '../api/cluster-standing.ts'
 import type { NodeApi } from '../api/node-api.ts'
+import type { ProjectOptions } from '../api/projections-api.ts'
+import type { SubscriptionsApi } from '../features/subscriptions/index.ts'
 import type { LogEngine } from '../log-engine/log-engine.ts'
 import type { Rpc } from '../mesh/rpc.ts'
+import { interruptible } from '../time/interruptible.ts'
 
 /** Undefined with Raft, where a removal needs an operator or a replacement. */
 type Engine = Pick<LogEngine, 'isCurrent' | 'checkCurrent'> | undefined
@@ -43,7 +46,7 @@ const openCalls: ReadonlySet<string> = new Set([
 
 /** A mistaken cluster has leaders of its own, so their answers are wrong too. They refuse commands themselves. */
 const closedWhenMistaken: readonly string[] = [
-  ...['loadAggregate', 'loadEvents', 'heads', 'consumers.list'],
+  ...['loadAggregate', 'loadEvents', 'heads', 'consumers.list', 'consume', 'project'],
   ...['publish', 'forget', 'forgetStatus', 'deleteAggregate'],
 ]
 const openWhenMistaken: ReadonlySet<string> = new Set(
@@ -68,6 +71,44 @@ export function guardMistaken<Api extends object>(api: Api, isMistaken: () => bo
     if (isMistaken()) throw mistakenClusterError()
   }
   return guardCalls(api, { isCurrent: () => !isMistaken(), checkCurrent }, openWhenMistaken)
+}
+
+type Streams = Pick<NodeApi, 'watch' | 'consume' | 'project'> & SubscriptionsApi
+
+/** Makes the streams and loops that are open fail when the node finds out. A reader in this process has no other address. */
+export function endWhenMistaken(
+  api: Streams,
+  onMistaken: ClusterStanding['onMistaken'],
+  closed: AbortSignal,
+): Streams {
+  let mistake = new AbortController()
+  let ended = AbortSignal.any([closed, mistake.signal])
+  onMistaken(() => {
+    mistake.abort(mistakenClusterError())
+    // After `keep-cluster`, new streams work again.
+    mistake = new AbortController()
+    ended = AbortSignal.any([closed, mistake.signal])
+  })
+  async function loop<Result>(own: AbortSignal | undefined, run: (signal: AbortSignal) => Promise<Result>) {
+    const { signal } = mistake
+    const result = await run(own === undefined ? signal : AbortSignal.any([own, signal]))
+    signal.throwIfAborted()
+    return result
+  }
+  return {
+    subscribe: (options, paging) => api.subscribe(options, paging, ended),
+    watch: (query, question, parameters, options) =>
+      interruptible(
+        async function* (signal) {
+          yield* api.watch(query, question, parameters, { ...options, signal })
+        },
+        { signal: options?.signal, closed: mistake.signal },
+      ),
+    consume: (name, handle, options) =>
+      loop(options?.signal, signal => api.consume(name, handle, { ...options, signal })),
+    project: (options: Pick<ProjectOptions<unknown>, 'signal'>) =>
+      loop(options?.signal, signal => api.project({ ...options, signal } as ProjectOptions<unknown>)),
+  }
 }
 
 /** A refusal has the form of the call's other errors: `subscribe` throws, a stream fails when read, and the rest rejects. */

@@ -59,7 +59,7 @@ import type { NodeParts } from './node-parts.ts'
 import { type NodePorts, systemPorts } from './node-ports.ts'
 import { createNodeShutdown, finishWork, type NodeShutdown, storeCommitIndexes } from './node-shutdown.ts'
 import type { NodeTuning } from './node-tuning.ts'
-import { guardApi, guardMistaken } from './read-guard.ts'
+import { endWhenMistaken, guardApi, guardMistaken } from './read-guard.ts'
 import { type BaseContext, startFeatures } from './start-features.ts'
 import { refuseCache, type StartedLog, startLog } from './start-log.ts'
 import { startUnsentBytes } from './start-unsent-bytes.ts'
@@ -513,7 +513,8 @@ function serve(
     onMistaken: context.membership.onRefusal,
     forOperator,
   }
-  const guarded = { ...guardMistaken(forOperator, isMistaken), [standingField]: standing }
+  const streams = endWhenMistaken(forOperator, standing.onMistaken, context.closed)
+  const guarded = { ...guardMistaken({ ...forOperator, ...streams }, isMistaken), [standingField]: standing }
   return {
     api: {
       ...guarded,

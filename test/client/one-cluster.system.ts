@@ -25,9 +25,25 @@ t.setTimeout(300_000)
 const root = directoryOf(t)
 const newFolder = (): string => mkdtempSync(join(root, 'f'))
 
+/** All clusters accept the same credentials, so that only the client's choice keeps them apart. */
+const token = 'the-token-of-all-clusters-in-this-test'
+const headers = { authorization: `Bearer ${token}` }
 const patient = { timeoutMs: 60_000 }
 /** For calls that must fail. */
 const brief = { timeoutMs: 1500 }
+
+const { users, signIn } = withTestProvider(
+  defineUsers({
+    jwt: { issuer: 'https://login.example.org', audience: 'bank' },
+    may: (_, allow) => [
+      allow.execute('bank_account', allow.anyId, ['OpenAccount']),
+      allow.load('bank_account', allow.anyId),
+      allow.events('bank_account', allow.anyId),
+      allow.query('balance', 'get'),
+    ],
+    limits: { requestsPerSecond: 1000 },
+  }),
+)
 
 interface Address {
   readonly url: string
@@ -42,9 +58,10 @@ async function start(t: Test, at?: Address, options: Partial<NodeOptions> = {}):
     dataDirectory: null,
     aggregates: [bankAccount],
     queries: [balance],
+    users,
     partitions: 1,
     listen: [at?.peer ?? '127.0.0.1:0'],
-    http: { port: at === undefined ? 0 : Number(new URL(at.url).port) },
+    http: { port: at === undefined ? 0 : Number(new URL(at.url).port), token },
     ...options,
   })
   t.teardown(() => node.close())
@@ -63,13 +80,24 @@ async function marked(node: Node, amount: number): Promise<Node> {
 async function clientsOf(t: Test, addresses: readonly Address[]): Promise<[string, Client][]> {
   const urls = addresses.map(({ url }) => url)
   const peers = addresses.map(({ peer }) => peer)
+  const jwt = await signIn({ sub: 'ann' })
+  const server = createClient({ url: urls, token })
+  const ticket = async (scope, options) =>
+    (
+      await (scope.type === 'answer'
+        ? server.createAnswerTicket(scope.query, scope.question, scope.parameters, options)
+        : server.createEventsTicket(scope.aggregateType, scope.aggregateId, options))
+    ).ticket
+  await server.loadAggregate(bankAccount, 'mark', patient)
   const clients = Object.entries({
-    http: await connected(t, urls, patient),
-    lazy: await connected(t, urls, { lazy: true, batch: false }),
-    fetch: createClient({ url: urls }) as unknown as Client,
+    http: await connected(t, urls, { ...patient, token }),
+    lazy: await connected(t, urls, { lazy: true, batch: false, token }),
+    fetch: createClient({ url: urls, token }) as unknown as Client,
+    user: createClient({ url: urls, jwt: () => jwt }) as unknown as Client,
+    ticket: createClient({ url: urls, ticket }) as unknown as Client,
     libp2p: await connected(t, peers, patient),
   })
-  for (const [, client] of clients) await client.loadAggregate(bankAccount, 'mark', patient)
+  for (const [, client] of clients) await client.loadEvents(bankAccount, 'mark', patient)
   return clients
 }
 
@@ -126,14 +154,29 @@ const callsOfConnect: typeof calls = {
     return total(ofMark(database.events()))
   },
 }
-const callsOf = (client: Client) => Object.entries({ ...calls, ...('consume' in client && callsOfConnect) })
+
+/** The calls with which a server issues tickets. */
+const callsOfServers: typeof calls = {
+  async createTicket(client, options, node) {
+    const { ticket } = await client.createEventsTicket(bankAccount, 'mark', options)
+    const page = createClient({ url: node.url, ticket: async () => ticket })
+    return total(await page.loadEvents(bankAccount, 'mark', patient))
+  },
+}
+
+function requestsOf(kind: string) {
+  const { execute: _, loadAggregate: __, ...withTicket } = calls
+  if (kind === 'ticket') return withTicket
+  return kind === 'user' || kind === 'libp2p' ? calls : { ...calls, ...callsOfServers }
+}
 
 /** Makes all calls of all clients at once, so that any of them may be the first to meet the situation. */
 async function expectCluster(t: Test, clients: [string, Client][], node: Node, mark: number): Promise<void> {
   await Promise.all(
     clients.flatMap(([kind, client]) =>
-      callsOf(client).map(async ([name, call]) =>
-        t.equal(await call(client, patient, node).catch(String), mark, `${kind}: ${name}`),
+      Object.entries({ ...requestsOf(kind), ...('consume' in client && callsOfConnect) }).map(
+        async ([name, call]) =>
+          t.equal(await call(client, patient, node).catch(String), mark, `${kind}: ${name}`),
       ),
     ),
   )
@@ -142,9 +185,9 @@ async function expectCluster(t: Test, clients: [string, Client][], node: Node, m
 /** Expects that every call fails, and that `other` stores nothing. A subscription would try for ten seconds. */
 async function expectRefusal(t: Test, clients: [string, Client][], own: Node, other: Node): Promise<void> {
   const heads = await other.heads(patient)
-  const { subscribe: _, ...bounded } = calls
   await Promise.all(
     clients.map(async ([kind, client]) => {
+      const { subscribe: _, ...bounded } = requestsOf(kind)
       await Promise.all(
         Object.entries(bounded).map(([name, call]) =>
           t.rejects(call(client, brief, other), { retryable: true }, `${kind}: ${name}`),
@@ -153,7 +196,7 @@ async function expectRefusal(t: Test, clients: [string, Client][], own: Node, ot
       for (const [name, call] of 'consume' in client ? Object.entries(callsOfConnect) : [])
         t.equal(await call(client, brief, other).catch(() => 0), 0, `${kind}: ${name}`)
       const namesBoth = async (): Promise<boolean> => {
-        const text = String(await client.loadAggregate(bankAccount, 'mark', brief).catch(String))
+        const text = String(await client.loadEvents(bankAccount, 'mark', brief).catch(String))
         return [own, other].every(({ clusterId }) => text.includes(concealIdentity(clusterId)))
       }
       await eventually(namesBoth, `${kind}: the error names both clusters`)
@@ -189,9 +232,10 @@ t.test('a foreign address gets no call, until every address is foreign', async t
   const folder = newFolder()
   const lines = [1, 2, 3, 4].map(() => ({ type: 'bank_account', id: newId(), command: 'OpenAccount' }))
   writeFileSync(join(folder, 'lines'), lines.map(line => JSON.stringify(line)).join('\n'))
+  writeFileSync(join(folder, 'token'), token, { mode: 0o600 })
   const batch = await runCli(
     folder,
-    `send-command --batch lines --url ${own.url} --url ${wrong.url}`.split(' '),
+    `send-command --batch lines --http-token-file token --url ${own.url} --url ${wrong.url}`.split(' '),
   )
   t.equal(batch.code, 0, batch.err)
   for (const { id } of lines) t.match(await own.loadAggregate(bankAccount, id), { sequence: 1 }, 'CLI: batch')
@@ -208,30 +252,6 @@ t.test('a foreign address gets no call, until every address is foreign', async t
   await back.close()
   await start(t, own, { role: 'query', bootstrap: [foreign.peer] })
   await expectCluster(t, clients, foreign, 2)
-})
-
-t.test('the client of a signed-in user stays with its cluster too', async t => {
-  const { users, signIn } = withTestProvider(
-    defineUsers({
-      jwt: { issuer: 'https://login.example.org', audience: 'bank' },
-      may: (_, allow) => [
-        allow.execute('bank_account', allow.anyId, ['OpenAccount']),
-        allow.load('bank_account', allow.anyId),
-        allow.events('bank_account', allow.anyId),
-        allow.query('balance', 'get'),
-      ],
-      limits: { requestsPerSecond: 1000 },
-    }),
-  )
-  const options = { users, dataDirectory: newFolder() }
-  const own = await marked(await start(t, undefined, options), 1)
-  const foreign = await marked(await start(t, undefined, { users }), 2)
-  const jwt = await signIn({ sub: 'ann' })
-  const client = createClient({ url: [own.url, foreign.url], jwt: () => jwt }) as unknown as Client
-  await client.loadAggregate(bankAccount, 'mark', patient)
-  await own.close()
-  await expectRefusal(t, [['user', client]], own, foreign)
-  await expectCluster(t, [['user', client]], await start(t, own, options), 1)
 })
 
 t.test('a restored cluster is used only where it has replaced the original', async t => {
@@ -266,7 +286,8 @@ t.test('a second cluster that was formed by mistake releases its clients', async
   const streams = await Promise.all(
     clients.map(async ([kind, client]) => {
       const watch = client.watch(balance, 'get', { id: 'mark' }, { after: 'now' })[Symbol.asyncIterator]()
-      const events = client.subscribe({ from: 'start' })[Symbol.asyncIterator]()
+      const filter = { aggregateTypes: ['bank_account'], aggregateId: 'mark' }
+      const events = client.subscribe({ from: 'start', filter })[Symbol.asyncIterator]()
       t.match(await watch.next(), { value: { answer: { amount: 2 } } }, kind)
       await events.next()
       await events.next()
@@ -274,10 +295,29 @@ t.test('a second cluster that was formed by mistake releases its clients', async
     }),
   )
 
+  const inProcess = {
+    watch: () => Array.fromAsync(second.watch(balance, 'get', { id: 'mark' })),
+    subscribe: async () => await Array.fromAsync(second.subscribe({ from: 'start' })),
+    consume: () => second.consume('local', () => {}, { create: { from: 'start' } }),
+    project: () => second.project({ name: 'copy', store: createMemoryDatabase().store, handle() {} }),
+  }
+  const expectLocalRefusals = (when: string) =>
+    Promise.all(
+      Object.entries(inProcess).map(([name, run]) =>
+        t.rejects(run(), { code: 'UNAVAILABLE', message: /by mistake/ }, `library: ${name}, ${when}`),
+      ),
+    )
+  const ending = expectLocalRefusals('already open')
+
   const own = await start(t, first, { dataDirectory })
+  await ending
+  await expectLocalRefusals('opened later')
   for (const { kind, watch, ended } of streams) {
     t.match(await ended, { code: 'HISTORY_TRUNCATED' }, `${kind}: an open subscription reports the change`)
-    t.match(await watch.next(), { value: { answer: { amount: 1 } } }, `${kind}: an open watch moves`)
+    let update = await watch.next()
+    // The local workers have moved the position, which repeats the answer.
+    if (update.value?.answer?.amount === 2) update = await watch.next()
+    t.match(update, { value: { answer: { amount: 1 } } }, `${kind}: an open watch moves`)
     await watch.return?.()
   }
   await expectCluster(t, clients, own, 1)
@@ -285,7 +325,7 @@ t.test('a second cluster that was formed by mistake releases its clients', async
 
   const { execute: _, subscribe: __, ...reads } = calls
   const alone = {
-    http: await connected(t, second.url),
+    http: await connected(t, second.url, { token }),
     libp2p: await connected(t, second.peer),
     library: second,
   }
@@ -300,8 +340,8 @@ t.test('a second cluster that was formed by mistake releases its clients', async
       )
     }),
   )
-  t.equal((await fetch(`${second.url}/metrics`)).status, 200)
-  t.equal((await fetch(`${second.url}/v1/events`)).status, 503)
+  t.equal((await fetch(`${second.url}/metrics`, { headers })).status, 200)
+  t.equal((await fetch(`${second.url}/v1/events`, { headers })).status, 503)
 
   const operator = await connect(second.control ?? '')
   t.teardown(() => operator.close())
@@ -309,4 +349,12 @@ t.test('a second cluster that was formed by mistake releases its clients', async
     t.equal(await read?.(operator, patient, second), 2, `control socket: ${name}`)
   const saved = await runCli(newFolder(), ['backup', 'saved', '--data-dir', join(second.control ?? '', '..')])
   t.equal(saved.code, 0, saved.err)
+
+  await second.keepCluster()
+  for (const name of ['watch', 'subscribe'])
+    t.equal(
+      await calls[name]?.(second as unknown as Client, patient, second),
+      2,
+      `after keep-cluster: ${name}`,
+    )
 })
