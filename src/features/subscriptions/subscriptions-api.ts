@@ -45,8 +45,8 @@ export interface SubscriptionsNeeds extends ExportGuardNeeds {
 }
 
 export interface SubscriptionsApi {
-  /** As in the node API. `paging` is for other features of the node. */
-  subscribe(options: Parameters<NodeApi['subscribe']>[0], paging?: Paging): Subscription
+  /** As in the node API. `paging` and `ended` are for other parts of the node. `ended` must include `closed`. */
+  subscribe(options: Parameters<NodeApi['subscribe']>[0], paging?: Paging, ended?: AbortSignal): Subscription
 }
 
 export function createSubscriptionsApi(needs: SubscriptionsNeeds): SubscriptionsApi {
@@ -73,13 +73,15 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
   const stored = shareFeed(decrypted)
   const current = needs.upcaster.isNeeded ? shareFeed(upcastingFeed(decrypted, needs.upcaster)) : stored
   const readingAhead = new Set<() => void>()
-  needs.erasure.onForgotten(() => {
+  function discardReads(): void {
     for (const { options, ordered } of [stored, current]) {
       options.tail.forget()
       ordered?.forget()
     }
     for (const forget of readingAhead) forget()
-  })
+  }
+  needs.erasure.onForgotten(discardReads)
+  needs.upcaster.onCodeChanged(discardReads)
 
   function orderFor(order: 'cluster' | undefined, tail: LiveTail | undefined): OrderSource | undefined {
     if (order === undefined) return undefined
@@ -100,7 +102,7 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
   }
 
   return {
-    subscribe({ upcast = false, order, ...options }, paging) {
+    subscribe({ upcast = false, order, ...options }, paging, ended = closed) {
       const { feed, options: shared, ordered } = upcast ? current : stored
       return subscribeToFeed(feed, {
         ...options,
@@ -108,7 +110,7 @@ export function createSubscriptionsApi(needs: SubscriptionsNeeds): Subscriptions
         paging,
         currentHistory: needs.history(),
         inOrder: orderFor(order, ordered),
-        closed,
+        closed: ended,
         followed: needs.followed,
         guardExport: range => guardExport(needs, range),
         partitions: needs.dataPartitions(),

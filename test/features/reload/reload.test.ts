@@ -33,6 +33,7 @@ async function startNode(t: Test, reload: boolean) {
   const config = t.testdir({
     'factor.ts': 'export const factor = 1',
     aggregates: { 'counter.ts': sums },
+    queries: {},
     handlers: { 'teller.ts': handler('first') },
     processes: { 'copier.ts': process('copy') },
   })
@@ -322,4 +323,42 @@ t.test('every reader that retries an event gets it upcast by the reloaded code',
   await node.consumers.nack('ordered', first.lease)
   const again = await node.consumers.pull('ordered', { timeoutMs: 60_000 })
   t.same(again.events[0].data, { by: 3, cents: 300 })
+})
+
+t.test('lagging queries and subscriptions get their events upcast by the reloaded code', async t => {
+  const { node, write, told } = await startNode(t, true)
+  write('aggregates/named.ts', versioned(''))
+  await told('named: the new code is live')
+  const kinds = { failing: '', ordered: "order: 'cluster',", paused: '' }
+  for (const [name, more] of Object.entries(kinds))
+    write(
+      `queries/${name}.ts`,
+      `export default { name: '${name}', filter: { aggregateTypes: ['named'] }, ${more}
+        init: db => db.exec('create table got (cents)'),
+        handle(_, events, { db }) {
+          for (const { data } of events) {
+            if (data.cents === undefined) throw new Error('${name} needs cents')
+            db.prepare('insert into got values (?)').run(data.cents)
+          }
+        },
+        answer: { all: db => db.prepare('select cents from got').pluck().all() } }`,
+    )
+  const got = (name: string) => node.query(name, 'all', {}, { after: 'now', timeoutMs: 60_000 })
+  for (const name of Object.keys(kinds))
+    await eventually(() => got(name).catch(() => false), `${name} answers`)
+  await node.queries.pause('paused')
+  const options = { upcast: true, filter: { aggregateTypes: ['named'] } }
+  const [eager, idle] = [1, 2].map(() => node.subscribe({ from: 'now', ...options })[Symbol.asyncIterator]())
+  const firsts = [eager.next(), idle.next()]
+  await node.execute('named', 'n', { type: 'Add', data: { by: 3 } })
+  await Promise.all(firsts)
+  await node.execute('named', 'n', { type: 'Add', data: { by: 4 } })
+  t.same((await eager.next()).value.data, { by: 4 }, 'the second event was read by the earlier code')
+  for (const name of ['failing', 'ordered']) await told(`${name} needs cents`)
+
+  write('aggregates/named.ts', versioned(inCents))
+  for (const name of ['failing', 'ordered']) t.same(await got(name), [300, 400], name)
+  await node.queries.resume('paused')
+  t.same(await got('paused'), [300, 400], 'paused')
+  t.same((await idle.next()).value.data, { by: 4, cents: 400 }, 'subscription')
 })
