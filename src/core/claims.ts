@@ -4,8 +4,9 @@
 import { type AnyAggregate, type Rejection, reject } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import type { AggregateKey } from './command.ts'
-import { fullMessage, GlynError } from './errors.ts'
+import { GlynError } from './errors.ts'
 import { showValue } from './format.ts'
+import { locatedMessage } from './located-message.ts'
 import type { Outcome } from './outcome.ts'
 import { onLoan } from './state-access.ts'
 import { systemPrefix } from './system-types.ts'
@@ -53,7 +54,7 @@ function listedClaims({ type, claims }: Claiming, state: unknown, aggregateId: s
   try {
     found = onLoan(claims).read(state, '', own => claims(own, aggregateId))
   } catch (cause) {
-    return fail(`threw: ${fullMessage(cause)}`, cause)
+    return fail(`threw: ${locatedMessage(cause)}`, cause)
   }
   if (isPromise(found)) return fail('returned a promise; allowed: a list of strings, returned synchronously')
   if (!Array.isArray(found)) return fail(`returned ${showValue(found, 80)}; allowed: a list of strings`)

@@ -1,8 +1,9 @@
 // Determines the data subject of each event with the aggregate's `subject` function.
 import type { AnyAggregate } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
-import { fullMessage, GlynError } from './errors.ts'
+import { GlynError } from './errors.ts'
 import type { DomainEvent } from './event.ts'
+import { locatedMessage } from './located-message.ts'
 import { checkName } from './names.ts'
 import type { RecordedEvent } from './record.ts'
 import { isOwnEvent } from './system-types.ts'
@@ -26,7 +27,7 @@ export function subjectsOf(
         `its parts are about ${[...found].join(' and ')}; allowed: one subject, because they are encrypted with one key`,
       )
     } catch (cause) {
-      const why = fullMessage(cause)
+      const why = locatedMessage(cause)
       throw new GlynError('AGGREGATE_FAILED', `${aggregate.type}: subject(${type}): ${why}`, { cause })
     }
   })

@@ -26,6 +26,12 @@ export function toErrorText(error: unknown): ErrorText {
   return { message, stack: stack === null ? null : cutText(stack) }
 }
 
+export function toError({ message, stack }: ErrorText): Error {
+  const error = new Error(message)
+  error.stack = stack ?? message
+  return error
+}
+
 /** Remembers the most recent error. */
 export interface ErrorMemory {
   readonly last: LastError | null

@@ -4,6 +4,7 @@
 import { durationMs } from '../../core/delay.ts'
 import { fullMessage, messageOf } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
+import { locatedMessage } from '../../core/located-message.ts'
 import type { StoredEvent } from '../../core/record.ts'
 import { toEventEnvelope } from '../../store/event-envelope.ts'
 import { pause } from '../../time/waiting.ts'
@@ -206,7 +207,7 @@ class ActivityRun {
       result = await traceHandler(this.#settings.name, event, calling)
     } catch (error) {
       if (adviceOf(error)?.never !== 'permanent' || this.#settings.activity?.hasOnGiveUp !== true) throw error
-      return this.#giveUp('permanent', fullMessage(error))
+      return this.#giveUp('permanent', fullMessage(error), locatedMessage(error))
     } finally {
       release()
     }
@@ -239,15 +240,15 @@ class ActivityRun {
   }
 
   /** Giving up competes for the same step as a result, which wins if it was recorded first. */
-  async #giveUp(code: GiveUpReason['code'], message: string): Promise<FoundStep> {
+  async #giveUp(code: GiveUpReason['code'], message: string, logged = message): Promise<FoundStep> {
     const { cursor } = this.#progress
     const reason = { code, message, ...(cursor === undefined ? {} : { cursor }) }
     const result = await this.#decide({ type: 'onGiveUp', reason }).catch((error: unknown) => {
-      throw invalidResult(`onGiveUp failed (${code}): ${fullMessage(error)}`)
+      throw invalidResult(`onGiveUp failed (${code}): ${locatedMessage(error)}`)
     })
     const step = { ...this.#stepOf(result), gaveUp: code }
     const winner = await this.#steps.record(this.#idOf(this.#page), step, metadataOf(this.#event))
-    if (winner.gaveUp !== undefined) this.#warn(`gave up (${winner.gaveUp}): ${message}`)
+    if (winner.gaveUp !== undefined) this.#warn(`gave up (${winner.gaveUp}): ${logged}`)
     return winner
   }
 

@@ -2,7 +2,8 @@
 // again changes nothing. A rejection goes to `rejected` or on the list of refused commands, and is never only logged.
 import { aggregateName } from '../../core/aggregate-name.ts'
 import type { AggregateKey } from '../../core/command.ts'
-import { fullMessage, hasCode } from '../../core/errors.ts'
+import { hasCode } from '../../core/errors.ts'
+import { locatedMessage } from '../../core/located-message.ts'
 import { type Outcome, type Rejected, type RejectedAt, reasonNotKept } from '../../core/outcome.ts'
 import { answeredBeforeRestore } from '../../core/system-types.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
@@ -152,7 +153,7 @@ async function deliverRejection(
     recorded = await steps.record(id, decided, step.metadata)
   } catch (error) {
     signal.throwIfAborted()
-    const text = `${process}: rejected failed, so the command is listed: ${fullMessage(error)}`
+    const text = `${process}: rejected failed, so the command is listed: ${locatedMessage(error)}`
     throttledLog(environment.log, environment.clock, text).error({ process, code }, text)
     recorded = await steps.record(id, unhandled, step.metadata)
   }

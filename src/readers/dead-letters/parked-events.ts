@@ -65,7 +65,7 @@ export function movedTo<Entry extends StoredParkedEvent>(
 /** The limit per owner and partition, with one parked event per aggregate. At the limit, the partition waits. */
 export const parkedMax = 500
 /** The maximum length of a reason. */
-const messageCharactersMax = 500
+export const messageCharactersMax = 500
 /** The maximum number of parked events that one log entry changes. */
 const changesMax = 100
 const snapshotEvery = 100

@@ -4,7 +4,13 @@ import { blame } from '../../core/blame.ts'
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
-import { createErrorMemory, type ErrorText, type LastError, toErrorText } from '../../plugin/error-text.ts'
+import {
+  createErrorMemory,
+  type ErrorText,
+  type LastError,
+  toError,
+  toErrorText,
+} from '../../plugin/error-text.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import { createPluginThread, type PluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
 import { type StartThread, startThread } from '../../plugin/start-thread.ts'
@@ -300,10 +306,4 @@ export function createHandlerThread(init: {
       await closed
     },
   }
-}
-
-function toError({ message, stack }: ErrorText): Error {
-  const error = new Error(message)
-  error.stack = stack ?? message
-  return error
 }

@@ -3,14 +3,14 @@ import { aggregateName } from '../../core/aggregate-name.ts'
 import { invariant } from '../../core/assert.ts'
 import { runningTime } from '../../core/clock.ts'
 import type { AggregateKey } from '../../core/command.ts'
+import { locatedMessage } from '../../core/located-message.ts'
 import { eventIdOf, nextPartPosition, partIn, type StoredEvent } from '../../core/record.ts'
-import { movedTo } from '../dead-letters/parked-events.ts'
+import { toError } from '../../plugin/error-text.ts'
+import { messageCharactersMax, movedTo } from '../dead-letters/parked-events.ts'
 import type { DeferredEvent } from './deferred-list.ts'
 import { Lane } from './lane.ts'
 import type { LaneState } from './lane-state.ts'
 import type { ReactionEnvironment } from './reaction.ts'
-
-const messageCharactersMax = 500
 
 /** Where the lane's events are kept. It is separate from the phase, because a deferred lane continues to run and back off. */
 type LaneStorage =
@@ -96,7 +96,7 @@ export class AggregateLane extends Lane {
       progress === undefined
         ? 'its call is slow, or its aggregate has a backlog'
         : 'its fan-out is in progress'
-    const message = failure?.message ?? `it has not failed; ${why}`
+    const reason = failure && locatedMessage(toError(failure), messageCharactersMax)
     const entry: DeferredEvent = {
       aggregate: this.aggregate,
       event,
@@ -104,7 +104,7 @@ export class AggregateLane extends Lane {
       sequence: row.sequence,
       index: row.index,
       attempts: count,
-      ...reasons.keep(message.slice(0, messageCharactersMax), row),
+      ...reasons.keep(reason ?? `it has not failed; ${why}`, row),
       time: failure?.time ?? new Date(clock.wallTime()).toISOString(),
       state: 'retrying',
     }

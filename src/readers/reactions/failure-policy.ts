@@ -2,10 +2,12 @@
 import type { Verdict } from '../../core/blame.ts'
 import { runningTime } from '../../core/clock.ts'
 import { fullMessage } from '../../core/errors.ts'
+import { locatedMessage } from '../../core/located-message.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { createErrorMemory, type LastError, toErrorText } from '../../plugin/error-text.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { parkedCommand } from '../dead-letters/parked-command.ts'
+import { messageCharactersMax } from '../dead-letters/parked-events.ts'
 import { adviceOf, type RetryAdvice } from './call-errors.ts'
 import { readerOfKey } from './checkpoint-keys.ts'
 import type { Lane } from './lane.ts'
@@ -69,6 +71,7 @@ function actionAfter({
 
 /** A decision about one failure. */
 export interface Judgement extends Decision {
+  /** The reason to store if the event is parked. */
   readonly message: string
   /** Logs the action that the cursor has taken. It is a retry if the event could not be parked. */
   report(action: Decision['action']): void
@@ -98,9 +101,11 @@ export function createFailurePolicy(init: {
   const { clock, log } = init.environment
   const errors = createErrorMemory(clock)
 
-  function report(row: StoredEvent, attempt: number, message: string, { action, delayMs }: Decision): void {
+  function report(row: StoredEvent, attempt: number, error: unknown, { action, delayMs }: Decision): void {
+    const message = locatedMessage(error)
     const what = `${reaction.key}: event ${eventIdOf(row)}: ${message}`
-    const fields = { reaction: reaction.key, partition, index: row.index, attempt }
+    const where = { reaction: reaction.key, partition, index: row.index, attempt }
+    const fields = action === 'retry' ? where : { ...where, stack: toErrorText(error).stack }
     if (action === 'skip') log.error(fields, `${what}; skipped because of onError`)
     else if (action === 'stop') log.error(fields, `${what}; stopped on this partition because of onError`)
     else if (action === 'park') {
@@ -138,8 +143,8 @@ export function createFailurePolicy(init: {
       })
       return {
         ...decision,
-        message,
-        report: action => report(row, attempts.count, message, { ...decision, action }),
+        message: locatedMessage(error, messageCharactersMax),
+        report: action => report(row, attempts.count, error, { ...decision, action }),
       }
     },
     lastError: () => errors.last,

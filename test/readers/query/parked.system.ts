@@ -99,8 +99,8 @@ t.test(
       ],
     })
     t.equal((await parking.parked(1)).entries.length, 1, 'no more than asked for')
-    const text = 'query count: 1:2 of bank_account bad is parked after 3 attempts: not thirteen'
-    t.ok(lines.some(({ level, message }) => level === 'error' && message === text))
+    const text = /^query count: 1:2 of bank_account bad is parked after 3 attempts: not thirteen \(\S+:\d+\)$/
+    t.ok(lines.some(({ level, message }) => level === 'error' && text.test(message)))
 
     t.match(await parking.retry({ of: 'bad' }), {
       handled: 0,
@@ -330,7 +330,10 @@ t.test('entries that the filter keeps out are not taken for the one that failed'
   t.match(parking.status('count'), { parked: 1, held: 0 })
   t.match(await parking.parked(), { entries: [{ entry: '1:3', attempts: 1 }] })
   const told = parking.lines.filter(({ message }) => /is parked/.test(message)).map(({ message }) => message)
-  t.strictSame(told, ['query count: 1:3 of bank_account bad is parked after 1 attempt: not thirteen'])
+  t.match(
+    told.join('\n'),
+    /^query count: 1:3 of bank_account bad is parked after 1 attempt: not thirteen \(\S+:\d+\)$/,
+  )
 })
 
 t.test('what is held in the same batch as it is forgotten is forgotten', async t => {

@@ -198,7 +198,7 @@ test('a skipped event is logged, and its lane continues', async (t, setUp) => {
   world.fail('a1')
   await world.commit('a a')
   t.same([world.calls(), world.position], ['a1 a2', 2])
-  t.match(world.logged, [/a1 failed; skipped/])
+  t.match(world.logged, [/a1 failed \(scripted-steps\.ts:\d+\); skipped/])
 })
 
 test('a pause halts the running call, and a resume continues after it', async (t, setUp) => {
@@ -314,9 +314,9 @@ test('a call that a pause has halted is no failure, and continues with the resum
 })
 
 for (const [onError, message] of [
-  ['again', /a1 failed; retrying in 100 ms/],
-  ['stop', /a1 failed; stopped on this partition/],
-  ['park', /a1 failed; parked: .*mail/],
+  ['again', /a1 failed \(scripted-steps\.ts:\d+\); retrying in 100 ms/],
+  ['stop', /a1 failed \(scripted-steps\.ts:\d+\); stopped on this partition/],
+  ['park', /a1 failed \(scripted-steps\.ts:\d+\); parked: .*mail/],
 ])
   test(`the verdict ${onError} is logged, and the status has the stack`, async (t, setUp) => {
     const world = setUp({ history: 'a', onError })

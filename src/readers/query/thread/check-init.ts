@@ -2,7 +2,7 @@
 // tables and data. An `init` that works only on an empty database is detected before it creates a read model, rather
 // than at the next start of the node.
 import Sqlite, { type Database } from 'better-sqlite3'
-import { fullMessage } from '../../../core/errors.ts'
+import { locatedMessage } from '../../../core/located-message.ts'
 
 /** An `init` that writes more rows than this is not run a second time. */
 const rowsMax = 10_000
@@ -17,7 +17,7 @@ export function checkInit(init: (db: Database) => void): void {
     try {
       init(db)
     } catch (cause) {
-      const why = fullMessage(cause)
+      const why = locatedMessage(cause)
       throw new Error(
         `init fails when it runs a second time, and it runs each time the query is loaded: ${why}. Use \`create table if not exists\` and \`insert or ignore\``,
         { cause },

@@ -1,7 +1,8 @@
 // Serves the requests that a runner receives: questions for the plugin, and operations on dead letters.
 import type { AggregateKey } from '../../../core/command.ts'
-import { fullMessage, GlynError, hasCode, isGlynError, toErrorBody } from '../../../core/errors.ts'
+import { GlynError, hasCode, isGlynError, toErrorBody } from '../../../core/errors.ts'
 import { encodeJson } from '../../../core/json.ts'
+import { locatedMessage } from '../../../core/located-message.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { AnswerCall, FromRunner, ToRunner } from '../runner-messages.ts'
@@ -148,7 +149,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
 
   const explain = ({ kind, question }: Pick<AskMessage, 'kind' | 'question'>, error: unknown): unknown => {
     if (isGlynError(error)) return error
-    const why = fullMessage(error)
+    const why = locatedMessage(error)
     const what = kind === 'question' || kind === 'watch' ? question : `${kind} of parked entries`
     return new GlynError('QUERY_FAILED', `query ${query.name}: ${what} threw: ${why}`)
   }

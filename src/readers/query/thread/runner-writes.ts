@@ -1,7 +1,8 @@
 // Applies batches and messages to the read model of a runner, and reports the progress or the failure to the host.
 import { counted } from '../../../core/counted.ts'
+import { locatedMessage } from '../../../core/located-message.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
-import { toErrorText } from '../../../plugin/error-text.ts'
+import { toError, toErrorText } from '../../../plugin/error-text.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { applyBatch, applyInTurn, type FullRun, parkBatch, type Run } from './apply-batch.ts'
 import { applyMessage } from './apply-message.ts'
@@ -103,7 +104,9 @@ export class RunnerWrites {
     const first = events[0]
     const name = nameOf({ partition, index: throughIndex })
     const of = first === undefined ? '' : ` of ${first.aggregate.type} ${first.aggregate.id}`
-    this.reportParked(`${name}${of} is parked after ${counted(why.attempts, 'attempt')}: ${why.message}`)
+    this.reportParked(
+      `${name}${of} is parked after ${counted(why.attempts, 'attempt')}: ${locatedMessage(toError(why))}`,
+    )
   }
 
   #handledOf(batches: readonly Batch[], index: number): ReturnType<typeof handledOf> {
