@@ -3,8 +3,9 @@
 import { checkPositive } from '../api/check-arguments.ts'
 import type { ConsumeOptions, ConsumersApi, PulledEvents } from '../api/consumers-api.ts'
 import type { Cancel, Clock, Random } from '../core/clock.ts'
-import { fullMessage, GlynError, hasCode, isGlynError } from '../core/errors.ts'
+import { GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
+import { locatedMessage } from '../core/located-message.ts'
 import { restoreName } from '../core/system-types.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import type { HandlerContext, HandlerFunction, WithUuid } from '../readers/handler/define-handler.ts'
@@ -138,7 +139,7 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
         } catch (error) {
           if (lost.signal.aborted) return
           onError(error, event)
-          const text = fullMessage(error).slice(0, messageCharactersMax)
+          const text = locatedMessage(error, messageCharactersMax)
           return await end(() => consumers.nack(name, lease, { event: event.id, error: text }))
         }
         done = index + 1

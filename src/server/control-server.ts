@@ -143,7 +143,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
     stallWatch,
     tickets,
     audit,
-    errorBodyFor: createErrorBodyFor(log, systemClock),
+    errorBodyFor: createErrorBodyFor(log, systemClock, options.users === 'development'),
     log,
   }
   const users = options.users === undefined ? undefined : createServerUsers(options.users, context)

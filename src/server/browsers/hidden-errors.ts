@@ -21,7 +21,8 @@ const linesPerMinuteMax = 60
 /** Returns the body that the caller of this request may see. */
 export type ErrorBodyFor = (request: FastifyRequest, error: unknown) => ErrorBody
 
-export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>): ErrorBodyFor {
+/** Under `dev`, anyone can sign in as any user, and the developer needs the real error in the page's console. */
+export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>, isDev: boolean): ErrorBodyFor {
   let minute = { startedMs: Number.NEGATIVE_INFINITY, lines: new Map<string, number>() }
 
   function logHidden(request: FastifyRequest, { code, message }: ErrorBody): void {
@@ -46,10 +47,11 @@ export function createErrorBodyFor(log: Log, clock: Pick<Clock, 'now'>): ErrorBo
     const advice = retryable ? 'Retry it. If it keeps failing, report' : 'Report'
     // Clients ask another node if a read model is being built.
     const { building } = (code === 'QUERY_LAGGING' ? (body.details ?? {}) : {}) as { building?: unknown }
+    const text =
+      forUser ?? `the request failed on the server. ${advice} the request id ${request.id} to the operator`
     return {
       code,
-      message:
-        forUser ?? `the request failed on the server. ${advice} the request id ${request.id} to the operator`,
+      message: isDev && hasJwt(request) ? `${text}. Only dev shows the cause: ${body.message}` : text,
       retryable,
       details: { requestId: request.id, ...(building === undefined ? {} : { building }) },
     }

@@ -158,3 +158,12 @@ t.test('internal errors give a code and a request id, on every route', async t =
     }
   t.match((await send('master', 'ticket/acme/1', 'Crash')).text, 'hunter2')
 })
+
+t.test('under dev, a user also gets the real error, with its file and line', async t => {
+  const development = await serveUsers(t, node, { server: { users: 'development' } })
+  for (const { json } of [
+    await development.send(asAnn, 'ticket/acme/1', 'Crash'),
+    await development.ask('GET /v1/queries/desk/broken?org=acme', { as: asAnn }),
+  ])
+    t.match(json.error.message, /Only dev shows the cause: .* threw: .*\(help-desk\.ts:\d+\)$/)
+})
