@@ -6,14 +6,15 @@ import { copyState } from '../../core/own-state.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { schemaIssues, validateSync } from '../../core/schema-issues.ts'
 import { isOwnEvent } from '../../core/system-types.ts'
-import { describeMisfit, misfitOf, upcastEvent } from '../../core/upcast.ts'
+import { currentVersion, describeMisfit, misfitOf, upcastEvent } from '../../core/upcast.ts'
 import { createCodeWatch } from '../doctor/doctor-code.ts'
 import { type CheckContext, leftOut, withProgress } from './context.ts'
 import { createFieldChanges } from './field-changes.ts'
-import { finding, formatCount, plural, type ReleaseFinding, type Subject, Tally } from './finding.ts'
+import { finding, formatCount, plural, type ReleaseFinding, risk, type Subject, Tally } from './finding.ts'
 import { applyRecipe } from './recipes.ts'
 import { describeIssue, type Redaction, showBriefly, wordsOf } from './redaction.ts'
 import { codeOf, type Definition, hasUnloaded } from './release.ts'
+import { fieldsOf } from './schema-changes.ts'
 import { StateComparison } from './state-comparison.ts'
 import type { StateDifference } from './state-difference.ts'
 
@@ -223,6 +224,16 @@ export async function checkAggregate(
         'Add an upcast step that converts the old events.',
       ),
     )
+  // An optional field that is renamed without an upcast step still matches its schema, and may be in no state.
+  for (const [event, schema] of Object.entries((invalid.count === 0 && before?.eventSchemas) || {})) {
+    if (currentVersion(before ?? aggregate, event) !== currentVersion(aggregate, event)) continue
+    const [old, next] = [fieldsOf(schema), fieldsOf(aggregate.eventSchemas?.[event])]
+    const [gone, added] = [old.find(one => !next.includes(one)), next.find(one => !old.includes(one))]
+    if (gone === undefined || added === undefined) continue
+    const text = `the event ${event} has the field ${added} instead of ${gone}, but no new version`
+    const found = risk('schema', loaded, text, 'If the field was renamed, add an upcast step.')
+    findings.push({ ...found, accept: `${found.accept}:${event}` })
+  }
   if (invalidBefore.count > 0)
     findings.push(
       finding('warning', 'schema', loaded, `${schemaText(invalidBefore)}; the old schemas refuse them too`),

@@ -84,7 +84,7 @@ export function createFieldChanges(emptyStates: readonly unknown[], isFormerWord
         const text = `the field ${from} is renamed to ${to} ${inStates(arrivedIn(target))}`
         found.set(`rename:${from}=${to}`, finding('failed', 'state', subject, text))
       }
-      const lost = groups.filter(({ targets }) => !targets.includes(target ?? ''))
+      const lost = [...new Set([...telling, ...groups])].filter(one => !one.targets.includes(target ?? ''))
       const text = `the value of the field ${field} is lost ${inStates(lost)}`
       if (lost.length > 0) found.set(`loss:${field}`, finding('failed', 'state', subject, text, advice))
     }

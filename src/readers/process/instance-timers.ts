@@ -2,7 +2,7 @@
 import type { AggregateKey } from '../../core/command.ts'
 import type { EventLocator } from '../../core/record.ts'
 import type { Actions, After, Send } from './actions.ts'
-import { isSameSchedule, nextOccurrence, type Schedule } from './schedule.ts'
+import { isSameSchedule, nextOccurrence, type Schedule, type TimerTime } from './schedule.ts'
 import { isAbbreviation } from './time-zone.ts'
 import { currentName, type TimerIdentity, type TimerOrigin } from './timer-names.ts'
 
@@ -44,13 +44,6 @@ export interface StoredTimer extends TimerBody {
 export interface InstanceTimer extends TimerBody, TimerOrigin, Pick<StoredTimer, 'moved'> {
   /** The date of a timer that fires only once. It follows from the time of its step. */
   readonly dueMs?: number
-}
-
-/** When a timer fires next. A moved timer is dropped if that is more than `lateMs` in the past. */
-export interface TimerTime {
-  readonly dueMs: number
-  readonly schedule?: Schedule | undefined
-  readonly lateMs?: number | undefined
 }
 
 /** A timer as stored in the migration that renames it or replaces its commands. */
@@ -156,7 +149,7 @@ const dateMsOf = ({ pastMs, delayMs }: StoredTimer, setMs: number): number => pa
 
 /** Returns a waiting timer as a step at `timeMs` sets it for another time, or undefined if that time is over. */
 export function withTime(
-  timer: InstanceTimer,
+  timer: TimerBody,
   { dueMs, schedule, lateMs = Infinity }: TimerTime,
   timeMs: number,
 ): Omit<StoredTimer, 'name'> | undefined {
@@ -311,7 +304,7 @@ export function applyTimers(
 const formerNamesOf = ({ formerNames }: InstanceTimer): Pick<InstanceTimer, 'formerNames'> =>
   formerNames === undefined ? {} : { formerNames }
 
-export function changeTimer(
+function changeTimer(
   timer: InstanceTimer,
   { from, name, sends }: ChangedTimer,
   until: number,

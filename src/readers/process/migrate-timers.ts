@@ -4,16 +4,9 @@ import { toJson } from '../../core/json.ts'
 import { checkTimerName, type Send, send } from './actions.ts'
 import type { TimerMigration, WaitingTimer } from './define-migrations.ts'
 import type { InstanceState, Reacted } from './instance-state.ts'
-import {
-  type ChangedTimer,
-  changeTimer,
-  type InstanceTimer,
-  type StoredTimer,
-  storedSend,
-  type TimerTime,
-  withTime,
-} from './instance-timers.ts'
+import { type ChangedTimer, type InstanceTimer, storedSend, withTime } from './instance-timers.ts'
 import { isSameTime, movedTime, showTime, timeOf } from './move-timer.ts'
+import type { TimerTime } from './schedule.ts'
 import { currentName, nameWhenSet } from './timer-names.ts'
 
 /** A timer on its way through the migrations. */
@@ -85,9 +78,9 @@ export function timerChanges(
   const isMoved = ({ stored, time }: MigratingTimer): boolean => !isSameTime(timeOf(stored), time)
   const moving = remaining.some(isMoved) ? remaining.filter(one => isMoved(one) || one.name !== one.from) : []
   const over: string[] = []
-  const set = moving.flatMap(({ from, stored, name, time, sends }): StoredTimer | readonly [] => {
-    const change = { from, name, ...(sends && { sends }) }
-    const timer = withTime(changeTimer(stored, change, 0), time, timeMs)
+  const set = moving.flatMap(({ from, stored, name, time, sends }) => {
+    const { again: _, ...withoutAgain } = stored
+    const timer = withTime(sends === undefined ? stored : { ...withoutAgain, sends }, time, timeMs)
     if (timer === undefined) over.push(showTime(time).dueAt)
     return timer ? { name, ...timer, moved: { from, origin: stored.moved?.origin ?? stored.setBy } } : []
   })

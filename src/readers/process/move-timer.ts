@@ -2,8 +2,8 @@
 import { durationMs } from '../../core/delay.ts'
 import { again, at } from './actions.ts'
 import type { TimerMigration, WaitingTimer } from './define-migrations.ts'
-import type { InstanceTimer, TimerTime } from './instance-timers.ts'
-import { isSameSchedule, nextOccurrence, parseSchedule, type Schedule } from './schedule.ts'
+import type { InstanceTimer } from './instance-timers.ts'
+import { isSameSchedule, nextOccurrence, parseSchedule, type Schedule, type TimerTime } from './schedule.ts'
 import { offsetMs, toUtc } from './time-zone.ts'
 
 const dayMs = 86_400_000

@@ -28,6 +28,13 @@ export type Schedule =
   | { readonly everyMs: number }
   | { readonly time: string; readonly timeZone: string; readonly on?: readonly ScheduleDay[] }
 
+/** When a timer fires next. A moved timer is dropped if that is more than `lateMs` in the past. */
+export interface TimerTime {
+  readonly dueMs: number
+  readonly schedule?: Schedule | undefined
+  readonly lateMs?: number | undefined
+}
+
 const dayMs = 86_400_000
 /** A shorter interval would amount to a busy loop. */
 const everyMsMin = 1000
