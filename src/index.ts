@@ -95,6 +95,7 @@ export type {
   Readiness,
   ReadOptions,
   SharedSettings,
+  StoryOptions,
   SubjectReport,
   SubscribeOptions,
   Subscription,

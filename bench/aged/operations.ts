@@ -124,6 +124,11 @@ export const operations: Cases = {
     const { boxes } = await node.get<{ boxes: unknown[] }>(`/v1/story/order%2F${orderId(1)}`)
     return boxes.length
   }),
+  'linked steps of a story': onWarmNode(async node => {
+    const ask = (query: string) => node.get<{ boxes: unknown[] }>(`/v1/story/order%2F${orderId(1)}${query}`)
+    // Releases before 0.8.0 refuse the option, and show these steps only with the whole story.
+    return (await ask('?linkedOnly=true').catch(() => ask(''))).boxes.length
+  }),
   'search for a command id': onWarmNode(async node => {
     const { found } = await node.get<{ found: unknown[] }>(`/v1/find/${commandIdOf(orderId(1), 'Note')}`)
     return found.length

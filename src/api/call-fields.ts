@@ -126,7 +126,7 @@ const callFields: Table<Omit<NodeApi, 'executeNext'>> = {
   activity: [read],
   speed: [read],
   flow: [read],
-  story: ['text', read],
+  story: ['text', { linkedOnly: true, ...read }],
   find: ['text', read],
   explain: ['aggregate type', 'aggregate id', read],
   latestSnapshot: ['aggregate type', 'aggregate id', read],

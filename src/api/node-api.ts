@@ -179,6 +179,12 @@ export interface Subscription<Envelope extends EventEnvelope = EventEnvelope>
   batches?(): AsyncIterable<EventBatch<Envelope>>
 }
 
+/** Options of `story`. */
+export interface StoryOptions extends ReadOptions {
+  /** Returns only the steps that are linked by id, and does not search for the commands of handlers and other clients. */
+  readonly linkedOnly?: boolean
+}
+
 /** A message that was sent. */
 export interface PublishedMessage {
   /** The message id, a UUIDv7. */
@@ -262,7 +268,7 @@ export interface MemberApi extends Pick<InspectionApi, 'latestSnapshot' | 'aggre
    * Returns the causal trace of a business case, including what is pending. `of` is an aggregate such as `order/o-300`,
    * or an event, command or correlation id. Throws ENTITY_NOT_FOUND or TIMEOUT.
    */
-  story(of: string, options?: ReadOptions): Promise<Story>
+  story(of: string, options?: StoryOptions): Promise<Story>
   /**
    * Searches for aggregates by id or id prefix, for event, command and correlation ids, and for event types. Prefixes
    * and types are searched only in this node's data.

@@ -110,7 +110,15 @@ export const storyOperations = {
     summary: 'Returns the causal trace of a business case: its events, process steps and pending work',
     description:
       '`of` is an aggregate such as `order/o-300`, or an event, command or correlation id. Steps that the caller may not read are omitted.',
-    parameters: [timeoutMs],
+    parameters: [
+      {
+        name: 'linkedOnly',
+        description:
+          'Returns only the steps that are linked by id, and does not search for the commands of handlers and other clients.',
+        schema: { type: 'boolean', default: false },
+      },
+      timeoutMs,
+    ],
     answers: { 200: { json: story } },
     errors: ['ENTITY_NOT_FOUND', 'TIMEOUT'],
     call: { method: 'story', anyMember: true, forCaller: visibleStory },

@@ -13,7 +13,11 @@ const pollMs = 2000
 const dataMax = 90
 
 export function StoryView({ of }: { readonly of: string }): JSX.Element {
-  const { answer, error } = usePolled<Story>(`v1/story/${encodeURIComponent(of)}`, pollMs)
+  const path = `v1/story/${encodeURIComponent(of)}`
+  const { answer: searched, error } = usePolled<Story>(path, pollMs)
+  // The search can take seconds, and the linked steps need none.
+  const linked = usePolled<Story>(searched === null ? `${path}?linkedOnly=true` : null, pollMs)
+  const answer = searched ?? linked.answer
   if (answer === null)
     return (
       <main class="single">
@@ -40,6 +44,9 @@ export function StoryView({ of }: { readonly of: string }): JSX.Element {
         {summarizeStory(answer, formatTime).map(words => (
           <li key={words}>{words}</li>
         ))}
+        {searched === null && error === null && (
+          <li class="wait">Searching for the commands of handlers and other clients …</li>
+        )}
         {notes.map(note => (
           <li key={note} class="wait">
             {note}

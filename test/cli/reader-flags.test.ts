@@ -173,6 +173,19 @@ t.test('story --json prints the story as one JSON object', async t => {
   t.match(story.boxes[0], { kind: 'event', title: 'AccountOpened' })
 })
 
+t.test('story shows the linked steps first on a terminal, and then what the search adds', async t => {
+  const onTerminal = async () =>
+    (await runCli(cwd, ['story', 'bank_account', 'cause'], { isTTY: true, env: { NO_COLOR: '1' } })).out
+  await open('cause')
+  t.match(await onTerminal(), /AccountOpened.*Searching for .*Found (no|\d+) more step/s)
+  const metadata = { 'glyn.causationId': 'bank_account/cause/1' }
+  await node.execute('bank_account', 'effect', { type: 'OpenAccount', data: {} }, { metadata })
+  const [linked, searched] = (await onTerminal()).split('Searching for')
+  t.notMatch(linked, 'bank_account/effect')
+  t.match(searched, /Found \d+ more steps?:.*bank_account\/effect/s)
+  t.notMatch(await cli('story', 'bank_account', 'cause'), 'Searching', 'a pipe gets one story')
+})
+
 t.test('import --as-listed takes records in the order of the file, whatever their times say', async t => {
   const rows = ['id;event;time', `old;${opened};2021-01-01`, 'old;AccountClosed;2020-01-01']
   await writeFile(join(cwd, 'old.csv'), `${rows.join('\n')}\n`)

@@ -47,16 +47,17 @@ t.test('old records that were imported since say nothing about how far back that
 })
 
 /** A log that grows, and whose replica may be away. */
-function setUp() {
+function setUp({ msPerRead = 0 } = {}) {
   const rows: object[] = []
   let isThere = true
   let read = 0
   let aheadMs = 0
+  let spentMs = 0
   const wallTime = (): number => systemClock.wallTime() + aheadMs
   const finder = createEventFinder({
     store: {},
     readBudget: createReadBudget(systemClock, () => false),
-    clock: { ...systemClock, wallTime },
+    clock: { ...systemClock, wallTime, now: () => spentMs },
     closed: new AbortController().signal,
     feed: {
       heads: () => new Map([[1, rows.length]]),
@@ -64,6 +65,7 @@ function setUp() {
         if (!isThere) throw new GlynError('UNAVAILABLE', 'no replica could be read')
         const events = rows.slice(afterIndex, afterIndex + limit)
         read += events.length
+        spentMs += msPerRead
         return { events: events as never, throughIndex: afterIndex + events.length }
       },
     },
@@ -119,7 +121,7 @@ t.test('after a long time, nobody waits until all that has come since was read',
   advance(5)
   happen({ [causationName]: 'order/5/1' })
   const { of } = await finder.effects(sinceMs)
-  t.same(of('order/5/1'), ['order/30002/1'])
+  t.same(await of('order/5/1', sinceMs), ['order/30002/1'])
   t.ok(takeRead() < 5000, 'only what the story is about')
 })
 
@@ -129,4 +131,30 @@ t.test('while no replica can be read, it is said that nobody has looked', async 
   leave()
   t.match(await finder.byId('cart-7'), { ids: [], lookedBackTo: String })
   t.match(await finder.effects(0), { lookedBackTo: String })
+})
+
+t.test('an effect just after an old event is found, although the scan does not get back to it', async t => {
+  const { finder, happen, takeRead, wallTime, advance } = setUp({ msPerRead: 60 })
+  const fill = (count: number): void => {
+    for (let index = 0; index < count; index += 1) {
+      advance(100)
+      happen()
+    }
+  }
+  const cause = { [causationName]: 'order/2000/1' }
+  fill(2000)
+  const causeMs = wallTime()
+  fill(200)
+  happen(cause)
+  fill(60_000)
+  happen(cause)
+  const first = await finder.effects(causeMs)
+  t.ok(Date.parse(first.lookedBackTo ?? '') > causeMs + 3_600_000, 'the backward scan ran out of time')
+  takeRead()
+  t.same(await first.of('order/2000/1', causeMs), ['order/62202/1', 'order/2201/1'])
+  t.ok(takeRead() < 700)
+  const second = await finder.effects(causeMs)
+  takeRead()
+  t.equal((await second.of('order/2000/1', causeMs)).length, 2)
+  t.equal(takeRead(), 0, 'the next request does not repeat that scan')
 })

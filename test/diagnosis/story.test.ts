@@ -97,6 +97,11 @@ t.test('an order tells what became of it, and what comes next', async t => {
         'stock/for-o-300: Restocked, because of order/o-300/3',
       ]),
     )
+    t.same(
+      lines(await node.story('order/o-300', { linkedOnly: true })),
+      lines(await node.story('order/o-300')).filter(line => !line.includes('Restocked')),
+      "linkedOnly leaves out only the handler's command",
+    )
     const { boxes, lines: arrows } = await node.flow()
     const drawn = arrows.map(({ from, to, count }) => `${boxes[from]?.name} > ${boxes[to]?.name}: ${count}`)
     t.ok(drawn.includes('refill > stock: 1'), `the map shows it: ${drawn.join(', ')}`)

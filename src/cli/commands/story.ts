@@ -1,7 +1,10 @@
 // `story` shows the causal history of a business case as a chronological list.
 import { Command } from 'commander'
+import type { StoryOptions } from '../../api/node-api.ts'
 import { askedAgain, type Story, type StoryBox, summarizeStory } from '../../api/story-api.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
+import { counted } from '../../core/counted.ts'
+import { hasCode } from '../../core/errors.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { showText } from '../show-value.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
@@ -32,11 +35,36 @@ export function createStoryCommand({ io }: CommandContext): Command {
   return addPeerOptions(addTargetOptions(command)).action(
     async (type: string, id: string | undefined, flags: TargetFlags & { readonly json?: boolean }) => {
       await withMemberClient(io, flags, async client => {
-        const story = await client.story(id === undefined ? type : aggregateName({ type, id }))
-        if (flags.json === true) await writeJson(io.stdout, story)
-        else await write(io.stdout, formatStory(io, story))
+        const of = id === undefined ? type : aggregateName({ type, id })
+        if (flags.json === true) await writeJson(io.stdout, await client.story(of))
+        else await printStory(io, options => client.story(of, options))
       })
     },
+  )
+}
+
+/** A terminal shows the linked steps at once, and then what the search adds. A pipe gets one story. */
+async function printStory(io: Io, ask: (options?: StoryOptions) => Promise<Story>): Promise<void> {
+  const linked =
+    io.stdout.isTTY !== true
+      ? undefined
+      : await ask({ linkedOnly: true }).catch((error: unknown) => {
+          // Nodes before 0.8.0 refuse the option. The next call reports any other wrong argument.
+          if (!hasCode(error, 'INVALID_ARGUMENT')) throw error
+        })
+  if (linked === undefined) return await write(io.stdout, formatStory(io, await ask()))
+  const paint = createPaint(io, io.stdout)
+  const searching = paint('dim', 'Searching for the commands of handlers and other clients …')
+  await write(io.stdout, `${formatStory(io, { ...linked, notes: [] })}\n${searching}\n`)
+  const story = await ask()
+  const shown = new Set(linked.boxes.map(box => box.id))
+  const more = story.boxes.filter(box => !shown.has(box.id)).length
+  const notes = story.notes.map(note => `${paint('yellow', showText(note))}\n`).join('')
+  await write(
+    io.stdout,
+    more === 0
+      ? `Found no more steps.\n${notes}`
+      : `Found ${counted(more, 'more step')}:\n\n${formatStory(io, story)}`,
   )
 }
 

@@ -76,7 +76,7 @@ interface StoryStart {
 }
 
 /** Returns null if nothing has this name. Throws TIMEOUT while the search is incomplete. */
-async function findStart(sources: StorySources, of: string): Promise<StoryStart | null> {
+async function findStart(sources: StorySources, of: string, isQuick: boolean): Promise<StoryStart | null> {
   const slash = of.indexOf('/')
   if (slash > 0 && !of.startsWith(ownIdPrefix)) {
     const aggregate = { type: of.slice(0, slash), id: of.slice(slash + 1) }
@@ -93,7 +93,7 @@ async function findStart(sources: StorySources, of: string): Promise<StoryStart 
     if (events.length > 0) return { about: { kind: 'event', id: of }, events, notes: [] }
     checkAllReachable(sources)
   }
-  const { ids, lookedBackTo } = await sources.finder.byId(of)
+  const { ids, lookedBackTo } = await sources.finder.byId(of, { isQuick })
   const events = (await Promise.all(ids.slice(0, eventsMax).map(id => loadEvent(sources, id)))).flat()
   if (events.length === 0) checkAllReachable(sources)
   if (events.length === 0 && lookedBackTo !== null)
@@ -176,18 +176,18 @@ export function skippingLeaderless(
 export async function buildStory(
   sources: StorySources,
   of: string,
-  { nowMs }: { readonly nowMs: number },
+  { nowMs, linkedOnly = false }: { readonly nowMs: number; readonly linkedOnly?: boolean },
 ): Promise<Story | null> {
-  const beginning = await findStart(sources, of)
+  const beginning = await findStart(sources, of, linkedOnly)
   if (beginning === null) return null
   const boxes = new Map<string, LooseBox>()
   const notes = new Set(beginning.notes)
   const instances = new Map<string, Promise<readonly EventEnvelope[]>>()
   const firstMs = Math.min(...beginning.events.map(({ time }) => Date.parse(time)))
-  const effects = await sources.finder.effects(firstMs)
-  if (effects.lookedBackTo !== null)
+  const effects = linkedOnly ? undefined : await sources.finder.effects(firstMs)
+  if (effects !== undefined && effects.lookedBackTo !== null)
     notes.add(
-      `Commands that handlers sent before ${effects.lookedBackTo} are not shown yet. Repeat the request to continue the search.`,
+      `Commands that handlers sent before ${effects.lookedBackTo} may be missing. Repeat the request to continue the search.`,
     )
 
   const isFull = (more = 1): boolean => {
@@ -218,7 +218,9 @@ export async function buildStory(
     const because =
       step === null ? (cause ?? null) : `${instanceType(step.process)}/${step.instance}/${step.sequence}`
     boxes.set(id, eventBox(event, because))
-    const caused = effects.of(id).filter(effect => !boxes.has(effect))
+    const caused = ((await effects?.of(id, Date.parse(event.time))) ?? []).filter(
+      effect => !boxes.has(effect),
+    )
     // An event may have many effects, such as one per customer.
     const loaded = isFull(caused.length) ? caused.slice(0, boxesMax - boxes.size) : caused
     const led = loaded.map(async effect => visitAll(await loadEvent(sources, effect)))

@@ -6,6 +6,7 @@ import { LRUCache } from 'lru-cache'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
 import { causationName, ownIdPrefix } from '../../core/system-types.ts'
 import type { LocalStore } from '../../store/store.ts'
+import { scanAfter } from './scan-after.ts'
 import {
   indexAt,
   PartitionUnreadable,
@@ -22,6 +23,10 @@ const idsMax = 1000
 const foundMax = 1000
 /** The time limit of a scan. The result says how far back it got. */
 const scanMsMax = 3800
+/** The time limit for all scans just after the events of one story that the backward scan has not reached. */
+const nearScanMsMax = 1500
+/** Events of the same second share such a scan. */
+const momentMs = 1000
 /** The limit for a quick search that the index has answered. */
 const quickScanMsMax = 200
 /** The number of entries per partition that are taken from the index. Most ids belong to a single command. */
@@ -37,11 +42,14 @@ export interface FoundEvents {
   readonly lookedBackTo: string | null
 }
 
+interface Effects extends Pick<FoundEvents, 'lookedBackTo'> {
+  /** For an event from before `lookedBackTo`, it also searches the log just after that event. */
+  of(eventId: string, timeMs: number): Promise<readonly string[]>
+}
+
 export interface EventFinder {
   /** Maps events to the effects that senders other than processes caused since this time. */
-  effects(
-    sinceMs: number,
-  ): Promise<{ readonly of: (eventId: string) => readonly string[] } & Pick<FoundEvents, 'lookedBackTo'>>
+  effects(sinceMs: number): Promise<Effects>
   /**
    * Finds the events with this command id or correlation id, oldest first. With `isQuick`, the first search for an id
    * that is in the index scans only briefly for other uses of it.
@@ -81,7 +89,14 @@ async function visitIndexed(
 
 export function createEventFinder(needs: FinderNeeds): EventFinder {
   const { feed, clock } = needs
-  let known = { scanned: new Map<number, ScannedRange>(), effects: new Map<string, Set<string>>(), links: 0 }
+  const noLinks = () => ({
+    scanned: new Map<number, ScannedRange>(),
+    /** The moments after which the log is scanned. Each counts as a link. */
+    moments: new Set<number>(),
+    effects: new Map<string, Set<string>>(),
+    links: 0,
+  })
+  let known = noLinks()
   const searches = new LRUCache<string, Search>({ max: idsMax })
 
   const toTimestamp = (ms: number): string | null =>
@@ -89,7 +104,7 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
 
   return {
     async effects(sinceMs) {
-      if (known.links > linksMax) known = { scanned: new Map(), effects: new Map(), links: 0 }
+      if (known.links > linksMax) known = noLinks()
       // Another call may replace the cache meanwhile.
       const cache = known
       const learn = (row: StoredEvent): void => {
@@ -107,9 +122,26 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
           scanBackwards(needs, cache.scanned, partition, { through, untilMs, isEnough, visit: learn }),
         ),
       )
+      const reachedMs = Math.max(0, ...reached)
+      const near = { untilMs: clock.now() + nearScanMsMax, visit: learn }
+      async function scanMoment(timeMs: number): Promise<void> {
+        if (cache.moments.has(timeMs) || clock.now() >= near.untilMs) return
+        const scans = [...feed.heads()].map(head => scanAfter(needs, head, { ...near, timeMs }))
+        if ((await Promise.all(scans)).includes(false)) return
+        cache.moments.add(timeMs)
+        cache.links += 1
+      }
+      // One moment at a time, so that a request which runs out of time has finished some, and the next continues.
+      let scanning = Promise.resolve()
       return {
-        of: eventId => [...(cache.effects.get(eventId) ?? [])],
-        lookedBackTo: toTimestamp(Math.max(0, ...reached)),
+        async of(eventId, timeMs) {
+          if (timeMs <= reachedMs) {
+            scanning = scanning.then(() => scanMoment(timeMs - (timeMs % momentMs)))
+            await scanning
+          }
+          return [...(cache.effects.get(eventId) ?? [])]
+        },
+        lookedBackTo: toTimestamp(reachedMs),
       }
     },
 

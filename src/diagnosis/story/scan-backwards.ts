@@ -105,16 +105,17 @@ export async function scanBackwards(
   return low === 0 || isEnough(lowMs) ? 0 : lowMs
 }
 
-/** Finds the log's index at this time, or a slightly later one, by binary search. */
+/** Finds the log's index at this time, or one at most `precision` entries later, by binary search. */
 export async function indexAt(
   needs: ScanNeeds,
   partition: number,
   head: number,
   timeMs: number,
+  precision = chunkEntries,
 ): Promise<number> {
   let low = 0
   let high = head
-  while (high - low > chunkEntries) {
+  while (high - low > precision) {
     const middle = Math.floor((low + high) / 2)
     const { events } = await readOne(needs, partition, { afterIndex: middle, limit: 1 })
     if ((events[0]?.timeMs ?? Number.POSITIVE_INFINITY) > timeMs) high = middle

@@ -84,7 +84,7 @@ export function createStoryApi(needs: StoryNeeds): Pick<NodeApi, 'story' | 'find
         findByPrefix,
       })
     },
-    async story(of, { timeoutMs = timeoutMsDefault, signal } = {}) {
+    async story(of, { timeoutMs = timeoutMsDefault, signal, linkedOnly = false } = {}) {
       if (typeof of !== 'string' || of === '')
         throw new GlynError(
           'INVALID_ARGUMENT',
@@ -92,7 +92,7 @@ export function createStoryApi(needs: StoryNeeds): Pick<NodeApi, 'story' | 'find
         )
       checkPositive('timeoutMs', timeoutMs)
       const build = (deadline: AbortSignal) =>
-        buildStory(sourcesUntil(timeoutMs, deadline), of, { nowMs: clock.wallTime() })
+        buildStory(sourcesUntil(timeoutMs, deadline), of, { nowMs: clock.wallTime(), linkedOnly })
       const story = await withHardDeadline(clock, timeoutMs, build, {
         late: () => new GlynError('TIMEOUT', `the story of ${of} could not be read within ${timeoutMs} ms`),
         outer: signal,
