@@ -35,14 +35,17 @@ export async function createNode(options: NodeOptions): Promise<GlynNode> {
 export async function createNodeForCli(options: StartOptions): Promise<GlynNode> {
   assertNodeVersion()
   checkNodeOptions(options)
-  return await startChecked(options)
+  // `start` has its own servers. The node still needs `web`, to load the routes.
+  return await startChecked(options, startAlone)
 }
 
-async function startChecked(options: StartOptions): Promise<GlynNode> {
+async function startChecked(options: StartOptions, start = startAndServe): Promise<GlynNode> {
   await pinRealTimers()
-  const node = await startAndServe(options)
+  const node = await start(options)
   return { ...node, close: () => clearingRealTimers(node.close) }
 }
+
+const startAlone: typeof startAndServe = async options => (await import('./start-node.ts')).startNode(options)
 
 async function startAndServe(options: StartOptions): Promise<GlynNode> {
   const { startNode } = await import('./start-node.ts')

@@ -5,8 +5,10 @@ import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { createNode } from '../../../src/index.ts'
+import { createWorkplace } from '../../e2e/real-node.ts'
 import { recordLog } from '../../features/users/record-log.ts'
 import { createFolder, runCli } from '../../support/memory-io.ts'
+import { freePort } from '../../support/postgres-server.ts'
 import { read } from '../tls-server.ts'
 import { createVisitor, protocols, tls } from './visitor.ts'
 
@@ -41,6 +43,32 @@ t.test('createNode serves the page over both protocols, and reports the certific
   await node.close()
   t.equal(logged.filter(line => line.includes('http: GET static 200')).length, 2)
   t.notMatch(logged.join(), 's3cret')
+})
+
+t.test('start serves the page on the port that it was given', { timeout: 200_000 }, async t => {
+  const workplace = createWorkplace()
+  t.teardown(() => workplace.close())
+  const [folder, address] = [await createProject(t), `127.0.0.1:${await freePort()}`]
+  const web = [
+    '--web',
+    address,
+    '--web-static',
+    join(folder, 'dist'),
+    '--web-cert',
+    tls.cert,
+    '--web-key',
+    tls.key,
+  ]
+  const node = await workplace.start('node', [
+    '--partitions',
+    '1',
+    '--config',
+    join(folder, 'config'),
+    ...web,
+  ])
+  t.equal(node.ready.web, `https://${address}`)
+  t.equal(await (await createVisitor(t, node.ready.web, 'HTTP/2').fetch('/')).text(), 'the page')
+  t.equal(await node.kill('SIGTERM'), 0)
 })
 
 t.test('createNode refuses bad options', async t => {
