@@ -7,6 +7,7 @@ import type { User } from '../../core/user.ts'
 import { findPathMistake } from './route-paths.ts'
 
 export const routeMethods = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'] as const
+/** The HTTP methods that a route can serve. */
 export type RouteMethod = (typeof routeMethods)[number]
 
 /** The calls of a route. They work until its response is complete. */
@@ -30,6 +31,7 @@ export interface RouteContext<Path extends string = string, Who extends Access =
   readonly asApplication: RouteCalls
 }
 
+/** An HTTP route of the application. A node with a public listener serves it. */
 export interface RouteDefinition<Path extends string = string, Who extends Access = Access> {
   /** Defaults to all methods. `GET` includes `HEAD`. */
   readonly method?: RouteMethod | readonly RouteMethod[]

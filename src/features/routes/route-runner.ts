@@ -1,4 +1,5 @@
 // Runs the code of a route: it turns messages into a `Request` and a context, and the `Response` into messages.
+import { ReadableStream } from 'node:stream/web'
 import { type NamedCalls, withDefinitions } from '../../api/glyn-node.ts'
 import { describeValue } from '../../core/check-definition.ts'
 import { toJsonCommand } from '../../core/command.ts'

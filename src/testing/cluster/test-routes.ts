@@ -1,4 +1,5 @@
 // Calls the routes of a test cluster's node as the public listener does, but without a socket.
+import { ReadableStream } from 'node:stream/web'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { routesOf } from '../../api/routes-api.ts'
 import type { UserSession } from '../../api/users-api.ts'
@@ -37,7 +38,8 @@ export async function fetchRoute(
   request: Request,
   { id, session }: { readonly id: string; readonly session: UserSession | undefined },
 ): Promise<Response> {
-  const { method, url, body, signal } = request
+  const { method, url, signal } = request
+  const body = request.body as AsyncIterable<Uint8Array> | null
   const route = routesOf(node)?.match(method, new URL(url).pathname)
   if (route === undefined) return new Response(`no route matches ${method} ${url}`, { status: 404 })
   const served = await route.serve({
@@ -56,5 +58,8 @@ export async function fetchRoute(
   const hasBody = method !== 'HEAD' && ![204, 205, 304].includes(served.status)
   const sent =
     served.body === null || served.body instanceof Uint8Array ? served.body : ReadableStream.from(served.body)
-  return new Response(hasBody ? sent : null, { status: served.status, headers })
+  return new Response(hasBody ? (sent as ConstructorParameters<typeof Response>[0]) : null, {
+    status: served.status,
+    headers,
+  })
 }
