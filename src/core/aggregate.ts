@@ -490,7 +490,7 @@ export function defineAggregate<
     readonly commands?: Schemas
     readonly upcast?: { readonly [Name in Versioned]: unknown }
     readonly handle: KeepsLiterals<Events>
-  } & Receives<Cmd, Grouped> &
+  } & Receives<[Schemas] extends [never] ? Cmd : never, Grouped> &
     Upcasting<Known, Upcasters> &
     Writes<EventsIn<Result>, Writable<EventsIn<Result>, Events, Listed, Upcasters, Versioned>> &
     Applies<State, SchemaEvents<Events> | WithoutSchema<EventsIn<Result>, Events, Listed>, Known> &
@@ -498,13 +498,13 @@ export function defineAggregate<
     ReturnsState<State, Next, Erased>,
 ): Aggregate<
   Grown<State, Next | Erased>,
-  Cmd,
+  Found<Cmd>,
   Found<
     | SchemaEvents<Events>
     | Written<WithoutSchema<EventsIn<Result>, Events, Listed>, WithoutSchema<Known, Events, Listed>>
   >,
   CodeWith<CodesIn<Result>, Claim, Grouped>,
-  [Schemas] extends [never] ? Cmd : SentCommand<Schemas>,
+  [Schemas] extends [never] ? Found<Cmd> : SentCommand<Schemas>,
   SystemTypes<Retained, Subject>
 >
 // The compiler reports the errors of the last overload that has the right number of arguments. `skip` rules this one

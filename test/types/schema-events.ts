@@ -88,11 +88,12 @@ export const copy: AnyAggregate = defineAggregate({ ...account, snapshotEvery: 1
 // Defaults and transforms never apply, and a schema validates the stored form of what `handle` returns.
 const stored = defineAggregate({
   ...base,
+  commands: { Note: z.object({ at: z.coerce.date() }) },
   eventSchemas: {
     Noted: z.object({ at: z.iso.datetime(), by: z.string().default(''), size: z.string().transform(Number) }),
     Dated: z.custom<{ at: Date }>(),
   },
-  handle: (_state, _command) => ({ type: 'Noted', data: { at: new Date(0), size: '1' } }),
+  handle: (_state, { data }) => ({ type: 'Noted', data: { at: data.at, size: '1' } }),
   apply: state => state,
 })
 same<DataOf<typeof stored, 'Noted'>, { at: string; by?: string | undefined; size: string }>()
@@ -150,6 +151,16 @@ const annotated = defineAggregate({
 })
 same<CommandOf<typeof annotated>, Command<'Deposit', number>>()
 same<Extract<EventOf<typeof annotated>, { type: 'Deposited' }>['data'], { cents: number }>()
+
+// The expected type of an inline definition does not override its own types.
+export const inline: AnyAggregate[] = [
+  defineAggregate({
+    ...base,
+    eventSchemas: { Deposited: cents },
+    handle: (_state, { data }) => ({ type: 'Deposited', data: { cents: data.amount } }),
+    apply: (state, { data }) => state + data.cents,
+  }),
+]
 
 // The first of two deployments writes the older version, and reads the newest.
 const first = defineAggregate({
