@@ -18,6 +18,9 @@ export interface Part {
   readonly isOptIn?: true
 }
 
+const linuxIsMissing = (): string | null =>
+  process.platform === 'linux' ? null : 'it reads /proc, so it needs Linux'
+
 const peer = { page: 'readme', isPeer: true } as const
 
 export const parts: readonly Part[] = [
@@ -97,6 +100,7 @@ export const parts: readonly Part[] = [
   { name: 'test-cluster', summary: 'a simulated day with a provider that never answers' },
   { name: 'check', summary: 'time and memory of glyn-node check' },
   { name: 'sql-events', summary: 'time and memory of sql --events' },
+  { name: 'cli', obstacle: linuxIsMissing, summary: 'CPU time of everyday commands (takes --against)' },
   {
     name: 'paired',
     isOptIn: true,
@@ -106,7 +110,7 @@ export const parts: readonly Part[] = [
     name: 'aged',
     page: 'manual',
     isOptIn: true,
-    obstacle: () => (process.platform === 'linux' ? null : 'it reads /proc, so it needs Linux'),
+    obstacle: linuxIsMissing,
     summary: 'a shop with up to 1.5 million events, also --against (an hour; keep its data with --history)',
   },
   { name: 'history', isOptIn: true, summary: 'a long history, with and without compression (20 minutes)' },

@@ -130,6 +130,7 @@ async function measureParts(): Promise<Report> {
       folder,
       historyEvents,
       historyFolder: flags.history === undefined ? null : resolve(flags.history),
+      otherCheckout: flags.against === undefined ? null : resolve(flags.against),
       otherPackage: flags.against === undefined ? null : buildOtherPackage(resolve(flags.against), folder),
     }
     for (const { part, round } of runnable) {

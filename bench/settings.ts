@@ -39,6 +39,8 @@ export const fullSizes = {
   check: { orders: 10_000, eventsPerAggregate: 1000 },
   /** The number of timed calls, how long the rate limit is observed, and the number of commands in the larger fan-out. */
   activities: { calls: 8000, limitMs: 20_000, fanOut: 100_000 },
+  /** How often each CLI command runs for one sample. */
+  cliRuns: 5,
   /** The sizes of the shop's history, and the number of commands in a load. */
   aged: { events: [0, 150_000, 1_500_000], commands: 24_000 },
 }
@@ -72,6 +74,7 @@ export const quickSizes: Sizes = {
   costsShare: 0.1,
   check: { orders: 500, eventsPerAggregate: 50 },
   activities: { calls: 400, limitMs: 11_000, fanOut: 2000 },
+  cliRuns: 1,
   aged: { events: [3000], commands: 480 },
 }
 
@@ -86,6 +89,8 @@ export interface BenchSettings extends Readonly<Sizes> {
   readonly historyFolder: string | null
   /** The folder of the built package that `--against` names. */
   readonly otherPackage: string | null
+  /** The checkout that it was built from. */
+  readonly otherCheckout: string | null
 }
 
 /** Registers an action for the end of the part. Actions run in reverse order. */

@@ -50,6 +50,7 @@ export const tableHeadings = {
   check: 'check against export',
   'check-memory': 'memory of check',
   'sql-events': 'sql --events against export',
+  cli: 'CPU time of one call',
   history: 'history',
   'aged-loads': 'commands to an aged shop',
   'aged-operations': 'operation beside a bystander',
