@@ -13,6 +13,7 @@ import {
   position,
   quarantined,
 } from './event-schemas.ts'
+import { everydayCalls } from './everyday-calls.ts'
 import { executeOptions } from './execute-options.ts'
 import type {
   AggregateSnapshot,
@@ -239,23 +240,9 @@ export const aggregateOperations = {
     summary: 'Returns the state of an aggregate',
     description:
       'The state includes every command that was acknowledged before the request. The `ETag` is the sequence. Send it as `If-Match` with a command, which is then refused if the aggregate has changed.',
-    parameters: [
-      {
-        name: 'at',
-        description:
-          'Returns a past state: after the event with this sequence, or at this time (ISO 8601). Defaults to the present state.',
-        schema: { type: 'string' },
-      },
-      timeoutMs,
-    ],
+    ...everydayCalls['GET /v1/aggregates/:type/:id'],
     answers: { 200: { json: loaded } },
     errors: ['ENTITY_NOT_FOUND', ...errorsOfReads, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED'],
-    call: {
-      method: 'loadAggregate',
-      anyMember: true,
-      needsEvents: true,
-      tagOf: ({ sequence }: LoadedAggregate) => String(sequence),
-    },
   },
   'DELETE /v1/aggregates/:type/:id': {
     id: 'deleteAggregate',

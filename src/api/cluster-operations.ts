@@ -2,6 +2,7 @@
 import { z } from 'zod'
 import type { Flow, Speed } from './activity.ts'
 import { failure } from './event-schemas.ts'
+import { everydayCalls } from './everyday-calls.ts'
 import type { LeaveProgress } from './node-api.ts'
 import type { Operation } from './operation.ts'
 import { count, named, schemaOf } from './schema-of.ts'
@@ -85,22 +86,8 @@ export const clusterOperations = {
     group: 'cluster',
     right: 'status',
     summary: 'Returns the status of this node, its cluster and its queries, including problems',
-    parameters: [
-      {
-        name: 'brief',
-        description:
-          'Omits the list of partitions and the positions of queries, which grow with the number of partitions.',
-        schema: { type: 'boolean', default: false },
-      },
-      {
-        name: 'own',
-        description:
-          'Reports only the problems that this node sees. Otherwise it waits up to a second for the problems of other members.',
-        schema: { type: 'boolean', default: false },
-      },
-    ],
+    ...everydayCalls['GET /v1/cluster'],
     answers: { 200: { json: nodeStatus } },
-    call: { method: 'status', anyMember: true },
   },
   'GET /v1/activity': {
     id: 'getActivity',

@@ -1,11 +1,10 @@
 // Creates command ids. They are UUIDv7 (RFC 9562), so that ids created together are adjacent in the log's index.
 import { randomFillSync } from 'node:crypto'
-import { v7 as uuidv7 } from 'uuid'
 
 /** Random bytes are fetched in batches, because the system call costs more than the rest of a command's path. */
 const idsAtOnce = 256
 const idBytes = 16
-const pool = new Uint8Array(idsAtOnce * idBytes)
+const pool = Buffer.alloc(idsAtOnce * idBytes)
 let used = pool.length
 
 export function createCommandId(): string {
@@ -13,12 +12,15 @@ export function createCommandId(): string {
     randomFillSync(pool)
     used = 0
   }
-  const random = pool.subarray(used, used + idBytes)
+  const id = pool.subarray(used, used + idBytes)
   used += idBytes
-  return textOf(uuidv7({ random }, id))
+  // The time, the version and the variant replace random bits. The uuid package would add twenty files to each CLI call.
+  id.writeUIntBE(Date.now(), 0, 6)
+  id[6] = 0x70 | ((id[6] ?? 0) & 0x0f)
+  id[8] = 0x80 | ((id[8] ?? 0) & 0x3f)
+  return textOf(id)
 }
 
-const id = new Uint8Array(idBytes)
 const digits = Buffer.from('0123456789abcdef')
 const text = Buffer.from('00000000-0000-0000-0000-000000000000')
 

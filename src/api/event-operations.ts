@@ -1,6 +1,7 @@
 // The HTTP routes that read the whole history: the event stream, its heads and backups.
 import { z } from 'zod'
 import { event, failure } from './event-schemas.ts'
+import { everydayCalls } from './everyday-calls.ts'
 import { octets } from './media-types.ts'
 import type { Operation } from './operation.ts'
 import { named, time } from './schema-of.ts'
@@ -75,12 +76,7 @@ export const eventOperations = {
     right: 'any',
     summary: 'Returns a position token that covers everything acknowledged before the request, on any node',
     answers: { 200: { json: named('Heads', z.object({ token: z.string() })) } },
-    call: {
-      method: 'heads',
-      anyMember: true,
-      toBody: (token: string) => ({ token }),
-      fromBody: ({ token }: { readonly token: string }) => token,
-    },
+    ...everydayCalls['GET /v1/heads'],
   },
   'GET /v1/backup': {
     id: 'getBackup',

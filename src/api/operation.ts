@@ -96,8 +96,11 @@ interface CallDetails {
   fromBody?(body: never): unknown
 }
 
+/** The part of an operation from which a client method is built. It only matters whether there is a body. */
+export type CallShape = Pick<Operation, 'parameters' | 'call'> & { readonly body?: object }
+
 /** How many arguments the method has before its options. */
-export const argumentsOf = (route: string, { body, call }: Pick<Operation, 'body' | 'call'>): number =>
+export const argumentsOf = (route: string, { body, call }: CallShape): number =>
   [...route.matchAll(/:\w+/g)].length + (call?.bodyArguments?.length ?? (body === undefined ? 0 : 1))
 
 /** Calls the method of the node. Throws ENTITY_NOT_FOUND for an aggregate without events, where some are needed. */

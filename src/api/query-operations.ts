@@ -1,6 +1,7 @@
 // The HTTP routes of queries.
 import { z } from 'zod'
 import { aggregateKey } from './event-schemas.ts'
+import { everydayCalls } from './everyday-calls.ts'
 import {
   after,
   failover,
@@ -125,12 +126,11 @@ export const queryOperations = {
     right: 'query',
     isForUsers: true,
     summary: 'Asks a query, with the parameters in the body',
-    parameters: [...after, timeoutMs, partial, failover],
+    ...everydayCalls['POST /v1/queries/:name/:question'],
     body: { json: parameters },
     isBodyOptional: true,
     answers: { 200: { json: answer } },
     errors: [...errorsOfQueries, 'UNKNOWN_QUESTION', 'QUERY_LAGGING'],
-    call: { method: 'query', jsonMethod: 'queryJson', anyMember: true },
   },
   'POST /v1/queries/:name/-/rebuild': change(
     'rebuild',

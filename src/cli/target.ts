@@ -3,7 +3,10 @@ import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { controlSocketName } from '../api/control-socket.ts'
 import { chooseAmong } from '../client/cluster-choice.ts'
-import { type ControlClient, createControlClient } from '../client/control-client.ts'
+import type { ControlClient } from '../client/control-client.ts'
+import { createEverydayClient, type EverydayClient } from '../client/everyday-client.ts'
+import type { HttpTarget } from '../client/http-calls.ts'
+import { openLightPool } from '../client/light-pool.ts'
 import type { PeerClient } from '../client/peer-client.ts'
 import { executeRetrying } from '../client/retrying.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
@@ -12,7 +15,6 @@ import type { Io } from './io.ts'
 import { readClientTls, readSecret, readToken } from './secret-files.ts'
 import { loadSettings } from './settings.ts'
 import { sourcesOf } from './sources-of.ts'
-import { createStderrLog } from './stderr-log.ts'
 
 export interface TargetFlags {
   readonly dataDir?: readonly string[]
@@ -67,20 +69,18 @@ export const addPeerOptions = (command: Command): Command =>
     new Option('--secret-file <file>', 'with --peer: the file with the cluster secret'),
   ])
 
-/**
- * Opens a client for each node that the flags name, and at least one. Throws INVALID_ARGUMENT for conflicting flags.
- */
-async function openControlClients(io: Io, flags: TargetFlags): Promise<ControlClient[]> {
+/** Returns each node that the flags name, and at least one. Throws INVALID_ARGUMENT for conflicting flags. */
+async function findNodes(io: Io, flags: TargetFlags): Promise<HttpTarget[]> {
   const { urls, dataDirectories, tokenFile, cert, key } = findTargets(io, flags)
   const token = await readToken(io, tokenFile)
   const tls = urls.length === 0 ? undefined : await readClientTls(io, { cert, key })
   const cluster = chooseAmong(urls)
   const caller = { ...(token === undefined ? {} : { token }), ...(tls === undefined ? {} : { tls }) }
   return [
-    ...dataDirectories.map(folder =>
-      createControlClient({ socketPath: join(resolve(io.cwd, findPath(folder, io)), controlSocketName) }),
-    ),
-    ...urls.map(url => createControlClient({ url, cluster, ...caller })),
+    ...dataDirectories.map(folder => ({
+      socketPath: join(resolve(io.cwd, findPath(folder, io)), controlSocketName),
+    })),
+    ...urls.map(url => ({ url, cluster, ...caller })),
   ]
 }
 
@@ -89,7 +89,8 @@ async function openControlClients(io: Io, flags: TargetFlags): Promise<ControlCl
  * so that a node of another one refuses its commands.
  */
 export async function openClientsOfOneCluster(io: Io, flags: TargetFlags): Promise<ControlClient[]> {
-  const clients = await openControlClients(io, flags)
+  const { createControlClient } = await import('../client/control-client.ts')
+  const clients = (await findNodes(io, flags)).map(node => createControlClient(node))
   const { urls } = findTargets(io, flags)
   for (const client of urls.length > 1 ? clients.slice(-urls.length) : []) {
     try {
@@ -103,63 +104,59 @@ export async function openClientsOfOneCluster(io: Io, flags: TargetFlags): Promi
   return clients
 }
 
-/** Opens a client for the node that the flags name. Throws INVALID_ARGUMENT if they name several. */
-export async function openControlClient(io: Io, flags: TargetFlags): Promise<ControlClient> {
-  const [client, ...more] = await openControlClients(io, flags)
-  if (client !== undefined && more.length === 0) return client
+/** Throws INVALID_ARGUMENT if the flags name several nodes. */
+async function findNode(io: Io, flags: TargetFlags): Promise<HttpTarget> {
+  const [node, ...more] = await findNodes(io, flags)
+  if (node !== undefined && more.length === 0) return node
   throw new GlynError(
     'INVALID_ARGUMENT',
     `${more.length + 1} nodes are named, but this command connects to only one`,
   )
 }
 
-/** Runs the call with the one node named by the flags, and closes the connection afterwards. */
-export async function withControlClient(
-  io: Io,
-  flags: TargetFlags,
-  call: (client: ControlClient) => Promise<void>,
+/** Opens a client for the one node that the flags name. */
+export async function openControlClient(io: Io, flags: TargetFlags): Promise<ControlClient> {
+  const { createControlClient } = await import('../client/control-client.ts')
+  return createControlClient(await findNode(io, flags))
+}
+
+type Use<Client> = (client: Client) => Promise<void>
+
+async function closingAfter<Client extends Pick<PeerClient, 'close'>>(
+  call: Use<Client>,
+  client: Client,
 ): Promise<void> {
-  const client = await openControlClient(io, flags)
   try {
     await call(client)
   } finally {
     await client.close()
   }
 }
+
+/** Runs the call with the one node named by the flags, and closes the connection afterwards. */
+export const withControlClient = async (
+  io: Io,
+  flags: TargetFlags,
+  call: Use<ControlClient>,
+): Promise<void> => closingAfter(call, await openControlClient(io, flags))
 
 /** Like {@link withControlClient}, but also accepts `--peer`. */
-export async function withMemberClient(
-  io: Io,
-  flags: TargetFlags,
-  call: (client: PeerClient) => Promise<void>,
-): Promise<void> {
-  const client = (await openPeer(io, flags)) ?? (await openControlClient(io, flags))
-  try {
-    await call(client)
-  } finally {
-    await client.close()
-  }
-}
+export const withMemberClient = async (io: Io, flags: TargetFlags, call: Use<PeerClient>): Promise<void> =>
+  closingAfter(call, (await openPeer(io, flags)) ?? (await openControlClient(io, flags)))
 
-/** Like {@link withMemberClient}, but retries commands until their outcome is known or they time out. */
-export async function withAggregateClient(
+/** Like {@link withMemberClient}, but loads much less, and retries commands until their outcome is known or they time out. */
+export const withEverydayClient = async (
   io: Io,
   flags: TargetFlags,
-  call: (client: PeerClient) => Promise<void>,
+  call: Use<EverydayClient | PeerClient>,
   onRetry: (error: Error) => void = () => {},
-): Promise<void> {
-  const client = (await openPeer(io, flags)) ?? persistent(await openControlClient(io, flags), onRetry)
-  try {
-    await call(client)
-  } finally {
-    await client.close()
-  }
-}
+): Promise<void> =>
+  closingAfter(call, (await openPeer(io, flags)) ?? openRetrying(await findNode(io, flags), onRetry))
 
-const persistent = (client: ControlClient, onRetry: (error: Error) => void): ControlClient => ({
-  ...client,
-  execute: executeRetrying(client.execute, { onRetry, onSilence: client.onSilence }),
-})
+function openRetrying(target: HttpTarget, onRetry: (error: Error) => void): EverydayClient {
+  const client = createEverydayClient({ ...target, openPool: openLightPool })
+  return { ...client, execute: executeRetrying(client.execute, { onRetry, onSilence: client.onSilence }) }
+}
 
 /** Returns null if no peer is configured. */
 export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient | null> {
@@ -172,6 +169,7 @@ export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient |
   if (peer === undefined) return null
   const secret = await readSecret(io, settings['secret-file'])
   const { startPeerClient } = await import('../client/start-peer-client.ts')
+  const { createStderrLog } = await import('./stderr-log.ts')
   const log = createStderrLog(io, { level: 'warn' })
   return await startPeerClient({ peer, scope, log, ...(secret === undefined ? {} : { secret }) })
 }

@@ -1,12 +1,10 @@
 // Generates a client method for each operation that calls a node method.
-import { argumentsOf, type Call, type Operation } from '../api/operation.ts'
-import { type CalledApi, operations } from '../api/operations.ts'
+import { argumentsOf, type Call, type CallShape } from '../api/operation.ts'
+import type { CalledApi } from '../api/operations.ts'
 import { graceMs } from '../api/timeouts.ts'
 import { hasCode } from '../core/errors.ts'
 import { toPath } from './call-arguments.ts'
 import type { HttpCalls } from './http-calls.ts'
-
-export { graceMs }
 
 const defaultTimeoutMs = 10_000
 
@@ -15,8 +13,11 @@ interface Options {
   readonly signal?: AbortSignal
 }
 
-/** Builds a method for each entry of {@link operations} that has a `call`. */
-export function createCalledApi(calls: HttpCalls): CalledApi {
+/** Builds a method for each of the operations that has a `call`. `Method` names them. */
+export function createCalledApi<Method extends keyof CalledApi>(
+  calls: HttpCalls,
+  operations: Readonly<Record<string, CallShape>>,
+): Pick<CalledApi, Method> {
   const api: Record<string, Record<string, unknown> | unknown> = {}
   for (const [route, operation] of Object.entries(operations)) {
     const { call } = operation
@@ -35,7 +36,7 @@ function createSend(
   calls: HttpCalls,
   described: {
     readonly route: string
-    readonly operation: Operation
+    readonly operation: CallShape
     readonly call: Call
     readonly isRaw?: true
   },

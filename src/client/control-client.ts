@@ -1,87 +1,31 @@
 // A client for a node in another process, through its control server.
-import { v7 as uuidv7 } from 'uuid'
-import { pickSent } from '../api/execute-options.ts'
 import type { InspectionApi, SnapshotRebuildProgress, SnapshotRebuildSummary } from '../api/inspection.ts'
 import type { LeaveProgress, NodeApi } from '../api/node-api.ts'
+import { type CalledApi, operations } from '../api/operations.ts'
 import { readAnswerLines } from '../api/read-lines.ts'
+import { callTimeoutMs } from '../api/timeouts.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
-import { withCause } from '../readers/reactions/cause.ts'
 import { interruptible } from '../time/interruptible.ts'
 import { withAfterNow } from './after-now.ts'
-import { aggregatePath, requestEvents, sendCommand } from './aggregate-calls.ts'
 import { sendAppends } from './append-call.ts'
 import { type BatchConnection, openBatchConnection } from './batch-connection.ts'
 import { createCalledApi } from './call-client.ts'
-import { combineCommands, type SendCommand } from './combine-commands.ts'
+import { combineCommands } from './combine-commands.ts'
+import { createEverydayClient, type EverydayClient } from './everyday-client.ts'
 import { createHttpCalls, type HttpCalls, type HttpTarget } from './http-calls.ts'
-import { createHttpWatch } from './http-watch.ts'
-import { createHttpSource } from './server-sent-events.ts'
-import { subscribeResuming } from './subscribe-resuming.ts'
+import { openUndiciPool } from './undici-pool.ts'
 
-const defaultTimeoutMs = 10_000
 /** A leaving node reports progress several times a second, but only after the controller has accepted the request. */
 const leaveSilenceMsMax = 15_000
 
-export type RemoteNode = Pick<
-  NodeApi,
-  | 'execute'
-  | 'append'
-  | 'loadAggregate'
-  | 'loadEvents'
-  | 'latestSnapshot'
-  | 'aggregateStats'
-  | 'systemStats'
-  | 'rebuildSnapshots'
-  | 'query'
-  | 'queryJson'
-  | 'watch'
-  | 'queries'
-  | 'handlers'
-  | 'processes'
-  | 'failures'
-  | 'leftBehind'
-  | 'consumers'
-  | 'projections'
-  | 'tokens'
-  | 'archive'
-  | 'subscribe'
-  | 'publish'
-  | 'subscribers'
-  | 'heads'
-  | 'backup'
-  | 'noteBackup'
-  | 'status'
-  | 'placement'
-  | 'activity'
-  | 'explain'
-  | 'story'
-  | 'speed'
-  | 'flow'
-  | 'find'
-  | 'removeMember'
-  | 'changeSettings'
-  | 'resumeReactions'
-  | 'keepCluster'
-  | 'deleteAggregate'
-  | 'forget'
-  | 'forgetStatus'
-  | 'lostKeys'
-  | 'forgetLostKeys'
-  | 'leave'
-  | 'cancelLeave'
->
-
-export interface ControlClient extends RemoteNode {
-  /** The socket path or URL, for messages. */
-  readonly name: string
+export interface ControlClient
+  extends EverydayClient,
+    CalledApi,
+    Pick<NodeApi, 'append' | 'rebuildSnapshots' | 'backup' | 'leave'> {
   openBatch(): BatchConnection
   /** Makes one attempt at a route that has no method of a node. */
   readonly call: HttpCalls['call']
-  /** See {@link HttpCalls}. */
-  readonly onSilence: HttpCalls['onSilence']
-  isClosed(): boolean
-  close(): Promise<void>
 }
 
 export interface ControlOptions {
@@ -94,36 +38,16 @@ export function createControlClient(
   target: HttpTarget,
   { batch = false }: ControlOptions = {},
 ): ControlClient {
-  const calls = createHttpCalls(target)
-  const send: SendCommand = batch
-    ? combineCommands(calls, systemClock)
-    : ({ type, id }, command, options) => sendCommand(calls, aggregatePath(type, id), command, options)
-  const called = createCalledApi(calls)
-  const closed = new AbortController()
+  const route = { ...target, openPool: openUndiciPool }
+  const calls = createHttpCalls(route)
+  const called = createCalledApi(calls, operations)
   return {
     ...called,
-    query: withAfterNow(called.query, called.heads),
-    queryJson: withAfterNow(called.queryJson, called.heads),
+    ...createEverydayClient(route, calls, batch ? combineCommands(calls, systemClock) : undefined),
     queries: { ...called.queries, sql: withAfterNow(called.queries.sql, called.heads) },
-    watch: createHttpWatch(target, { currentUrl: () => calls.name, closed: closed.signal }),
-    name: calls.name,
-    async execute(type, id, command, { signal, ...options } = {}) {
-      const { commandId = uuidv7(), metadata, ...others } = pickSent(options)
-      const caused = withCause(metadata, type)
-      const own = { ...others, commandId, ...(caused && { metadata: caused }), ...(signal && { signal }) }
-      return await send({ type, id }, command, own)
-    },
-    append: (appends, { timeoutMs = defaultTimeoutMs, signal } = {}) =>
+    append: (appends, { timeoutMs = callTimeoutMs, signal } = {}) =>
       sendAppends(calls, appends, { timeoutMs, signal }),
-    loadEvents: (type, id, options = {}) =>
-      requestEvents(systemClock, calls, aggregatePath(type, id), options),
     rebuildSnapshots: (type, options) => rebuildSnapshots(calls, type, options),
-    subscribe(options) {
-      // With several addresses, the first one may not be the right one.
-      const patience = target.cluster && { openMsMax: defaultTimeoutMs }
-      const source = { ...createHttpSource(calls, options), ...patience }
-      return subscribeResuming(systemClock, source, options, closed.signal)
-    },
     backup: ({ signal } = {}) =>
       interruptible(left =>
         readBackupBytes(calls, signal === undefined ? left : AbortSignal.any([signal, left])),
@@ -141,12 +65,6 @@ export function createControlClient(
     },
     openBatch: () => openBatchConnection(calls),
     call: calls.call,
-    onSilence: calls.onSilence,
-    isClosed: calls.isClosed,
-    async close() {
-      closed.abort(new GlynError('SHUTTING_DOWN', 'this client is closed'))
-      await calls.close()
-    },
   }
 }
 

@@ -1,7 +1,5 @@
 // HTTP calls to a control server. Every call has a deadline, and every connection failure becomes a GlynError.
-import { createSecureContext } from 'node:tls'
-import { buildConnector, type Dispatcher, Pool } from 'undici'
-import { reachSocket } from '../api/control-socket.ts'
+import type { Dispatcher } from 'undici'
 import { toKeyPair } from '../api/key-pair.ts'
 import { clusterHeader } from '../api/media-types.ts'
 import { GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
@@ -19,9 +17,7 @@ import {
   toCallError,
 } from './http-protocol.ts'
 
-const connectMsMax = 3000
-/** The maximum number of concurrent calls per pool. Further calls queue. */
-const connectionsMax = 64
+export const connectMsMax = 3000
 
 /** Proxies refuse larger requests by default. The limit of nginx is 1 MiB. */
 export const bodyBytesMax = 1_000_000
@@ -46,6 +42,22 @@ export interface HttpTarget {
   readonly cluster?: ClusterChoice | undefined
 }
 
+type PoolRequest = Pick<HttpStream, 'path' | 'headers' | 'body' | 'signal'> &
+  Pick<Dispatcher.RequestOptions, 'method'> & { headersTimeout?: number; bodyTimeout?: number }
+type PoolBody = AsyncIterable<Uint8Array> & Pick<Dispatcher.ResponseData['body'], 'text' | 'bytes' | 'dump'>
+
+/** The part of undici's `Pool` that calls use. A pool that keeps no connections has nothing to close. */
+interface Pool extends Partial<Pick<Dispatcher, 'close' | 'destroy'>> {
+  request(
+    request: PoolRequest,
+  ): Promise<{ statusCode: number; headers: NodeJS.Dict<unknown>; body: PoolBody }>
+}
+
+export type OpenPool = (origin: string, target: Pick<HttpTarget, 'socketPath' | 'tls'>) => Pool
+
+/** A target, and the way to connect to it. */
+export type HttpRoute = HttpTarget & { readonly openPool: OpenPool }
+
 export interface HttpCall {
   readonly method: 'GET' | 'POST' | 'DELETE'
   readonly path: string
@@ -61,7 +73,7 @@ export interface HttpStream {
   readonly method: 'GET' | 'POST'
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
-  readonly body?: Dispatcher.DispatchOptions['body']
+  readonly body?: string
   /** How long the server may send nothing. */
   readonly silenceMsMax: number
   /** How long to wait for the response headers before throwing TIMEOUT. Defaults to `silenceMsMax`. */
@@ -131,7 +143,7 @@ function usableTls(tls: ClientTls): ClientTls {
   try {
     const { cert, key } = tls
     const usable = cert === undefined || key === undefined ? tls : { ...tls, ...toKeyPair({ cert, key }) }
-    createSecureContext(usable)
+    process.getBuiltinModule('node:tls').createSecureContext(usable)
     return usable
   } catch (cause) {
     const why = messageOf(cause)
@@ -144,8 +156,8 @@ function usableTls(tls: ClientTls): ClientTls {
  * Connects on first use. Throws INVALID_ARGUMENT for an invalid URL, or INVALID_CONFIGURATION for an unusable
  * certificate.
  */
-export function createHttpCalls(target: HttpTarget): HttpCalls {
-  const tls = target.tls === undefined ? undefined : usableTls(target.tls)
+export function createHttpCalls(target: HttpRoute): HttpCalls {
+  const checked = target.tls === undefined ? target : { ...target, tls: usableTls(target.tls) }
   const endpoints: readonly Endpoint[] =
     target.socketPath === undefined
       ? [target.url ?? ''].flat().map(parseUrl)
@@ -161,29 +173,15 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
   let isClosed = false
   /** True once the server has sent an HTTP response. */
   let hasAnswered = false
-  const open = (): Pool => {
-    const options = {
-      connections: connectionsMax,
-      pipelining: 1,
-      connect: { timeout: connectMsMax, ...tls },
-      headersTimeout: 0,
-      bodyTimeout: 0,
-    }
-    const { socketPath } = target
-    return new Pool(
-      current().origin,
-      socketPath === undefined ? options : { ...options, connect: connectTo(socketPath) },
-    )
-  }
   const pool = (): Pool => {
     // A pool opened after `close` would leak.
     if (isClosed) throw new GlynError('SHUTTING_DOWN', 'this client is closed')
-    opened ??= { pool: open(), atMs: systemClock.now() }
+    opened ??= { pool: target.openPool(current().origin, checked), atMs: systemClock.now() }
     return opened.pool
   }
   const retire = async (old: Pool): Promise<void> => {
     retired.add(old)
-    await old.close()
+    await old.close?.()
     retired.delete(old)
   }
   const onSilence = (sinceMs: number): void => {
@@ -221,10 +219,7 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
   }
 
   /** Throws NODE_NOT_RUNNING if another cluster has answered. */
-  async function request(
-    { name, prefix }: Endpoint,
-    options: Omit<Dispatcher.RequestOptions, 'headers'> & { readonly headers: Record<string, string> },
-  ): Promise<Dispatcher.ResponseData> {
+  async function request({ name, prefix }: Endpoint, options: PoolRequest): ReturnType<Pool['request']> {
     const headers = { ...authorization, ...(cluster?.headers(options.headers) ?? options.headers) }
     const response = await pool().request({ ...options, path: `${prefix}${options.path}`, headers })
     hasAnswered = true
@@ -318,25 +313,11 @@ export function createHttpCalls(target: HttpTarget): HttpCalls {
     isClosed: () => isClosed,
     async close() {
       isClosed = true
-      await Promise.all([opened?.pool, ...retired].map(one => one?.destroy()))
+      await Promise.all([opened?.pool, ...retired].map(one => one?.destroy?.()))
     },
   }
   return target.socketPath === undefined ? guardPaths(calls, new Set()) : calls
 }
-
-/** Resolves the socket for each connection, because on some systems it changes when the node restarts. */
-const connectTo =
-  (socketPath: string): buildConnector.connector =>
-  (options, callback) => {
-    const connect = async (): Promise<void> => {
-      const { path, release } = await reachSocket(socketPath)
-      buildConnector({ timeout: connectMsMax, socketPath: path })(options, (...answer) => {
-        void release().catch(() => {})
-        callback(...answer)
-      })
-    }
-    connect().catch((error: Error) => callback(error, null))
-  }
 
 /** The socket's backlog is full, or this process is out of file descriptors, buffers or ports. */
 const tooMany = ['EAGAIN', 'EMFILE', 'ENFILE', 'ENOBUFS', 'EADDRNOTAVAIL']

@@ -1,8 +1,8 @@
 // Live queries over HTTP. Each watch has its own connection, because watches would otherwise fill the pool of ordinary calls.
 import { streamHeartbeatMs } from '../api/media-types.ts'
+import { graceMs } from '../api/timeouts.ts'
 import type { WatchApi } from '../api/watch-api.ts'
-import { graceMs } from './call-client.ts'
-import { createHttpCalls, type HttpTarget } from './http-calls.ts'
+import { createHttpCalls, type HttpRoute } from './http-calls.ts'
 import { openStream, readServerSentEvents } from './server-sent-events.ts'
 import {
   explainUnsupported,
@@ -13,7 +13,7 @@ import {
 } from './watch-resuming.ts'
 
 export function createHttpWatch(
-  target: HttpTarget,
+  target: HttpRoute,
   client: {
     /** The URL that ordinary calls use now. A watch tries it first. */
     currentUrl(): string

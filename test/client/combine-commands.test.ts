@@ -8,6 +8,7 @@ import type { ExecuteOptions, NodeApi } from '../../src/api/node-api.ts'
 import { combineCommands } from '../../src/client/combine-commands.ts'
 import { type Client, type ConnectOptions, connect } from '../../src/client/connect.ts'
 import { createHttpCalls } from '../../src/client/http-calls.ts'
+import { openUndiciPool } from '../../src/client/undici-pool.ts'
 import { GlynError, toErrorBody } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'
@@ -76,7 +77,7 @@ function createManualClock() {
 }
 
 function sendWithoutTimers(t: Test, url: string) {
-  const calls = createHttpCalls({ url })
+  const calls = createHttpCalls({ url, openPool: openUndiciPool })
   t.teardown(() => calls.close())
   const clock = createManualClock()
   const combined = combineCommands(calls, clock)

@@ -2,6 +2,7 @@
 import { Command } from 'commander'
 import { fromSent, streamOptions } from '../../api/subscribe-options.ts'
 import { suggesting } from '../../api/suggest.ts'
+import type { EverydayClient } from '../../client/everyday-client.ts'
 import type { PeerClient } from '../../client/peer-client.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { GlynError } from '../../core/errors.ts'
@@ -10,7 +11,7 @@ import type { SubscriptionFilter } from '../../core/event-filter.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { addFlags, readFlags } from '../option-flags.ts'
 import { parseCount } from '../parse-arguments.ts'
-import { addPeerOptions, addTargetOptions, type TargetFlags, withAggregateClient } from '../target.ts'
+import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
 
 const examples = `
 Examples:
@@ -41,7 +42,7 @@ interface Reading {
   /** The subscription options that the flags set. */
   readonly options: object
   readonly io: Io
-  readonly client: PeerClient
+  readonly client: EverydayClient | PeerClient
   readonly flags: EventsFlags
   readonly signal: AbortSignal
 }
@@ -64,7 +65,7 @@ export function createEventsCommand({ io }: CommandContext): Command {
       const stop = new AbortController()
       const unsubscribe = io.onStopSignal(() => stop.abort())
       try {
-        await withAggregateClient(io, flags, async client => {
+        await withEverydayClient(io, flags, async client => {
           const options = readFlags(streamOptions, flags)
           const reading: Reading = { io, client, flags, options, signal: stop.signal }
           if (type !== undefined && id !== undefined) await readAggregate(reading, type, id)

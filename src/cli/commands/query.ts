@@ -2,15 +2,13 @@
 import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
 import type { WatchUpdate } from '../../api/watch-api.ts'
-import type { ControlClient } from '../../client/control-client.ts'
-import type { PeerClient } from '../../client/peer-client.ts'
 import { GlynError } from '../../core/errors.ts'
 import { tableOf } from '../../core/format.ts'
 import { type CommandContext, createPaint, type Io, isGone, write, writeJson, writeLine } from '../io.ts'
 import { parseDuration, parsePairs } from '../parse-arguments.ts'
 import { showText } from '../show-value.ts'
 import { formatTable } from '../table.ts'
-import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
+import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
 
 const examples = `
 Examples:
@@ -61,7 +59,7 @@ export function createQueryCommand({ io }: CommandContext): Command {
       const parameters = parsePairs(pairs)
       if (flags.watch === true && flags.partial === true)
         throw new GlynError('INVALID_ARGUMENT', '--watch needs a complete read model; leave out --partial')
-      await withMemberClient(io, flags, async client => {
+      await withEverydayClient(io, flags, async client => {
         const options = {
           timeoutMs,
           ...(flags.partial === true ? { partial: true } : {}),
@@ -75,7 +73,7 @@ export function createQueryCommand({ io }: CommandContext): Command {
         }
         const json = await suggesting(
           { UNKNOWN_QUERY: name, UNKNOWN_QUESTION: question },
-          isControlClient(client)
+          'queryJson' in client
             ? client.queryJson(...asked).then(bytes => new TextDecoder().decode(bytes))
             : client.query(...asked).then(answer => JSON.stringify(answer)),
         )
@@ -119,8 +117,6 @@ async function printUpdates(
     unsubscribe()
   }
 }
-
-const isControlClient = (client: PeerClient): client is ControlClient => 'queryJson' in client
 
 const showCell = (value: unknown): string =>
   value === undefined || value === null

@@ -1,9 +1,10 @@
 // `send-command` sends one command and prints its outcome. With --batch, it sends a file of commands.
 import { Command } from 'commander'
-import { v7 as uuidv7 } from 'uuid'
+import { createCommandId } from '../../api/command-id.ts'
 import { executeOptions } from '../../api/execute-options.ts'
 import type { ExecuteOptions } from '../../api/node-api.ts'
 import { suggesting } from '../../api/suggest.ts'
+import type { EverydayClient } from '../../client/everyday-client.ts'
 import type { PeerClient } from '../../client/peer-client.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { counted } from '../../core/counted.ts'
@@ -14,7 +15,7 @@ import { addFlags, flagsOf, readFlags } from '../option-flags.ts'
 import { parseDuration, parseMetadata, readData } from '../parse-arguments.ts'
 import type { SendFlags } from '../send-batch.ts'
 import { showText } from '../show-value.ts'
-import { addPeerOptions, addTargetOptions, withAggregateClient } from '../target.ts'
+import { addPeerOptions, addTargetOptions, withEverydayClient } from '../target.ts'
 
 const examples = `
 Examples:
@@ -117,7 +118,7 @@ async function sendOne(
   const metadata = parseMetadata(flags.metadata ?? [])
   const timeoutMs = flags.timeout === undefined ? defaultTimeoutMs : parseDuration('--timeout', flags.timeout)
   const options: ExecuteOptions = readFlags(executeOptions, flags)
-  const { retry = false, commandId = uuidv7() } = options
+  const { retry = false, commandId = createCommandId() } = options
   if (retry && options.commandId === undefined) {
     throw new GlynError(
       'INVALID_ARGUMENT',
@@ -131,7 +132,7 @@ async function sendOne(
     hasWarned = true
     void writeLine(io.stderr, `retrying for up to ${timeoutMs / 1000} s: ${showText(error.message)}`)
   }
-  const send = async (client: PeerClient): Promise<void> => {
+  const send = async (client: EverydayClient | PeerClient): Promise<void> => {
     const value = { ...options, commandId, retry, metadata, timeoutMs }
     const sent = client.execute(type, id, { type: name, data }, value)
     outcome = await suggesting(
@@ -139,7 +140,7 @@ async function sendOne(
       withId(sent, commandId),
     )
   }
-  await withAggregateClient(io, flags, send, onRetry)
+  await withEverydayClient(io, flags, send, onRetry)
   return outcome as unknown as Outcome
 }
 

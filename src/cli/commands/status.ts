@@ -16,7 +16,7 @@ import { describeOneNode } from '../one-node.ts'
 import { formatRoutes } from '../routes-table.ts'
 import { formatLines } from '../show-value.ts'
 import { formatRemoved, formatTable } from '../table.ts'
-import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
+import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
 
 const examples = `
 Examples:
@@ -34,7 +34,7 @@ export function createStatusCommand({ io, setExitCode }: CommandContext): Comman
     .addHelpText('after', examples)
   return addPeerOptions(addTargetOptions(command)).action(
     async (flags: TargetFlags & { readonly check?: boolean; readonly json?: boolean }) => {
-      await withMemberClient(io, flags, async client => {
+      await withEverydayClient(io, flags, async client => {
         const status = await client.status()
         if (flags.json === true) await writeJson(io.stdout, status)
         else await write(io.stdout, asCalled(io, formatStatus(io, status)))

@@ -1,0 +1,71 @@
+// One `node:http` connection per request, for everyday CLI commands, whose CPU time undici would double. Failures have
+// the codes and texts of undici, so that all commands report them alike.
+import { once } from 'node:events'
+import type { ClientRequest, IncomingMessage } from 'node:http'
+import { addAbortSignal } from 'node:stream'
+import { buffer, text } from 'node:stream/consumers'
+import { reachSocket } from '../api/control-socket.ts'
+import { connectMsMax, type OpenPool } from './http-calls.ts'
+
+const failure = (code: string, message: string): Error =>
+  Object.assign(new Error(message), { code: `UND_ERR_${code.toUpperCase()}` })
+
+function translate(error: NodeJS.ErrnoException & { readonly reason?: string }): never {
+  const { code = '', message, reason } = error
+  if (/^(socket hang up|aborted)$/.test(message)) throw failure('socket', 'other side closed')
+  if (code === 'ERR_INVALID_CHAR') throw failure('invalid_arg', `invalid ${message.split('"')[1]} header`)
+  if (!/^HPE_/.test(code)) throw error
+  throw failure('parser', `Response does not match the HTTP/1.1 protocol (${reason})`)
+}
+
+/** Returns a function that awaits one step of a phase, and destroys the stream if that takes too long. */
+const timing =
+  (stream: ClientRequest | IncomingMessage, phase: 'Connect' | 'Headers' | 'Body', msMax?: number) =>
+  <Value>(step: Promise<Value>): Promise<Value> => {
+    const late = (): unknown => stream.destroy(failure(`${phase}_timeout`, `${phase} Timeout Error`))
+    const timer = msMax === undefined ? undefined : setTimeout(late, msMax)
+    return step.finally(() => clearTimeout(timer))
+  }
+
+/** The time that the reader spends between two chunks does not count as silence. */
+async function* read(response: IncomingMessage, silenceMsMax?: number): AsyncGenerator<Uint8Array> {
+  const chunks = response[Symbol.asyncIterator]()
+  const next = () => timing(response, 'Body', silenceMsMax)(chunks.next()).catch(translate)
+  try {
+    for (let chunk = await next(); chunk.done !== true; chunk = await next()) yield chunk.value
+  } finally {
+    response.destroy()
+  }
+}
+
+export const openLightPool: OpenPool = (origin, { socketPath, tls }) => ({
+  async request({ body, headersTimeout, bodyTimeout, ...options }) {
+    const isTls = origin.startsWith('https:')
+    // An `import` would evaluate the module's `WebSocket`, which loads the undici inside Node.js.
+    const http = process.getBuiltinModule(isTls ? 'node:https' : 'node:http')
+    const reached = socketPath === undefined ? undefined : await reachSocket(socketPath)
+    // Deriving a server name from `localhost` takes several milliseconds.
+    const route = reached === undefined ? tls : { socketPath: reached.path, servername: '' }
+    try {
+      const sent = http.request(origin, { ...options, ...route, agent: false })
+      sent.once('response', response => sent.on('error', error => response.destroy(error)))
+      const answered = once(sent, 'response')
+      const connected = once(sent, 'socket').then(([one]) => once(one, isTls ? 'secureConnect' : 'connect'))
+      await timing(sent, 'Connect', connectMsMax)(Promise.race([connected, answered]))
+      // A server that refuses a large body reads the rest of it only if the connection is kept alive.
+      sent.setHeader('connection', 'keep-alive').end(body)
+      const [response] = await timing(sent, 'Headers', headersTimeout)(answered)
+      const all = read(addAbortSignal(options.signal, response), bodyTimeout)
+      const readers = {
+        text: () => text(all),
+        bytes: () => buffer(all),
+        dump: async () => response.destroy(),
+      }
+      return { statusCode: response.statusCode, headers: response.headers, body: Object.assign(all, readers) }
+    } catch (error) {
+      return translate(error as Error)
+    } finally {
+      await reached?.release()
+    }
+  },
+})
