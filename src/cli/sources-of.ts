@@ -1,5 +1,5 @@
 import type { Io } from './io.ts'
-import type { Sources } from './settings.ts'
+import type { Sources } from './read-settings.ts'
 
 /** Builds the sources for `loadSettings`, with the flags keyed by their long names. */
 export function sourcesOf(io: Io, flags: object): Sources {

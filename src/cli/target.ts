@@ -10,10 +10,11 @@ import { openLightPool } from '../client/light-pool.ts'
 import type { PeerClient } from '../client/peer-client.ts'
 import { executeRetrying } from '../client/retrying.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
+import { connectionValues } from '../options/text-values.ts'
 import { findPath } from './clean-value.ts'
 import type { Io } from './io.ts'
+import { readSettings } from './read-settings.ts'
 import { readClientTls, readSecret, readToken } from './secret-files.ts'
-import { loadSettings } from './settings.ts'
 import { sourcesOf } from './sources-of.ts'
 
 export interface TargetFlags {
@@ -164,7 +165,11 @@ export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient |
     if (flags.peer === undefined) return null
     throw new GlynError('INVALID_ARGUMENT', '--peer cannot be combined with --data-dir or --url')
   }
-  const { settings } = loadSettings(['peer', 'scope', 'secret-file'], sourcesOf(io, flags))
+  const asked = [['peer', 'scope', 'secret-file'], sourcesOf(io, flags)] as const
+  const { settings } =
+    (flags.peer ?? io.env['GLYN_PEER']) === undefined
+      ? readSettings(connectionValues, ...asked)
+      : (await import('./settings.ts')).loadSettings(...asked)
   const { peer, scope } = settings
   if (peer === undefined) return null
   const secret = await readSecret(io, settings['secret-file'])
@@ -176,7 +181,8 @@ export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient |
 
 function findTargets(io: Io, flags: TargetFlags) {
   const sources = sourcesOf(io, { ...flags, dataDir: undefined, url: undefined })
-  const { settings } = loadSettings(
+  const { settings } = readSettings(
+    connectionValues,
     ['data-dir', 'url', 'http-token-file', 'client-cert', 'client-key'],
     sources,
   )

@@ -1,14 +1,16 @@
 // The command-line view of the option table: the flags and settings of a node, and the options that they become.
-import type { z } from 'zod'
 import type { NodeOptions } from './node-options.ts'
 import {
+  nameOf,
   type OptionRow,
   type OptionTable,
   optionRows,
   type Setting,
   type SettingGroup,
+  settingNames,
 } from './option-table.ts'
-import { type SettingValue, valueKinds } from './setting-values.ts'
+import { valueKinds } from './setting-values.ts'
+import type { SettingValue, ValueOf } from './text-values.ts'
 
 type SettingsOf<Row> = Row extends { readonly setting: infer One }
   ? One
@@ -24,7 +26,7 @@ type NameOf<Usage> = Usage extends `--${infer Name} ${string}`
 
 /** The parsed settings of a node, by the names of their flags. */
 export type NodeSettings = {
-  readonly [One in TableSetting as NameOf<One['flag'][0]>]: z.output<ReturnType<One['value']>['schema']>
+  readonly [One in TableSetting as NameOf<One['flag'][0]>]: ValueOf<ReturnType<One['value']>>
 }
 export type NodeSettingName = keyof NodeSettings
 
@@ -50,7 +52,7 @@ export const nodeSettings = Object.fromEntries(
 ) as Readonly<Record<NodeSettingName, SettingValue>>
 
 /** The settings that `start` accepts and `doctor` validates. */
-export const nodeSettingNames = Object.keys(nodeSettings) as readonly NodeSettingName[]
+export const nodeSettingNames = settingNames as readonly NodeSettingName[]
 
 /** Returns the options whose rows have a `setting`. The caller adds those that it builds from `inputs`. */
 export function optionsFromSettings(settings: NodeSettings): NodeOptions {
@@ -67,10 +69,6 @@ export function optionsFromSettings(settings: NodeSettings): NodeOptions {
 function isSet(value: unknown, row: OptionRow<unknown>): boolean {
   if (row.default !== undefined) return true
   return Array.isArray(value) ? value.length > 0 : value !== undefined && value !== false
-}
-
-function nameOf({ flag: [usage] }: Setting): string {
-  return usage.slice('--'.length).replace(/ .*/, '')
 }
 
 function toFlag(setting: Setting, defaultValue: unknown): NodeFlag {

@@ -6,7 +6,8 @@ import { clusterDefaults, limits } from '../core/limits.ts'
 import { silentLog } from '../core/log.ts'
 import { pageOriginOf } from '../core/page-origin.ts'
 import type { NodeOptions } from './node-options.ts'
-import type { SettingValue, ValueKinds } from './setting-values.ts'
+import type { ValueKinds } from './setting-values.ts'
+import { connectionValues, type SettingValue } from './text-values.ts'
 
 /** The headings under which `--help` and docs/reference/settings.md list the flags, in their order. */
 export const settingGroups = [
@@ -68,7 +69,7 @@ export const optionTable = {
     setting: {
       group: 'Cluster',
       flag: ['--scope <scope>', 'the namespace of the cluster; nodes with different scopes never connect'],
-      value: ({ identifier }) => identifier,
+      value: () => connectionValues.scope,
     },
   },
   configDirectory: {
@@ -96,11 +97,7 @@ export const optionTable = {
           '--data-dir <dir>',
           'the directory for the identity, history, read models and control socket of this node (default: ./data)',
         ],
-        value: ({ z }) => ({
-          schema: z.string().min(1).default('./data'),
-          allowed: 'a folder',
-          isPath: true,
-        }),
+        value: () => connectionValues['data-dir'],
       },
     ],
   },
@@ -367,7 +364,7 @@ export const optionTable = {
           '--http-token-file <file>',
           'the file with the access token of the HTTP API; or set GLYN_HTTP_TOKEN',
         ],
-        value: ({ file }) => file('a file'),
+        value: () => connectionValues['http-token-file'],
       },
       {
         group: 'HTTP API',
@@ -496,7 +493,7 @@ export const optionTable = {
       {
         group: 'Everyday',
         flag: ['--secret-file <file>', 'the file with the cluster secret, from `glyn-node keygen`'],
-        value: ({ file }) => file('a file made by `glyn-node keygen`'),
+        value: () => connectionValues['secret-file'],
       },
     ],
   },
@@ -558,3 +555,10 @@ export type OptionTable = typeof optionTable
 
 /** The rows with their option names, in table order. */
 export const optionRows = Object.entries(optionTable) as readonly [keyof NodeOptions, OptionRow<unknown>][]
+
+export const nameOf = ({ flag: [usage] }: Setting): string => usage.slice('--'.length).replace(/ .*/, '')
+
+/** The names of the settings of a node, such as `keep-local`, in table order. */
+export const settingNames = optionRows
+  .flatMap(([, { setting, inputs = [] }]) => (setting === undefined ? inputs : [setting, ...inputs]))
+  .flatMap(setting => (setting.value === undefined ? [] : [nameOf(setting)]))

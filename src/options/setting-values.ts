@@ -4,20 +4,7 @@ import { multiaddr } from '@multiformats/multiaddr'
 import { z } from 'zod'
 import { archiveLocations, isArchiveLocation } from '../api/archive-location.ts'
 import { contactAddresses, parseContactAddress, toMultiaddr } from '../mesh/listen-address.ts'
-
-/** How the text of a setting is parsed. */
-export interface SettingValue<Value = unknown> {
-  /** Receives undefined if the setting is absent. A schema that rejects undefined makes the setting required. */
-  readonly schema: z.ZodType<Value>
-  /** The description that follows "allowed: " in messages. */
-  readonly allowed: string
-  /** True if the flag may be repeated, and the value may be a comma-separated list. */
-  readonly isList?: boolean
-  /** True if the value is the path of a file or folder. */
-  readonly isPath?: boolean
-  /** True if the value may contain a password, which messages must redact. */
-  readonly hasSecret?: boolean
-}
+import { file, identifier, isHttpUrl } from './text-values.ts'
 
 const msOfUnit: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
@@ -34,7 +21,7 @@ export const valueKinds = {
     .string()
     .regex(/^(\[[0-9a-fA-F:]+\]|[^\s:/[\]]+):\d{1,5}$/)
     .refine(value => Number(value.slice(value.lastIndexOf(':') + 1)) <= 65_535),
-  httpUrl: z.url({ protocol: /^https?$/ }),
+  httpUrl: z.string().refine(isHttpUrl),
 
   // The following kinds are complete: they include the description of what is allowed.
   /** A flag without an argument. It is false if absent. */
@@ -42,10 +29,7 @@ export const valueKinds = {
     schema: z.preprocess(parseBoolean, z.boolean()).default(false),
     allowed: 'true, false',
   },
-  identifier: {
-    schema: z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/),
-    allowed: 'letters, digits, _ . -, at most 128',
-  },
+  identifier,
   /** An optional free-form name, such as that of a machine. */
   label: {
     schema: z
@@ -56,8 +40,7 @@ export const valueKinds = {
   },
   contactAddress: { schema: z.string().refine(isContactAddress), allowed: contactAddresses },
   archiveLocation: { schema: z.string().refine(isArchiveLocation).optional(), allowed: archiveLocations },
-  /** The path of an optional file. */
-  file: (allowed: string) => ({ schema: z.string().min(1).optional(), allowed, isPath: true }),
+  file,
 }
 
 /** An interface, so that the declaration file of the option table can refer to it by name. */
