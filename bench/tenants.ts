@@ -1,6 +1,6 @@
 // Runs examples/subscriptions on one node. It measures what ten busy users do to the latency of another tenant, and compares
 // grants that read the members with grants that read a claim. Any error of that other tenant fails the part.
-import { generateKeyPairSync } from 'node:crypto'
+import { createHash, generateKeyPairSync } from 'node:crypto'
 import { cpSync, renameSync, writeFileSync } from 'node:fs'
 import { Agent } from 'node:http'
 import { join } from 'node:path'
@@ -72,10 +72,11 @@ await runPart(async ({ folder, accounts, samples, durationMs, warmUpMs, compileM
     if (number > 0) tenants.push({ org, jwt })
     else
       for (let user = 0; user < quiet.users; user += 1) {
-        await client.send(
-          prepare(jwt, members, { command: 'Invite', data: { user: `${user}`, role: 'admin' } }),
-        )
+        const secret = `secret-${user}`
+        const hash = createHash('sha256').update(secret).digest('hex')
         const invited = await sign({ sub: `${user}` })
+        await client.send(prepare(jwt, members, { command: 'Invite', data: { hash, role: 'admin' } }))
+        await client.send(prepare(invited, members, { command: 'Accept', data: { secret } }))
         ofQuietTenant.push(
           prepare(invited, commandPath(org), changePlan),
           prepare(invited, questionPath(org)),

@@ -14,7 +14,7 @@ export interface Noise {
 
 export const changePlan = { command: 'ChangePlan', data: { plan: 'pro' } }
 export const commandPath = (org: string): string => `/v1/aggregates/subscription/${org}/commands`
-export const questionPath = (org: string): string => `/v1/queries/portal/overview?org=${org}`
+export const questionPath = (org: string): string => `/v1/queries/plans/current?org=${org}`
 
 const times = <Item>(length: number, create: (index: number) => Item): Item[] =>
   Array.from({ length }, (_, index) => create(index))

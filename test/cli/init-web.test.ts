@@ -1,4 +1,4 @@
-// The files of `init --web`, and the stored token of `dev`. test/manual/react.edge.ts installs and runs such a project.
+// The files of `init --web`, and the stored token of `dev`. test/manual/starter.edge.ts installs and runs such a project.
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import t from 'tap'

@@ -1,10 +1,8 @@
 // The React page of examples/subscriptions in a real Chromium, against `glyn-node dev --users` on another origin.
-// `SCREENSHOTS=<folder>` saves pictures of the page.
 
 import { once } from 'node:events'
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import type { Page } from 'playwright-core'
@@ -12,13 +10,13 @@ import t, { type Test } from 'tap'
 import { connect } from '../../src/client/connect.ts'
 import { createWorkplace, eventually, repository } from '../e2e/real-node.ts'
 import { freePort } from '../support/postgres-server.ts'
+import { inspectPage } from './inspect-page.ts'
 import { startBrowser } from './start-browser.ts'
 
 t.setTimeout(600_000)
 const soonMs = 90_000
-const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 
-/** Serves the page from the source of the checkout. test/manual/react.edge.ts runs it with Vite. */
+/** Serves the page from the source of the checkout. test/manual/starter.edge.ts runs it with Vite. */
 async function servePage(nodeUrl: string) {
   const web = join(repository, 'examples/subscriptions/web')
   const { outputFiles } = await build({
@@ -26,7 +24,7 @@ async function servePage(nodeUrl: string) {
     write: false,
     bundle: true,
     jsx: 'automatic',
-    define: { NODE_URL: JSON.stringify(nodeUrl) },
+    define: { NODE_URL: JSON.stringify(nodeUrl), IS_DEVELOPMENT: 'true' },
   })
   const files = {
     '/main.tsx': ['text/javascript', outputFiles[0].text],
@@ -99,47 +97,28 @@ async function openTicket(page: Page, title: string): Promise<void> {
 const openAsSupport = (id: string, title: string) =>
   operator.execute('ticket', id, { type: 'Open', data: { title } }, { timeoutMs: soonMs })
 
-/** Checks the page with axe, on a desktop and on a phone. */
-async function inspect(t: Test, page: Page, name: string): Promise<void> {
-  await page.evaluate(axe)
-  for (const [device, viewport, colorScheme] of [
-    ['phone', { width: 390, height: 844 }, 'dark'],
-    ['desktop', { width: 1280, height: 800 }, 'light'],
-  ] as const) {
-    await page.setViewportSize(viewport)
-    await page.emulateMedia({ colorScheme })
-    const violations = await page.evaluate(
-      'axe.run().then(found => found.violations.map(({ id, nodes }) => [id, nodes[0].html]))',
-    )
-    t.same(violations, [], `${name} is accessible on a ${device}`)
-    t.ok(
-      await page.evaluate('document.documentElement.scrollWidth <= innerWidth'),
-      `${name} fits on a ${device}`,
-    )
-    const folder = process.env['SCREENSHOTS']
-    if (folder !== undefined)
-      await page.screenshot({ path: join(folder, `portal-${name}-${device}.png`), fullPage: true })
-  }
-}
-
 const [ann, bob, gina] = (await Promise.all([openPage(t), openPage(t), openPage(t)])) as [Page, Page, Page]
 
 t.test('users sign in, create organisations and invite members', async t => {
   await button(ann, 'Ann').waitFor()
-  await inspect(t, ann, 'sign-in')
+  await inspectPage(t, ann, 'sign-in')
   await button(bob, 'Bob').click()
   await button(bob, 'Create').waitFor()
-  await inspect(t, bob, 'welcome')
-  for (const [page, name, org, invited] of [
-    [ann, 'Ann', 'acme', 'Bob'],
-    [gina, 'Gina', 'globex', 'Hank'],
+  await inspectPage(t, bob, 'welcome')
+  const hank = await openPage(t)
+  await button(hank, 'Hank').click()
+  for (const [page, name, org, invited, invitedName] of [
+    [ann, 'Ann', 'acme', bob, 'Bob'],
+    [gina, 'Gina', 'globex', hank, 'Hank'],
   ] as const) {
     await button(page, name).click()
     await page.getByLabel('New organisation').fill(org)
     await button(page, 'Create').click()
-    await page.getByLabel('Person').selectOption(invited)
-    await button(page, 'Invite').click()
-    await row(page, invited).waitFor()
+    await button(page, 'Create a link').click()
+    await invited.goto(await page.getByLabel('Copy this link').inputValue())
+    await button(invited, 'Accept').click()
+    await row(page, invitedName).waitFor()
+    await button(page, 'Revoke').waitFor({ state: 'detached' })
   }
   await row(bob, 'Ann').waitFor()
   t.equal(await card(bob, 'Members').getByRole('button').count(), 0)
@@ -172,19 +151,19 @@ t.test('the page shows rejections, and a title is unique only within its tenant'
   await openTicket(gina, 'The CSV export lacks a column')
   await row(ann, 'Sign-in with a hardware key').getByRole('button').click()
   await row(bob, 'Sign-in with a hardware key').getByText('Closed').waitFor()
-  await inspect(t, ann, 'administrator')
+  await inspectPage(t, ann, 'administrator')
 
   await row(bob, 'Add our VAT number to the invoices').getByRole('button').click()
   t.match(await bob.getByRole('alert').textContent(), 'Only the author or an administrator')
   await submitTicket(bob, 'The CSV export lacks a column')
   await bob.getByText('An open ticket already has this title.').waitFor()
-  await inspect(t, bob, 'member')
+  await inspectPage(t, bob, 'member')
 })
 
 t.test('over twenty live answers share one request, and leave connections for commands', async t => {
   for (let number = 1; number <= 17; number += 1) await openAsSupport(`globex/${number}`, `Request ${number}`)
   const shared = gina.waitForRequest(
-    request => request.url().endsWith('/v1/watches') && request.postDataJSON()?.watches.length === 22,
+    request => request.url().endsWith('/v1/watches') && request.postDataJSON()?.watches.length === 24,
   )
   await gina.reload()
   await shared
@@ -250,16 +229,16 @@ t.test(
   async t => {
     const file = join(config, 'queries/invoices.ts')
     const working = readFileSync(file, 'utf8')
-    writeFileSync(file, working.replace('select period,', 'select secret_column,'))
+    writeFileSync(file, working.replace('select invoice,', 'select secret_column,'))
     const alert = card(ann, 'Invoices').getByRole('alert')
     await alert.getByText('Something went wrong').waitFor()
     t.notMatch(await ann.content(), 'secret_column')
     await openTicket(ann, 'The invoices do not load')
-    await inspect(t, ann, 'broken')
+    await inspectPage(t, ann, 'broken')
 
     writeFileSync(file, working)
     await alert.waitFor({ state: 'detached' })
-    t.match(await card(ann, 'Invoices').textContent(), /^InvoicesMonth from.*€35\.00$/)
+    t.match(await card(ann, 'Invoices').textContent(), /^InvoicesNo\.Month from.*€35\.00$/)
   },
 )
 
@@ -267,16 +246,15 @@ t.test('after lost responses, a second click and a retry act once', async t => {
   for (const page of [ann, bob])
     await page.route('**/commands', route => route.fetch().then(() => route.abort()))
   await submitTicket(bob, 'Sent from a train')
-  await ann.getByLabel('Person').selectOption('Gina')
-  await button(ann, 'Invite').click()
+  await button(ann, 'Create a link').click()
   for (const page of [ann, bob]) {
     await page.getByText('could not be confirmed').waitFor()
     await page.unrouteAll({ behavior: 'wait' })
   }
   await button(ann, 'Try again').click()
   await button(ann, 'Try again').waitFor({ state: 'detached' })
-  await row(ann, 'Gina').waitFor()
-  t.same([await ann.getByRole('alert').count(), await ann.getByLabel('Person').inputValue()], [0, ''])
+  await ann.getByLabel('Copy this link').waitFor()
+  t.same([await ann.getByRole('alert').count(), await button(ann, 'Revoke').count()], [0, 1])
   // A new ticket would be rejected for its title, and the form would stay filled.
   await openTicket(bob, 'Sent from a train')
   t.equal(await row(bob, 'Sent from a train').count(), 1)

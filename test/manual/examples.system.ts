@@ -68,7 +68,7 @@ t.test('the members of examples/subscriptions', async t => {
   const project = await createProject(t)
   project.copy('examples/subscriptions')
   await check(t, project, 'node --test --test-reporter=tap examples/subscriptions/test/members.test.ts', {
-    output: /^# pass 2$/m,
+    output: /^# pass 3$/m,
   })
 })
 

@@ -1,31 +1,55 @@
-// `npm run dev` starts `glyn-node dev` and Vite. Its arguments go to the node. Ctrl-C stops both.
+// `npm run dev` starts `glyn-node dev` and Vite. Its arguments go to the node. Ctrl-C or SIGTERM stops both.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { createServer } from 'vite'
+import { createServer, type ViteDevServer } from 'vite'
 
 const executable = fileURLToPath(new URL('bin/glyn-node.js', import.meta.resolve('glyn-node/package.json')))
-const node = spawn(process.execPath, [executable, 'dev', '--json', ...process.argv.slice(2)], {
-  stdio: ['ignore', 'pipe', 'inherit'],
+const flags = ['--json', '--web', '127.0.0.1:0', ...process.argv.slice(2)]
+const node = spawn(process.execPath, [executable, 'dev', ...flags], {
+  // The node formats its own log on a terminal, and otherwise writes JSON.
+  stdio: ['ignore', 'pipe', process.stderr.isTTY ? 'inherit' : 'pipe'],
 })
-const exited = once(node, 'exit')
-for (const event of ['SIGINT', 'SIGTERM', 'exit']) process.on(event, () => node.kill())
+const exited = once(node, 'close')
+if (node.stderr) createInterface(node.stderr).on('line', line => console.error(readable(line)))
 
+/** A second signal would make the node exit at once. */
+const stop = () => void (node.killed || node.kill())
+for (const event of ['SIGINT', 'SIGTERM', 'exit']) process.on(event, stop)
+// npm passes a signal only to its shell, which exits without passing it on.
+const parent = process.ppid
+setInterval(() => process.ppid !== parent && stop(), 500).unref()
+
+let vite: ViteDevServer | undefined
 // The node prints one line when it is ready. Other lines come from your own code.
-for await (const line of createInterface({ input: node.stdout })) {
-  if (!line.startsWith('{"event":"ready"')) {
-    console.log(line)
-    continue
-  }
-  const { http, token } = JSON.parse(line) as { http: string; token?: string }
-  process.env['NODE_URL'] = http
-  const vite = await createServer({ clearScreen: false })
-  await vite.listen()
-  console.log(`page       ${vite.resolvedUrls?.local[0]}`)
-  console.log(`dashboard  ${http} with the access token ${token ?? 'that you have configured'}`)
-  await exited
-  await vite.close()
+for await (const line of createInterface(node.stdout as NodeJS.ReadableStream)) {
+  if (vite === undefined && line.startsWith('{"event":"ready"')) vite = await startPage(JSON.parse(line))
+  else console.log(line)
 }
 const [code] = await exited
+await vite?.close()
 process.exitCode = code ?? 1
+
+async function startPage({ http, web, token }: { http: string; web: string; token?: string }) {
+  // The page has one origin, as in production. Only the node's private listener has the development sign-in.
+  const to = (target: string) => ({ target, changeOrigin: false })
+  const proxy = { '/v1/dev/': to(http), '^/(v1|api|webhooks)/': to(web) }
+  const server = await createServer({ clearScreen: false, server: { proxy } })
+  // Vite's own listener would exit before the node has stopped.
+  process.removeAllListeners('SIGTERM').on('SIGTERM', stop)
+  await server.listen()
+  console.log(`page       ${server.resolvedUrls?.local[0]}`)
+  console.log(`dashboard  ${http} with the access token ${token ?? 'that you have configured'}`)
+  return server
+}
+
+/** Turns a JSON line of the node's log into text. */
+function readable(line: string): string {
+  if (!/^\{"level":\d0,"time":\d+,.*\}$/.test(line)) return line
+  const { level, time, msg, err, stack = err?.stack, ...fields } = JSON.parse(line)
+  const name = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL'][level / 10 - 1]
+  const details = Object.entries(fields).map(([field, value]) => ` ${field}=${JSON.stringify(value)}`)
+  const text = `[${new Date(time).toTimeString().slice(0, 8)}] ${name}: ${msg}${details.join('')}`
+  return stack ? `${text}\n${stack}` : text
+}

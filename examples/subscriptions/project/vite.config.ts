@@ -1,11 +1,12 @@
-// The page is static, and calls the node at NODE_URL directly. Without that variable, it calls its own origin.
+// The page calls its own origin. To host it elsewhere, build it with the node's address in NODE_URL, and list the page's
+// origin under `origins` in config/users.ts. dev.ts adds the paths that Vite forwards to the node.
 import react from '@vitejs/plugin-react'
 import { defineConfig } from 'vite'
 
-export default defineConfig({
+export default defineConfig(({ command }) => ({
   root: 'web',
   plugins: [react()],
-  define: { NODE_URL: JSON.stringify(process.env['NODE_URL'] ?? '/') },
+  define: { NODE_URL: JSON.stringify(process.env['NODE_URL'] ?? ''), IS_DEVELOPMENT: command === 'serve' },
   // A linked checkout of glyn-node has its own copy of React.
   resolve: { dedupe: ['react', 'react-dom'] },
   server: {
@@ -15,4 +16,4 @@ export default defineConfig({
     fs: { allow: ['.', '../node_modules'] },
   },
   build: { outDir: '../dist', emptyOutDir: true },
-})
+}))

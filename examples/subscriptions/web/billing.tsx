@@ -1,7 +1,15 @@
 // The plan and the invoices of an organisation.
+import { aggregateNamed, queryNamed } from 'glyn-node/client'
 import { useAnswer, useCommand } from 'glyn-node/react'
+import type subscriptionAggregate from '../config/aggregates/subscription.ts'
+import type invoicesQuery from '../config/queries/invoices.ts'
+import type plansQuery from '../config/queries/plans.ts'
 import { Card, Problem } from './card.tsx'
-import { glyn, invoices, type Membership, portal, subscription } from './glyn.ts'
+import { glyn, type Membership } from './glyn.ts'
+
+const subscription = aggregateNamed<typeof subscriptionAggregate>('subscription')
+const invoices = queryNamed<typeof invoicesQuery>('invoices')
+const chosenPlans = queryNamed<typeof plansQuery>('plans')
 
 const plans = [
   { plan: 'basic', name: 'Basic', text: 'For small teams. Support answers within two days.' },
@@ -11,14 +19,21 @@ const plans = [
 const euros = new Intl.NumberFormat('en', { style: 'currency', currency: 'EUR' })
 const days = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeZone: 'UTC' })
 
-export function Plans({ org, role }: Membership) {
-  const overview = useAnswer(glyn, portal, 'overview', { org })
+export const Billing = (membership: Membership) => (
+  <>
+    <Plans {...membership} />
+    {membership.role === 'admin' && <Invoices {...membership} />}
+  </>
+)
+
+function Plans({ org, role }: Membership) {
+  const chosen = useAnswer(glyn, chosenPlans, 'current', { org })
   const { send, isPending, rejection, error } = useCommand(glyn, subscription, org)
-  const current = overview.answer?.plan
+  const current = chosen.answer
   // Hiding the buttons is only a courtesy. The node refuses these commands from a member.
   const isAdmin = role === 'admin'
   return (
-    <Card title="Plan" of={overview}>
+    <Card title="Plan" of={chosen}>
       <div className="plans">
         {plans.map(({ plan, name, text }) => (
           <article key={plan} aria-label={name} className={plan === current ? 'current' : ''}>
@@ -54,7 +69,7 @@ export function Plans({ org, role }: Membership) {
   )
 }
 
-export function Invoices({ org }: Membership) {
+function Invoices({ org }: Membership) {
   const list = useAnswer(glyn, invoices, 'list', { customer: org })
   return (
     <Card title="Invoices" of={list}>
@@ -64,16 +79,24 @@ export function Invoices({ org }: Membership) {
         <table>
           <thead>
             <tr>
+              <th>No.</th>
               <th>Month from</th>
               <th>Plan</th>
+              <th>Status</th>
               <th>Amount</th>
             </tr>
           </thead>
           <tbody>
-            {list.answer?.map(({ period, plan, cents }, index) => (
-              <tr key={index}>
+            {list.answer?.map(({ invoice, period, plan, cents, status }) => (
+              <tr key={invoice}>
+                <td>{invoice}</td>
                 <td>{days.format(new Date(period))}</td>
                 <td>{plans.find(known => known.plan === plan)?.name}</td>
+                <td>
+                  <span className={status === 'paid' ? 'badge' : 'badge warning'}>
+                    {status === 'paid' ? 'Paid' : 'Due'}
+                  </span>
+                </td>
                 <td>{euros.format(cents / 100)}</td>
               </tr>
             ))}

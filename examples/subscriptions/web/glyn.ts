@@ -2,11 +2,15 @@
 import { aggregateNamed, createClient, queryNamed } from 'glyn-node/client'
 import type organisationAggregate from '../config/aggregates/organisation.ts'
 import type { Role } from '../config/aggregates/organisation.ts'
-import type subscriptionAggregate from '../config/aggregates/subscription.ts'
+import type profileAggregate from '../config/aggregates/profile.ts'
 import type ticketAggregate from '../config/aggregates/ticket.ts'
-import type invoicesQuery from '../config/queries/invoices.ts'
 import type portalQuery from '../config/queries/portal.ts'
-import { getJwt, nodeUrl } from './sign-in.ts'
+import { developmentSession } from './sign-in/development.ts'
+import { providerSession } from './sign-in/provider.ts'
+
+// vite.config.ts fills in these two.
+declare const IS_DEVELOPMENT: boolean
+declare const NODE_URL: string
 
 /** An organisation, and the signed-in user's role in it. */
 export interface Membership {
@@ -14,10 +18,11 @@ export interface Membership {
   readonly role: Role
 }
 
-export const glyn = createClient({ url: nodeUrl, jwt: getJwt })
+const url = NODE_URL || location.origin
+export const session = IS_DEVELOPMENT ? developmentSession(url) : providerSession(url)
+export const glyn = createClient({ url, jwt: session.getJwt })
 
 export const organisation = aggregateNamed<typeof organisationAggregate>('organisation')
-export const subscription = aggregateNamed<typeof subscriptionAggregate>('subscription')
+export const profile = aggregateNamed<typeof profileAggregate>('profile')
 export const ticket = aggregateNamed<typeof ticketAggregate>('ticket')
-export const invoices = queryNamed<typeof invoicesQuery>('invoices')
 export const portal = queryNamed<typeof portalQuery>('portal')

@@ -1,63 +1,90 @@
-// The frame of the page, and the choice of the user.
-import { StrictMode, useState } from 'react'
+// The frame of the page, and the sign-in.
+import { StrictMode } from 'react'
 import { createRoot } from 'react-dom/client'
-import { glyn } from './glyn.ts'
+import { Problem } from './card.tsx'
+import { glyn, profile, session } from './glyn.ts'
+import { useLinkedInvitation } from './invitations.tsx'
 import { Organisations } from './organisations.tsx'
-import { signedInUser, signIn, users } from './sign-in.ts'
+import type { User } from './sign-in/session.ts'
 
-function App() {
-  const [user, setUser] = useState(signedInUser)
+const root = createRoot(document.getElementById('root') as HTMLElement)
+let user: User | undefined
 
-  function changeUser(id: string) {
-    signIn(id)
-    // The hooks now discard everything that they have loaded for the previous user.
-    glyn.resetUser()
-    setUser(signedInUser())
-  }
-
-  return (
-    <>
+function render(problem?: string) {
+  root.render(
+    <StrictMode>
       <header>
-        <strong className="brand">Billing portal</strong>
-        {user && (
-          <nav aria-label="Account">
-            <select aria-label="User" value={user.id} onChange={event => changeUser(event.target.value)}>
-              {users.map(({ id, name }) => (
-                <option key={id} value={id}>
-                  {name}
-                </option>
-              ))}
-            </select>
-            <button type="button" onClick={() => changeUser('')}>
-              Sign out
-            </button>
-          </nav>
-        )}
+        <strong className="brand">Portal</strong>
+        {user && <Account user={user} />}
+        <Problem text={problem} />
       </header>
-      {user ? (
-        <Organisations key={user.id} user={user} />
-      ) : (
-        <main className="narrow">
-          <h1>Sign in</h1>
-          <p className="lead">Open two tabs as different users to see live changes.</p>
-          <div className="users">
-            {users.map(({ id, name }) => (
-              <button type="button" key={id} onClick={() => changeUser(id)}>
-                <span className="avatar" aria-hidden>
-                  {name[0]}
-                </span>
-                <strong>{name}</strong>
-              </button>
-            ))}
-          </div>
-        </main>
-      )}
-    </>
+      {user ? <Organisations key={user.id} user={user} /> : <SignIn />}
+    </StrictMode>,
   )
 }
 
-createRoot(document.getElementById('root') as HTMLElement).render(
-  <StrictMode>
-    <App />
-  </StrictMode>,
-)
+const showError = (error: Error) => render(`Something went wrong with your account: ${error.message}`)
+const signIn = (testUser?: string) => session.signIn(testUser).catch(showError)
+
+session
+  .start(next => {
+    if (next?.id !== user?.id) {
+      // The hooks now discard everything that they have loaded for the previous user.
+      glyn.resetUser()
+      if (next) introduce(next).catch(error => user?.id === next.id && showError(error))
+    }
+    user = next
+    render()
+  })
+  .catch(showError)
+
+/** Stores the user's name for the other members. */
+function introduce({ id, name }: User) {
+  return glyn.execute(profile, id, { type: 'SetName', data: { name: name.slice(0, 80) } })
+}
+
+function Account({ user }: { user: User }) {
+  return (
+    <nav aria-label="Account">
+      {session.testUsers.length > 0 && (
+        <select aria-label="User" value={user.id} onChange={event => signIn(event.target.value)}>
+          {session.testUsers.map(({ id, name }) => (
+            <option key={id} value={id}>
+              {name}
+            </option>
+          ))}
+        </select>
+      )}
+      <button type="button" onClick={() => session.signOut().catch(showError)}>
+        Sign out
+      </button>
+    </nav>
+  )
+}
+
+function SignIn() {
+  const invitation = useLinkedInvitation()
+  return (
+    <main className="narrow">
+      <h1>Sign in</h1>
+      <p className="lead">
+        {invitation ? `You are invited to ${invitation.org}.` : 'Work on tickets with your organisation.'}
+      </p>
+      {session.testUsers.length === 0 && (
+        <button type="button" className="primary" onClick={() => signIn()}>
+          Sign in
+        </button>
+      )}
+      <div className="users">
+        {session.testUsers.map(({ id, name }) => (
+          <button type="button" key={id} onClick={() => signIn(id)}>
+            <span className="avatar" aria-hidden>
+              {name[0]}
+            </span>
+            <strong>{name}</strong>
+          </button>
+        ))}
+      </div>
+    </main>
+  )
+}

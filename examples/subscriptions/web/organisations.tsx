@@ -1,17 +1,21 @@
-// The organisations of the signed-in user. The list is live, so an invitation or a removal shows at once.
+// The organisations of the signed-in user. The list is live, so a removal shows at once.
 import { useAnswer, useCommand } from 'glyn-node/react'
 import { type SyntheticEvent, useState } from 'react'
-import { Invoices, Plans } from './billing.tsx'
+import { Billing } from './billing.tsx' // billing demo
 import { Card, CommandProblem } from './card.tsx'
 import { glyn, organisation, portal } from './glyn.ts'
+import { Invitations, Join, useLinkedInvitation } from './invitations.tsx'
 import { Members, roleNames } from './members.tsx'
-import type { User } from './sign-in.ts'
+import type { User } from './sign-in/session.ts'
 import { Tickets } from './tickets.tsx'
 
 export function Organisations({ user }: { user: User }) {
   const list = useAnswer(glyn, portal, 'organisations', { user: user.id })
   const [chosen, choose] = useState('')
   const current = list.answer?.find(({ org }) => org === chosen) ?? list.answer?.[0]
+  const invitation = useLinkedInvitation()
+  if (invitation)
+    return <Join key={invitation.secret} {...invitation} userName={user.name} onJoined={choose} />
   return (
     <main className={current ? '' : 'narrow'}>
       <h1>{current?.org ?? 'Welcome'}</h1>
@@ -22,17 +26,19 @@ export function Organisations({ user }: { user: User }) {
       <div className="columns">
         {current && (
           <div className="column" key={current.org}>
-            <Plans {...current} />
-            {current.role === 'admin' && <Invoices {...current} />}
+            <Billing {...current} /* billing demo */ />
             <Tickets {...current} />
           </div>
         )}
         <div className="column">
           {current && <Members key={current.org} {...current} />}
+          {current?.role === 'admin' && <Invitations key={`of ${current.org}`} org={current.org} />}
           <Card title="Your organisations" of={list}>
             <div className="choices">
               {!current && (
-                <p className="note">Create an organisation, or ask its administrator to invite you.</p>
+                <p className="note">
+                  Create an organisation, or ask its administrator for an invitation link.
+                </p>
               )}
               {list.answer?.map(({ org }) => (
                 <button

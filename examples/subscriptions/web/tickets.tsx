@@ -3,20 +3,54 @@ import { useAnswer, useCommand } from 'glyn-node/react'
 import { type SyntheticEvent, useState } from 'react'
 import { Card, Problem } from './card.tsx'
 import { glyn, type Membership, portal, ticket } from './glyn.ts'
-import { nameOf } from './sign-in.ts'
 
 export function Tickets({ org, role }: Membership) {
-  const overview = useAnswer(glyn, portal, 'overview', { org })
+  const tickets = useAnswer(glyn, portal, 'tickets', { org })
   return (
-    <Card title="Support tickets" of={overview}>
+    <Card title="Support tickets" of={tickets}>
       <NewTicket org={org} />
-      {overview.answer?.tickets.length === 0 && <p className="note">There are no tickets yet.</p>}
+      {tickets.answer?.length === 0 && <p className="note">There are no tickets yet.</p>}
       <ul>
-        {overview.answer?.tickets.map(id => (
+        {tickets.answer?.map(id => (
           <Ticket key={id} org={org} role={role} id={id} />
         ))}
       </ul>
+      {Boolean(tickets.answer?.length) && <Download org={org} />}
     </Card>
+  )
+}
+
+/** A plain link would send no JWT, so the page fetches the file and then saves it. */
+function Download({ org }: { org: string }) {
+  const [isPending, setPending] = useState(false)
+  const [problem, setProblem] = useState<string>()
+
+  async function download() {
+    setPending(true)
+    setProblem(undefined)
+    try {
+      const signal = AbortSignal.timeout(60_000)
+      const response = await glyn.fetch(`/api/organisations/${encodeURIComponent(org)}/tickets.csv`, {
+        signal,
+      })
+      if (!response.ok) throw new Error(`The server answered ${response.status}.`)
+      const href = URL.createObjectURL(await response.blob())
+      Object.assign(document.createElement('a'), { href, download: `${org}-tickets.csv` }).click()
+      setTimeout(() => URL.revokeObjectURL(href), 60_000)
+    } catch (error) {
+      setProblem(`The download failed. ${(error as Error).message}`)
+    } finally {
+      setPending(false)
+    }
+  }
+
+  return (
+    <>
+      <button type="button" disabled={isPending} onClick={download}>
+        Download CSV
+      </button>
+      <Problem text={problem} />
+    </>
   )
 }
 
@@ -65,7 +99,7 @@ function Ticket({ org, role, id }: Membership & { id: string }) {
     <li className={answer?.status}>
       <div>
         <strong>{answer?.title ?? '…'}</strong>
-        <small>{answer && `Opened by ${nameOf(answer.author)}`}</small>
+        <small>{answer && `Opened by ${answer.author}`}</small>
       </div>
       {answer?.status === 'closed' && <span className="badge">Closed</span>}
       {answer?.status === 'open' && (

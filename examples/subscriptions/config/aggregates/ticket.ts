@@ -2,10 +2,6 @@
 import { defineAggregate, reject } from 'glyn-node'
 import { z } from 'glyn-node/zod'
 
-export type TicketEvent =
-  | { type: 'Opened'; data: { org: string; title: string; author: string } }
-  | { type: 'Closed'; data: Record<string, never> }
-
 export interface Ticket {
   readonly status: 'none' | 'open' | 'closed'
   readonly org: string
@@ -22,18 +18,24 @@ export default defineAggregate({
     // Closes the ticket of any author. Only administrators may send it.
     Resolve: z.strictObject({}),
   },
+  events: ['Opened', 'Closed'],
+  eventSchemas: {
+    Opened: z.object({ org: z.string(), title: z.string(), author: z.string() }),
+    Closed: z.object({}),
+  },
+  typesFromSchemas: true,
   // `user` is undefined for a command of an operator or a server.
   handle({ status, author }, command, { id, user }) {
     if (command.type === 'Open') {
       if (status !== 'none') return reject('already_opened', 'This ticket already exists.')
       const [org = id] = id.split('/')
       const data = { org, title: command.data.title, author: user?.subject ?? 'support' }
-      return { type: 'Opened', data } as TicketEvent
+      return { type: 'Opened', data }
     }
     if (status !== 'open') return reject('not_open', 'This ticket is not open.')
     if (command.type === 'Close' && user !== undefined && user.subject !== author)
       return reject('not_the_author', 'Only the author or an administrator can close this ticket.')
-    return { type: 'Closed', data: {} } as TicketEvent
+    return { type: 'Closed', data: {} }
   },
   apply: (state, event): Ticket =>
     event.type === 'Opened' ? { ...event.data, status: 'open' } : { ...state, status: 'closed' },

@@ -6,23 +6,28 @@ import { z } from 'glyn-node/zod'
 import subscription, { type Plan } from '../aggregates/subscription.ts'
 
 export interface Invoice {
+  readonly invoice: number
   readonly period: string
   readonly plan: Plan
   readonly cents: number
+  readonly status: 'open' | 'paid'
 }
 
 export default defineQuery({
   name: 'invoices',
-  filter: { aggregates: [subscription], eventTypes: ['Billed'] },
+  filter: { aggregates: [subscription], eventTypes: ['Billed', 'Paid'] },
   init: db =>
     db.exec(`create table if not exists invoices (
-      customer text, sequence integer, period text not null, plan text not null, cents integer not null,
-      primary key (customer, sequence)
+      customer text, invoice integer, period text not null, plan text not null, cents integer not null,
+      status text not null, primary key (customer, invoice)
     ) strict`),
   handle(customer, events, { db }) {
-    const insert = db.prepare('insert into invoices values (?, ?, ?, ?, ?)')
-    for (const { sequence, data } of events)
-      insert.run(customer, sequence, data.period, data.plan, data.cents)
+    const insert = db.prepare("insert into invoices values (?, ?, ?, ?, ?, 'open')")
+    const pay = db.prepare("update invoices set status = 'paid' where customer = ? and invoice = ?")
+    for (const { type, data } of events) {
+      if (type === 'Billed') insert.run(customer, data.invoice, data.period, data.plan, data.cents)
+      else pay.run(customer, data.invoice)
+    }
   },
   answer: {
     list: defineAnswer({
@@ -30,7 +35,7 @@ export default defineQuery({
       answer: (db, { customer }) =>
         db
           .prepare<[string], Invoice>(
-            'select period, plan, cents from invoices where customer = ? order by sequence',
+            'select invoice, period, plan, cents, status from invoices where customer = ? order by invoice',
           )
           .all(customer),
     }),

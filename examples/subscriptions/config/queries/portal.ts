@@ -3,58 +3,52 @@
 import { defineAnswer, defineQuery } from 'glyn-node'
 import { z } from 'glyn-node/zod'
 import organisation, { type Role } from '../aggregates/organisation.ts'
-import subscription, { type Plan } from '../aggregates/subscription.ts'
+import profile from '../aggregates/profile.ts'
 import ticket from '../aggregates/ticket.ts'
 
 export interface TicketRow {
+  readonly id: string
   readonly title: string
+  /** The author's name, or the id of an author who has none. */
   readonly author: string
   readonly status: 'open' | 'closed'
+  readonly opened: string
 }
+
+const ofOrg = z.object({ org: z.string() })
+const selectTickets = `select id, title, coalesce(name, author) as author, status, opened
+  from tickets left join names on user = author where org = ?`
 
 export default defineQuery({
   name: 'portal',
-  filter: {
-    aggregates: [organisation, subscription, ticket],
-    eventTypes: [
-      'MemberAdded',
-      'MemberRemoved',
-      'Subscribed',
-      'PlanChanged',
-      'Cancelled',
-      'Opened',
-      'Closed',
-    ],
-  },
+  filter: { aggregates: [organisation, profile, ticket] },
   init: db =>
     db.exec(`
       create table if not exists members (org text, user text, role text not null, primary key (org, user)) strict;
       create index if not exists members_by_user on members (user, org);
-      create table if not exists plans (org text primary key, plan text not null) strict;
+      create table if not exists invitations (
+        org text, hash text, role text not null, expiresAt text not null, primary key (org, hash)
+      ) strict;
+      create table if not exists names (user text primary key, name text not null) strict;
       create table if not exists tickets (
         id text primary key, org text not null, title text not null, author text not null, status text not null,
         opened text not null
       ) strict;
-      create index if not exists tickets_of_org on tickets (org, opened)`),
+      create index if not exists tickets_of_org on tickets (org, opened, id)`),
   handle(id, events, { db }) {
-    for (const event of events) {
-      if (event.type === 'Opened') {
-        const { org, title, author } = event.data
-        db.prepare("insert into tickets values (?, ?, ?, ?, 'open', ?)").run(
-          id,
-          org,
-          title,
-          author,
-          event.time,
-        )
-      } else if (event.type === 'Closed')
-        db.prepare("update tickets set status = 'closed' where id = ?").run(id)
-      else if (event.type === 'MemberAdded')
-        db.prepare('replace into members values (?, ?, ?)').run(id, event.data.user, event.data.role)
-      else if (event.type === 'MemberRemoved')
-        db.prepare('delete from members where org = ? and user = ?').run(id, event.data.user)
-      else if (event.type === 'Cancelled') db.prepare('delete from plans where org = ?').run(id)
-      else db.prepare('insert or replace into plans values (?, ?)').run(id, event.data.plan)
+    const run = (sql: string, ...values: string[]) => db.prepare(sql).run(id, ...values)
+    for (const { type, data, time } of events) {
+      if (type === 'Opened')
+        run("insert into tickets values (?, ?, ?, ?, 'open', ?)", data.org, data.title, data.author, time)
+      else if (type === 'Closed') run("update tickets set status = 'closed' where id = ?")
+      else if (type === 'MemberAdded') run('replace into members values (?, ?, ?)', data.user, data.role)
+      else if (type === 'MemberRemoved') run('delete from members where org = ? and user = ?', data.user)
+      else if (type === 'InvitationCreated')
+        run('insert into invitations values (?, ?, ?, ?)', data.hash, data.role, data.expiresAt)
+      else if (type === 'InvitationClosed')
+        run('delete from invitations where org = ? and hash = ?', data.hash)
+      else if (type === 'NameSet') run('replace into names values (?, ?)', data.name)
+      else if (type === 'glyn.Forgotten') run('delete from names where user = ?')
     }
   },
   answer: {
@@ -68,32 +62,46 @@ export default defineQuery({
           .all(user),
     }),
     members: defineAnswer({
-      parameters: z.object({ org: z.string() }),
+      parameters: ofOrg,
       answer: (db, { org }) =>
         db
-          .prepare<[string], { user: string; role: Role }>(
-            'select user, role from members where org = ? order by user',
+          .prepare<[string], { user: string; name: string; role: Role }>(
+            `select user, coalesce(name, user) as name, role
+             from members left join names using (user) where org = ? order by 2, user`,
           )
           .all(org),
     }),
-    overview: defineAnswer({
-      parameters: z.object({ org: z.string() }),
-      answer: (db, { org }) => ({
-        plan: db.prepare<[string], Plan>('select plan from plans where org = ?').pluck().get(org) ?? null,
-        tickets: db
+    invitations: defineAnswer({
+      parameters: ofOrg,
+      answer: (db, { org }) =>
+        db
+          .prepare<[string], { hash: string; role: Role; expiresAt: string }>(
+            'select hash, role, expiresAt from invitations where org = ? order by expiresAt desc, hash',
+          )
+          .all(org),
+    }),
+    tickets: defineAnswer({
+      parameters: ofOrg,
+      answer: (db, { org }) =>
+        db
           .prepare<[string], string>('select id from tickets where org = ? order by opened desc, id limit 25')
           .pluck()
           .all(org),
-      }),
     }),
     ticket: defineAnswer({
-      parameters: z.object({ org: z.string(), id: z.string() }),
+      parameters: ofOrg.extend({ id: z.string() }),
       answer: (db, { org, id }) =>
+        db.prepare<[string, string], TicketRow>(`${selectTickets} and id = ?`).get(org, id) ?? null,
+    }),
+    // One page of all tickets, oldest first. For the next page, pass `opened` and `id` of the last row.
+    export: defineAnswer({
+      parameters: ofOrg.extend({ opened: z.string(), id: z.string() }),
+      answer: (db, { org, opened, id }) =>
         db
-          .prepare<[string, string], TicketRow>(
-            'select title, author, status from tickets where org = ? and id = ?',
+          .prepare<[string, string, string], TicketRow>(
+            `${selectTickets} and (opened, id) > (?, ?) order by opened, id limit 500`,
           )
-          .get(org, id) ?? null,
+          .all(org, opened, id),
     }),
   },
 })

@@ -1,0 +1,67 @@
+// Tests who may change a subscription, and how its invoices are paid.
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import test from 'node:test'
+import { createTestCluster, givenUser } from 'glyn-node/testing'
+import { sign } from '../config/_webhook-signature.ts'
+import organisation from '../config/aggregates/organisation.ts'
+import subscription from '../config/aggregates/subscription.ts'
+import invoices from '../config/queries/invoices.ts'
+import users from '../config/users.ts'
+
+test('only an administrator manages the subscription, and no user writes or settles invoices', () => {
+  const signIn = (sub: string) =>
+    givenUser(users, { sub }).withState(organisation, 'acme', {
+      members: { ann: 'admin', bob: 'member' },
+      invitations: [],
+    })
+  const [ann, bob] = [signIn('ann'), signIn('bob')]
+  ann.may.execute(subscription, 'acme', 'ChangePlan')
+  ann.mayNot.execute(subscription, 'acme', 'Bill')
+  ann.mayNot.execute(subscription, 'acme', 'Pay')
+  ann.mayNot.execute(subscription, 'globex', 'Cancel')
+  ann.mayNot.query(invoices, 'list', { customer: 'globex' })
+  bob.mayNot.execute(subscription, 'acme', 'ChangePlan')
+  bob.mayNot.query(invoices, 'list', { customer: 'acme' })
+})
+
+test('only a signed webhook pays an invoice, and a repeated one pays it once', async t => {
+  const cluster = await createTestCluster({
+    configDirectory: new URL('../config', import.meta.url),
+    users: true,
+  })
+  t.after(() => cluster.close())
+  const [node] = cluster.nodes
+  await node.execute(subscription, 'acme', { type: 'Subscribe', data: { plan: 'pro' } })
+  await cluster.settle()
+  const paid = (cents: number) =>
+    JSON.stringify({ type: 'invoice.paid', data: { customer: 'acme', invoice: 1, cents } })
+  const deliver = async (body: string, headers: Record<string, string>) =>
+    (await cluster.fetch('/webhooks/payments', { method: 'POST', body, headers })).status
+  const body = paid(3500)
+
+  process.env['WEBHOOK_SECRET'] = randomBytes(32).toString('base64')
+  const ofAnotherSecret = sign('event-1', body)
+  process.env['WEBHOOK_SECRET'] = ''
+  assert.equal(await deliver(body, ofAnotherSecret), 500)
+  process.env['WEBHOOK_SECRET'] = randomBytes(32).toString('base64')
+  for (const headers of [
+    {},
+    ofAnotherSecret,
+    sign('event-1', paid(1)),
+    sign('event-1', body, Date.now() - 600_000),
+  ])
+    assert.equal(await deliver(body, headers), 401)
+
+  const logged = t.mock.method(console, 'error', () => {})
+  assert.equal(await deliver(paid(1), sign('too-little', paid(1))), 422)
+  assert.equal(await deliver(body, sign('event-1', body)), 200)
+  assert.equal(await deliver(body, sign('event-1', body)), 200)
+  assert.equal(await deliver(body, sign('second-payment', body)), 422)
+  assert.equal(logged.mock.callCount(), 2)
+  const events = await node.loadEvents(subscription, 'acme')
+  assert.deepEqual(
+    events.map(({ type }) => type),
+    ['Subscribed', 'Billed', 'Paid'],
+  )
+})
