@@ -62,6 +62,8 @@ export interface ChildNode {
   readonly control: string
   /** The URL of its HTTP API, if it was started with `--http`. */
   readonly http: string | null
+  /** The URL of its public listener, if it was started with `--web`. */
+  readonly web: string | null
   /** The id of its OS process. */
   pid(): number | undefined
   status(): Promise<NodeStatus>
@@ -103,6 +105,7 @@ export async function startChildNode(
     addresses: ready.addresses,
     control: ready.control,
     http: ready.http,
+    web: ready.web ?? null,
     pid: () => child.pid,
     async status() {
       const client = createControlClient({ socketPath: ready.control })
@@ -128,6 +131,7 @@ interface ReadyLine {
   readonly control: string
   readonly addresses: readonly string[]
   readonly http: string | null
+  readonly web?: string | null
 }
 
 function launchNode(

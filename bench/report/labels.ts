@@ -21,6 +21,7 @@ export const labels = {
   bareHttp: 'a bare `node:http` server that stores nothing',
   withToken: 'commands with an access token',
   withJwts: 'commands of 1,000 users with JWTs',
+  withRoute: 'commands through a route',
   killed: 'is killed (SIGKILL)',
   frozen: 'freezes (SIGSTOP)',
 } as const

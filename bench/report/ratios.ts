@@ -72,6 +72,15 @@ const ratios: readonly Ratio[] = [
       goal: { min: 0.85 },
     }),
   ),
+  ...[32, 256].map(
+    (inFlight): Ratio => ({
+      name: 'commands through a route ÷ through the API',
+      inFlight,
+      dividend: ['routes', labels.withRoute],
+      divisor: ['routes', labels.withToken],
+      goal: { min: 0.6 },
+    }),
+  ),
 ]
 
 /** Takes the rows of one round, and returns the ratios whose operands are both among them. */
