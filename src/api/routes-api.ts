@@ -1,5 +1,6 @@
 // What the public listener needs from a node to serve the application's routes. `src/features/routes` implements it. It is
 // not part of the public node API, so it is stored under a symbol.
+import type { Timing } from '../core/timings.ts'
 import type { LastError } from '../plugin/error-text.ts'
 import type { UserSession } from './users-api.ts'
 
@@ -43,6 +44,8 @@ export interface MatchedRoute {
 export interface NodeRoutes {
   /** `path` is still percent-encoded, and has no query. A route of this path that lacks the method serves a 405. */
   match(method: string, path: string): MatchedRoute | undefined
+  /** The durations of the requests that reached the code of a route, by its path. */
+  timings(): ReadonlyMap<string, Timing>
 }
 
 /** A route that a node serves. The counts begin when the node starts. */

@@ -450,8 +450,7 @@ async function loadRoutes(
   { options, ports, shutdown, code }: Start,
   { threads }: Storage,
 ): Promise<RunningRoutes | undefined> {
-  const from =
-    ports.routes ?? ('web' in options && options.web !== undefined ? options.configDirectory : null)
+  const from = ports.routes ?? (options.web === undefined ? null : options.configDirectory)
   if (from === null) return undefined
   const routes = await startRoutes({
     from,

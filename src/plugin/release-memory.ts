@@ -8,7 +8,7 @@ import type { Cancel } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { realTimers, repeat } from '../time/waiting.ts'
 
-type Collect = (options: { readonly type: 'major'; readonly flavor: 'last-resort' }) => void
+type Collect = (options: { readonly type: 'major' | 'minor'; readonly flavor?: 'last-resort' }) => void
 
 let collect: Collect | undefined
 
@@ -30,6 +30,21 @@ export function collectOnRequest(port: MessagePort): void {
     port.postMessage(getHeapStatistics())
   })
   port.unref()
+}
+
+const streamedBytesMax = 2 * 1024 ** 2
+let streamedBytes = 0
+
+/**
+ * Call this for each chunk of a stream. A buffer hardly fills the heap, so V8 would let more than 30 MB of dead ones pile up on each
+ * thread. They are young, and a minor collection frees them within about a millisecond.
+ */
+export function releaseChunks(bytes: number): void {
+  streamedBytes += bytes
+  if (streamedBytes < streamedBytesMax) return
+  streamedBytes = 0
+  collect ??= findCollector()
+  collect?.({ type: 'minor' })
 }
 
 function collectGarbage(): void {

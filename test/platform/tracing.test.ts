@@ -4,8 +4,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type Context, context, ROOT_CONTEXT, type Span, type SpanOptions, trace } from '@opentelemetry/api'
 import t from 'tap'
-import { connect, defineActivity, defineHandler, type GlynNode, send } from '../../src/index.ts'
+import { connect, defineActivity, defineHandler, defineRoute, type GlynNode, send } from '../../src/index.ts'
+import { createTestCluster } from '../../src/testing/index.ts'
 import { add, createPlace } from '../readers/reactions/on-a-node.ts'
+import { counter } from '../support/counter.ts'
 import { eventually } from '../support/eventually.ts'
 
 t.setTimeout(300_000)
@@ -19,8 +21,9 @@ interface Recorded {
   isEnded: boolean
 }
 
-function registerSdk(): Recorded[] {
-  const spans: Recorded[] = []
+const spans: Recorded[] = []
+
+function registerSdk(): void {
   const storage = new AsyncLocalStorage<Context>()
   context.setGlobalContextManager({
     active: () => storage.getStore() ?? ROOT_CONTEXT,
@@ -53,7 +56,6 @@ function registerSdk(): Recorded[] {
   trace.setGlobalTracerProvider({
     getTracer: () => ({ startSpan, startActiveSpan: () => undefined as never }),
   })
-  return spans
 }
 
 t.test('without an SDK the traceparent of a caller goes on as it came', async t => {
@@ -75,7 +77,7 @@ t.test('without an SDK the traceparent of a caller goes on as it came', async t 
 })
 
 t.test('with an SDK each step is a span', async t => {
-  const spans = registerSdk()
+  registerSdk()
   t.teardown(() => {
     trace.disable()
     context.disable()
@@ -146,5 +148,26 @@ t.test('with an SDK each step is a span', async t => {
       .map(({ parent }) => parent),
     callers.map(span => span.spanContext().spanId),
     'each command of a batch belongs to the span of its caller',
+  )
+})
+
+t.test('a request to a route is a span, whose trace a visitor cannot choose', async t => {
+  const add = defineRoute({
+    path: '/add/:id',
+    access: 'anyone',
+    handle: async (_request, { params, asApplication }) =>
+      Response.json(await asApplication.execute('counter', params.id, { type: 'Add', data: { by: 1 } })),
+  })
+  await using cluster = await createTestCluster({ aggregates: [counter], routes: { add } })
+  const visitors = 'f'.repeat(32)
+  await (
+    await cluster.fetch('/add/1', { headers: { traceparent: `00-${visitors}-${'1'.repeat(16)}-01` } })
+  ).json()
+  const route = spans.findLast(({ name }) => name === 'route add')
+  t.match(route, { isEnded: true, parent: undefined })
+  t.not(route?.traceId, visitors)
+  t.match(
+    spans.findLast(({ name }) => name === 'execute Add'),
+    { parent: route?.spanId },
   )
 })

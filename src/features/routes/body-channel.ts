@@ -1,4 +1,5 @@
 // Streams a body between threads. The sender stays at most one window ahead of what the receiver's reader has taken.
+import { releaseChunks } from '../../plugin/release-memory.ts'
 import type { BodyMessage } from './route-messages.ts'
 
 const windowBytes = 256 * 1024
@@ -33,6 +34,7 @@ export class BodySender {
       const bytes = new Uint8Array(chunk.subarray(start, start + chunkBytesMax))
       this.#credit -= costOf(bytes)
       this.#post({ type: 'chunk', id: this.#id, bytes })
+      releaseChunks(bytes.length)
       start += chunkBytesMax
     } while (start < chunk.length)
     return true
@@ -62,6 +64,7 @@ export class BodyReceiver {
   }
 
   push(bytes: Uint8Array): void {
+    releaseChunks(bytes.length)
     this.#chunks.push(bytes)
     this.#wake?.()
   }

@@ -1,11 +1,15 @@
 // Loads `config/routes`, and reloads each file that changes. A new version replaces the old one only when it has loaded and
 // fits the other routes. The old thread then finishes its requests.
+import { basename, resolve } from 'node:path'
 import { createFolderReader, type FolderView } from '../../plugin/folder-view.ts'
 import { stemOf } from '../../plugin/plugin-files.ts'
 import { watchPluginFolder } from '../../plugin/watch-folder.ts'
 import { findConflict } from './load-routes.ts'
 import { type RouteThread, type RouteThreadNeeds, startRouteThread } from './route-thread.ts'
 import type { RouteSource, ServedRoute } from './serve-routes.ts'
+
+/** The names of subfolders, and of code that a node cannot load. */
+const mayHoldRoute = /^[^._][^.]*(\.([jt]sx|[cm]ts|cjs))?$/
 
 interface RouteFile {
   readonly file: string
@@ -59,6 +63,12 @@ export async function openRouteFolder(
     files = [...next, ...before.filter(isUnreadable)]
     unreadable = view.failed.map(({ message }) => message)
     for (const message of unreadable) log.error({}, message)
+    for (const { file } of view.ignored)
+      if (file !== resolve(directory) && mayHoldRoute.test(basename(file)))
+        log.warn(
+          { file },
+          `${file} is not loaded. A route is a .ts, .js or .mjs file directly in routes/; begin other names with _`,
+        )
     choose()
     for (const thread of before.flatMap(({ newest, serving }) => [newest, serving]))
       if (!files.some(({ newest, serving }) => thread === newest || thread === serving)) void retire(thread)

@@ -1,9 +1,10 @@
 // Serves the requests of one version of a route on the main thread, and enforces its limits of size and time.
 import type { RouteRequest, RouteResponse } from '../../api/routes-api.ts'
-import type { Cancel, Clock } from '../../core/clock.ts'
+import type { Cancel } from '../../core/clock.ts'
 import { GlynError, toErrorBody } from '../../core/errors.ts'
 import type { User } from '../../core/user.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
+import type { Timers } from '../../time/waiting.ts'
 import { BodyReceiver, BodySender } from './body-channel.ts'
 import type { RouteSettings } from './define-route.ts'
 import { type CalledNode, performCall } from './route-calls.ts'
@@ -18,6 +19,8 @@ export interface Admitted {
   readonly user: User | undefined
   readonly traceparent: string | undefined
   readonly node: CalledNode
+  /** Called if the body turns out to be too large. */
+  onTooLarge(): void
   /** Called once, when the route's code is done with the request or has lost it. `failure` is the fault of the route. */
   onEnd(failure: (ErrorText & { readonly code: string }) | null): void
 }
@@ -25,7 +28,7 @@ export interface Admitted {
 export interface RouteHostInit {
   readonly name: string
   readonly settings: RouteSettings
-  readonly clock: Clock
+  readonly deadlines: Timers
   post(message: ToRoute): void
   /** Called when a request has run out of time, which may mean that the thread is blocked. */
   onTimeout(): void
@@ -62,7 +65,7 @@ export class RouteHost {
   }
 
   serve(admitted: Admitted): Promise<RouteResponse> {
-    const { clock, post } = this.#init
+    const { deadlines, post } = this.#init
     const { request, params, user, traceparent } = admitted
     const { promise, resolve } = Promise.withResolvers<RouteResponse>()
     this.#lastId += 1
@@ -76,7 +79,7 @@ export class RouteHost {
       download: new BodyReceiver(id, post),
       onDisconnect: () =>
         this.#abandon(exchange, new GlynError('UNAVAILABLE', 'the client disconnected'), disconnected),
-      stopTimer: clock.after(this.settings.timeoutMs, () => this.#expire(exchange)),
+      stopTimer: deadlines.after(this.settings.timeoutMs, () => this.#expire(exchange)),
     }
     this.#exchanges.set(id, exchange)
     const { method, url, headers } = request
@@ -123,6 +126,7 @@ export class RouteHost {
     for await (const chunk of body) {
       bytes += chunk.length
       if (bytes > maxBodyBytes) {
+        exchange.onTooLarge()
         const error = tooLarge(maxBodyBytes)
         return this.#abandon(exchange, error, errorResponse(error, exchange.request))
       }

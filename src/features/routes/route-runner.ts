@@ -17,6 +17,8 @@ interface Running {
   readonly aborter: AbortController
   readonly upload: BodyReceiver
   readonly download: BodySender
+  /** Its signal follows `aborter` only as long as the request is referenced. */
+  request?: Request
   reader?: ReadableStreamDefaultReader<unknown>
 }
 
@@ -66,7 +68,8 @@ export function createRouteRunner(
     const { id, params, user } = head
     try {
       const context = { params, user, ...callsOf(id, false), asApplication: callsOf(id, true) }
-      await sendResponse(head, running, await route.handle(toRequest(head, running), context))
+      running.request = toRequest(head, running)
+      await sendResponse(head, running, await route.handle(running.request, context))
       post({ type: 'end', id })
     } catch (error) {
       post({

@@ -8,6 +8,7 @@ import { createPluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
 import { startTurns } from '../../plugin/start-turns.ts'
+import { codeDeadlines } from '../../time/code-deadlines.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { RouteHost } from './route-host.ts'
 import { type FromThread, inBatches, type ToRoute, type ToThread } from './route-messages.ts'
@@ -49,6 +50,7 @@ export function startRouteThread(
   const { file } = plugin
   const name = stemOf(file)
   const lastError = createErrorMemory(clock)
+  const deadlines = codeDeadlines(clock)
   let loaded: LoadedRoute | undefined
   let stopProbe: Cancel | undefined
 
@@ -101,9 +103,9 @@ export function startRouteThread(
     const onTimeout = (): void => {
       post({ type: 'ping' })
       const message = `a request did not finish within ${settings.timeoutMs} ms, and the thread is blocked`
-      stopProbe ??= clock.after(graceMs, () => restart({ message, stack: null }))
+      stopProbe ??= deadlines.after(graceMs, () => restart({ message, stack: null }))
     }
-    const host: RouteHost = new RouteHost({ name, settings, clock, post, onTimeout })
+    const host: RouteHost = new RouteHost({ name, settings, deadlines, post, onTimeout })
     loaded = { host, code: kept, hash }
     thread.endTurn()
     thread.becomeOpen()

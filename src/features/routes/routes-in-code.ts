@@ -16,7 +16,7 @@ export function hostRoutesInCode(routes: readonly NamedRoute[], clock: Clock): R
     const host: RouteHost = new RouteHost({
       name,
       settings,
-      clock,
+      deadlines: clock,
       post: message => queueMicrotask(() => receive(message)),
       onTimeout() {},
     })

@@ -9,6 +9,7 @@ import type {
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, isGlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { createTimings } from '../../core/timings.ts'
 import { traced } from '../../platform/tracing.ts'
 import { createErrorMemory, type ErrorMemory } from '../../plugin/error-text.ts'
 import type { CalledNode } from './route-calls.ts'
@@ -63,6 +64,7 @@ export function serveRoutes(needs: {
 }): ServedRoutes {
   const { source, clock, log } = needs
   const records = new Map<string, RouteRecord>()
+  const timings = createTimings()
   const matchers = new WeakMap<RouteHost, ReturnType<typeof createMatcher>>()
 
   function recordOf({ name }: RouteHost): RouteRecord {
@@ -111,6 +113,7 @@ export function serveRoutes(needs: {
         : failureResponse('UNAVAILABLE', request)
     }
     record.running.set(caller, running + 1)
+    const startedMs = clock.now()
     const { promise, resolve } = Promise.withResolvers<RouteResponse>()
     const attributes = { 'http.request.method': request.method, 'http.route': host.settings.path }
     // A visitor's `traceparent` is not trusted. The span lasts until the response is complete, and records a failure.
@@ -121,10 +124,15 @@ export function serveRoutes(needs: {
           const left = (record.running.get(caller) ?? 0) - 1
           if (left > 0) record.running.set(caller, left)
           else record.running.delete(caller)
+          const result = failure === null ? 'done' : isRefusal(failure.code) ? 'rejected' : 'failed'
+          timings.add(host.settings.path, clock.now() - startedMs, result)
           if (failure === null) end()
           else fail(new Error(report(host, request, failure)))
         }
-        resolve(host.serve({ request, params, user, traceparent, node: needs.node(), onEnd }))
+        const onTooLarge = (): void => {
+          record.counts.refused += 1
+        }
+        resolve(host.serve({ request, params, user, traceparent, node: needs.node(), onTooLarge, onEnd }))
       })
     // `report` has logged the failure.
     traced(`route ${host.name}`, span, work).catch(() => {})
@@ -157,6 +165,7 @@ export function serveRoutes(needs: {
       if (settings === undefined) return undefined
       return { pattern: settings.path, access: settings.access, serve: async request => serve(request, path) }
     },
+    timings: timings.read,
     status: () =>
       source.served().map(({ host, isOpen }) => {
         const { methods, path, access } = host.settings

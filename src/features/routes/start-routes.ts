@@ -42,11 +42,11 @@ export async function startRoutes({ from, ...needs }: RoutesNeeds): Promise<Runn
     invariant(attached !== undefined, 'routes are reached only through an attached node')
     return attached
   }
-  const { match, status } = serveRoutes({ source, node, clock, log })
+  const { match, timings, status } = serveRoutes({ source, node, clock, log })
   return {
     attach(called) {
       attached = called
-      return { match }
+      return { match, timings }
     },
     health: () => ({ routes: status(), problems: source.problems() }),
     code: () => Object.fromEntries(source.served().map(({ host, hash }) => [host.name, hash])),

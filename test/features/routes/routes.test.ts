@@ -6,12 +6,14 @@ import { createTestCluster } from '../../../src/testing/index.ts'
 import { ann, application, bob, desk, rules, ticket } from '../users/help-desk.ts'
 
 const open = { type: 'Open', data: { text: 'hello' } }
+// A request that held the user's only turn would block its own calls.
+const users = { ...rules, limits: { concurrentRequests: 1 } }
 const route = (path, handle, fields = {}) => defineRoute({ path, access: 'anyone', handle, ...fields })
 const ok = () => new Response('ok')
 const post = body => ({ method: 'POST', body, duplex: 'half' })
 
 async function start(t, routes, options = {}) {
-  const cluster = await createTestCluster({ ...application, users: rules, partitions: 1, routes, ...options })
+  const cluster = await createTestCluster({ ...application, users, partitions: 1, routes, ...options })
   t.teardown(() => cluster.close())
   const status = async (path, init) => (await cluster.fetch(path, init)).status
   const text = async (path, init) => await (await cluster.fetch(path, init)).text()
@@ -179,6 +181,7 @@ t.test('the limits of size, time and concurrency belong to the route', async t =
   t.equal(await status('/size', post(Buffer.alloc(1024 ** 2 + 1))), 413)
   t.same([await status('/small', post('1234')), await status('/small', post('12345'))], [200, 413])
   t.equal(await status('/small', { ...post(''), headers: { 'content-length': '5' } }), 413)
+  t.match((await cluster.nodes[0].status()).routes[1], { name: 'small', requests: 3, refused: 2, failed: 0 })
   const startedMs = cluster.now().getTime()
   t.same([await status('/hangs'), cluster.now().getTime() - startedMs, reasons], [504, 2000, ['TIMEOUT']])
 
