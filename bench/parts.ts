@@ -85,6 +85,7 @@ export const parts: readonly Part[] = [
     summary: 'the log in PostgreSQL while a snapshot is open (11 minutes)',
   },
   { name: 'users', summary: 'commands of 1,000 users with JWTs against an access token' },
+  { name: 'routes', summary: 'a route that sends one command against the plain API' },
   { name: 'tenants', summary: 'a tenant beside ten busy users, and grants by state against claims' },
   { name: 'isolation', summary: 'commands while a query is in an endless loop' },
   { name: 'streams', summary: 'replays and followers of the event stream' },

@@ -33,6 +33,8 @@ export const tableHeadings = {
   'fan-out': 'commands',
   users: 'commands per second',
   'users-cpu': 'CPU time of the server per command',
+  routes: 'commands per second',
+  'routes-cpu': 'CPU time of the server per command',
   tenants: 'ten users',
   grants: 'granted commands per second',
   isolation: 'isolation',

@@ -4,9 +4,10 @@ import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from '@pro
 import type { FastifyInstance } from 'fastify'
 import type { CommandCounts } from '../api/inspection.ts'
 import type { NodeApi, NodeStatus, ProblemKind } from '../api/node-api.ts'
+import { routesOf } from '../api/routes-api.ts'
 import { isGlynError } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
-import { durationsMs } from '../core/timings.ts'
+import { durationsMs, type Timing } from '../core/timings.ts'
 import { createLoopDelays, neverMs } from './loop-delays.ts'
 import { labelOf, routeOf } from './request-route.ts'
 import { metricsOfUnsent } from './unsent-metrics.ts'
@@ -89,7 +90,8 @@ export function createMetrics(findNode: () => NodeApi | null): Metrics {
           status?.store.syncs,
         ),
       ]
-      if (node !== undefined && node !== null) texts.push(timingsOf(node.timings()))
+      if (node !== null)
+        texts.push(timingsOf({ ...node.timings(), route: routesOf(node)?.timings() ?? new Map() }))
       return { contentType: registry.contentType, text: texts.join('\n') }
     },
     close() {
@@ -481,7 +483,7 @@ function missingReplicas({ members, partitions }: NodeStatus): number {
 }
 
 /** Formats latency histograms by call name. The number of names is bounded. */
-function timingsOf(timings: ReturnType<NodeApi['timings']>): string {
+function timingsOf(timings: Readonly<Record<string, ReadonlyMap<string, Timing>>>): string {
   const name = 'glyn_call_seconds'
   const quoted = (text: string): string =>
     text.replaceAll(/["\\\n]/g, one => (one === '\n' ? '\\n' : `\\${one}`))
@@ -505,7 +507,7 @@ function timingsOf(timings: ReturnType<NodeApi['timings']>): string {
     }),
   )
   return [
-    `# HELP ${name} Latency by kind (command, query or handler) and name. Commands are timed on their leader. Beyond 100 names per kind, the name is "others"`,
+    `# HELP ${name} Latency by kind (command, query, handler or route) and name. Commands are timed on their leader. Beyond 100 names per kind, the name is "others"`,
     `# TYPE ${name} histogram`,
     ...lines.filter((_, index) => index % 2 === 0).flat(),
     '# HELP glyn_calls_refused_total Calls of glyn_call_seconds that did not succeed, by end: rejected or failed',
