@@ -5,7 +5,10 @@ import { join } from 'node:path'
 import { credentials } from './start-seaweedfs.ts'
 
 /** Makes `folder` the working directory, because glyn-node looks for the SDK there. The SDK's profiles are in `aws-config` in it. */
-export function installS3Client(folder: string): void {
+export function installS3Client(
+  folder: string,
+  packages: readonly string[] = ['@aws-sdk/client-s3@3'],
+): void {
   for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name]
   Object.assign(process.env, {
     AWS_EC2_METADATA_DISABLED: 'true',
@@ -16,7 +19,7 @@ export function installS3Client(folder: string): void {
   })
   process.chdir(folder)
   writeFileSync(join(folder, 'package.json'), '{ "private": true }')
-  execFileSync('npm', ['install', '--no-audit', '--no-fund', '@aws-sdk/client-s3@3'], {
+  execFileSync('npm', ['install', '--no-audit', '--no-fund', ...packages], {
     stdio: ['ignore', 'ignore', 'inherit'],
   })
 }
