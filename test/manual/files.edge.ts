@@ -51,6 +51,8 @@ const countFiles = async (): Promise<number> =>
 
 const project = await createGuideProject(t)
 project.copy('examples/files', '.')
+// Saving replaces the ports of the manual.
+project.save('try.ts', project.read('try.ts'))
 // The project's own node_modules is shared with other tests.
 await project.succeed(`ln -s ${join(folder, 'node_modules')} ${dirname(project.folder)}`)
 
