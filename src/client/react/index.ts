@@ -17,6 +17,7 @@ import type { FetchClient } from '../fetch/create-client.ts'
 import { type AnswerState, answerStoreOf, keyOf, loading } from './answer-store.ts'
 import { createAnswerView } from './answer-view.ts'
 import { type CommandState, createCommandStore, idle, type NewAggregate } from './command-store.ts'
+import { isRenderedByOtherReact } from './other-renderer.ts'
 
 export type { AnswerState, CommandState, NewAggregate }
 
@@ -75,6 +76,7 @@ export function useAnswer(
   checkNames('useAnswer', options, 'keepPrevious')
   const { keepPrevious = false } = options
   const name = nameOf(query)
+  if (isRenderedByOtherReact()) return loading
   const store = answerStoreOf(client)
   const view = useMemo(() => createAnswerView(store, `${name}.${question}`), [store, name, question])
   const key = parameters === null ? null : keyOf(name, question, parameters)
@@ -150,9 +152,8 @@ export function useCommand(
       'INVALID_ARGUMENT',
       "useCommand needs an id, or a prefix for new ids, such as { idPrefix: 'acme/' }",
     )
-  const { subscribe, state, send, retry, reset } = useMemo(
-    () => createCommandStore(client, type, isNew ? { idPrefix: text } : text),
-    [client, type, isNew, text],
-  )
-  return { ...useStore(subscribe, state, idle), send, retry, reset }
+  const createStore = () => createCommandStore(client, type, isNew ? { idPrefix: text } : text)
+  const store = isRenderedByOtherReact() ? createStore() : useMemo(createStore, [client, type, isNew, text])
+  const { subscribe, state, send, retry, reset } = store
+  return { ...(isRenderedByOtherReact() ? idle : useStore(subscribe, state, idle)), send, retry, reset }
 }
