@@ -17,6 +17,8 @@ t.test('init --web copies the example as a project that depends on this glyn-nod
   for (const file of ['config/users.ts', 'web/main.tsx', 'test/users.test.ts'])
     t.equal(read(file), readFileSync(join(checkout, 'examples/subscriptions', file), 'utf8'))
   t.match(read('.gitignore'), /^data\/$/m)
+  t.match(read('.gitignore'), /^\.env$/m)
+  t.match(read('.vscode/launch.json'), 'npm')
   t.match(read('AGENTS.md'), 'npm run dev')
   t.notMatch(read('AGENTS.md'), 'bank_account')
   const source = JSON.parse(read('package.json')).dependencies['glyn-node']

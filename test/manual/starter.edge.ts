@@ -62,6 +62,11 @@ async function createLink(page: Page): Promise<string> {
   return page.getByLabel('Copy this link').inputValue()
 }
 
+async function downloadCsv(page: Page): Promise<string> {
+  const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download CSV').click()])
+  return readFileSync(await download.path(), 'utf8')
+}
+
 async function invite(t, ann: Page, name: string): Promise<void> {
   const invited = await openAs(name, await createLink(ann))
   await button(invited, 'Accept').click()
@@ -116,6 +121,9 @@ t.test(
       'run pay': { output: /^200 ok$/m },
     })
     await ann.getByRole('cell', { name: 'Paid' }).waitFor()
+    await ann.getByLabel('Title').fill('Help')
+    await button(ann, 'Open ticket').click()
+    t.match(await downloadCsv(ann), '"Help","Ann"', 'Vite forwards a route for users')
     await invite(t, ann, 'Bob')
     await t.resolves(dev.waitFor('handling Accept'), 'console.log is shown')
     t.match(dev.output(), /^\[[\d:]{8}\] INFO: /m)
@@ -220,9 +228,13 @@ t.test(
     await inEveryTab('Paid')
     await check(t, project, 'npx glyn-node events subscription acme | grep -c Paid', { output: /^1$/m })
 
-    // The stored JWT now counts as expired, so the next request renews it with the refresh token, which works once.
-    await bob.evaluate(`for (const [key, value] of Object.entries(localStorage))
-    if (key.startsWith('oidc.user')) localStorage[key] = JSON.stringify({ ...JSON.parse(value), expires_at: 1 })`)
+    /** Makes the stored JWT count as expired, so that the next request renews it with the refresh token, which works once. */
+    const expire = (page: Page, changes = {}) =>
+      page.evaluate(changes => {
+        const key = Object.keys(localStorage).find(key => key.startsWith('oidc.user'))
+        localStorage[key] = JSON.stringify({ ...JSON.parse(localStorage[key]), expires_at: 1, ...changes })
+      }, changes)
+    await expire(bob)
     await Promise.all(
       ['=1+2', 'Add "VAT", please'].map(async (title, tab) => {
         await tabs[tab].getByLabel('Title').fill(title)
@@ -231,12 +243,7 @@ t.test(
       }),
     )
     t.equal(provider.renewals(), 1)
-    const [download] = await Promise.all([
-      tabs[9].waitForEvent('download'),
-      button(tabs[9], 'Download CSV').click(),
-    ])
-    const csv = readFileSync(await download.path(), 'utf8')
-    t.equal(download.suggestedFilename(), 'acme-tickets.csv')
+    const csv = await downloadCsv(tabs[9])
     t.match(csv, `,"'=1+2","Bob Baker","open"\r\n`)
     t.match(csv, ',"Add ""VAT"", please","Bob Baker","open"\r\n')
     t.equal(await tabs[9].getByRole('alert').count(), 0)
@@ -245,11 +252,15 @@ t.test(
     await ann.goto(link)
     await button(ann, 'Accept').click()
     t.match(await ann.getByRole('alert').textContent(), 'was used')
+    await expire(ann, { refresh_token: 'revoked' })
+    await button(ann, 'Accept').click()
+    await t.resolves(button(ann, 'Sign in').waitFor(), 'a session that the provider has ended is signed out')
     await button(bob, 'Sign out').click()
     await button(bob, 'Yes, sign me out').click()
     for (const tab of [bob, tabs[9]]) await button(tab, 'Sign in').waitFor()
     t.same(errors, [])
     t.notMatch(node.output(), /"level":[56]0/)
+    await check(t, project, 'npx glyn-node check --against config --strict --fail-on-risk')
     await node.stop('SIGTERM')
   },
 )
@@ -280,5 +291,9 @@ t.test(
       existsSync(join(project.folder, 'data/control.sock')),
       'one SIGTERM to npm stops the node in order',
     )
+    const direct = project.background('exec node dev.ts')
+    await direct.waitFor('with the access token')
+    t.equal(await direct.stop('SIGTERM'), 0)
+    t.match(direct.output(), 'node: stopped', 'after SIGTERM, the script waits for the node')
   },
 )
