@@ -104,6 +104,19 @@ t.test('a body that never ends is refused for its size, or for its time', async 
   }
 })
 
+t.test('a body whose sender has left is not taken for complete', async t => {
+  const { ask, send, visitor, logged } = await serveUsers(t, node)
+  await ask(question, { as: asAnn })
+  const headers = { authorization: `Bearer ${asAnn}`, 'content-type': 'application/json' }
+  const call = visitor.begin('POST', '/v1/aggregates/ticket/acme%2Fleft/commands', headers)
+  await new Promise(resolve => call.body.write('{"command":"Open"}', resolve))
+  await ask(question, { as: asAnn })
+  call.leave()
+  await eventually(() => logged.some(line => line.includes('acme%2Fleft')), 'the server has noticed')
+  await send(asAnn, 'ticket/acme/1', 'Open')
+  t.notOk(node.executed.some(({ key }) => key === 'ticket/acme/left'))
+})
+
 t.test("a longer timeout is shortened to the user's limit", async t => {
   const { ask, logged } = await serveUsers(t, node, { limits: { timeoutMs: 20 } })
   const unreachable = 'after=1:999999&timeoutMs=50000'
