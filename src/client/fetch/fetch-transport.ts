@@ -16,7 +16,7 @@ import {
 } from '../http-protocol.ts'
 import type { Credential } from './credentials.ts'
 import type { UserCredential } from './user-session.ts'
-import { clock, warn } from './web-platform.ts'
+import { clock, countConnection, warn } from './web-platform.ts'
 
 /** The part of `fetch` that the client uses. */
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>
@@ -183,6 +183,11 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
         // This closes the connection. It fails only for a connection whose failure has been reported.
         const cancel = (): void => void reader.cancel().catch(() => {})
         signal.addEventListener('abort', cancel)
+        if (pageUrl())
+          countConnection(
+            endpoint.origin,
+            reader.closed.catch(() => {}),
+          )
         try {
           for (;;) {
             const { value } = await step(endpoint, { timeoutMs: silenceMsMax, signal }, () =>

@@ -7,6 +7,27 @@ export const clock: ClientPlatform['clock'] = { now: () => performance.now(), af
 // biome-ignore lint/suspicious/noConsole: A page has no other log.
 export const warn = (text: string): void => console.warn(`glyn-node: ${text}`)
 
+interface Locks {
+  request(name: string, options: { readonly mode: 'shared' }, hold: () => Promise<void>): Promise<void>
+  query(): Promise<{ readonly held: readonly { readonly name: string }[] }>
+}
+
+/** Counts a stream among those of all tabs until `ended`. Warns if they take all six connections of HTTP/1.1. */
+export function countConnection(origin: string, ended: Promise<void>): void {
+  const { locks } = (globalThis as { navigator?: { locks?: Locks } }).navigator ?? {}
+  const name = `glyn ${origin}`
+  // Without TLS, browsers never use HTTP/2. A sandboxed page may not take locks, and gets no advice.
+  if (!origin.startsWith('http:')) return
+  const hold = async (): Promise<void> => {
+    if (((await locks?.query())?.held.filter(lock => lock.name === name).length ?? 0) >= 6)
+      warn(
+        `your tabs use all six HTTP/1.1 connections to ${origin}, so requests hang. Close a tab, or use --web-cert for HTTP/2`,
+      )
+    await ended
+  }
+  locks?.request(name, { mode: 'shared' }, hold).catch(() => {})
+}
+
 /** Returns a UUIDv7 (RFC 9562). `crypto.randomUUID` gives version 4, and is missing on pages without HTTPS. */
 export function createCommandId(): string {
   const time = Date.now().toString(16).padStart(12, '0')
