@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process'
 import { symlinkSync } from 'node:fs'
 import { promisify } from 'node:util'
 import t from 'tap'
+import { createNode } from '../../src/node/create-node.ts'
 
 const run = promisify(execFile)
 const hook = new URL('../../src/plugin/', import.meta.url).href
@@ -94,4 +95,17 @@ t.test('.ts below node_modules is refused with what to do', async t => {
       { message: /Node\.js does not run \.ts files under node_modules; copy the directory elsewhere/ },
     ],
   })
+})
+
+t.test('the thread of a query strips types only from TypeScript', async t => {
+  // In TypeScript, `a < b > (c)` is a call with a type argument.
+  const query = (name: string, a: string): string => `const [a, b, c] = [${a}, 2, 0]
+    export default { name: '${name}', handle() {}, answer: { get: () => a < b > (c) } }`
+  const configDirectory = t.testdir({
+    queries: { 'plain.mjs': query('plain', '1'), 'typed.ts': query('typed', "() => 'called'") },
+  })
+  const node = await createNode({ topic: 'types', dataDirectory: null, partitions: 1, configDirectory })
+  t.teardown(() => node.close())
+  t.equal(await node.query('plain', 'get', {}, { timeoutMs: 60_000 }), true)
+  t.equal(await node.query('typed', 'get', {}, { timeoutMs: 60_000 }), 'called')
 })
