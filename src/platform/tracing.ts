@@ -51,13 +51,13 @@ export function withActiveTrace(metadata: Metadata | undefined): Metadata | unde
 }
 
 interface SpanOptions {
-  readonly kind: 'entry' | 'leader' | 'handler'
+  readonly kind: 'entry' | 'leader' | 'handler' | 'route'
   /** A W3C trace parent: `00-<trace id>-<span id>-<flags>`. */
   readonly parent: string | undefined
   readonly attributes: Api.Attributes
 }
 
-const kinds = { entry: 'INTERNAL', leader: 'SERVER', handler: 'CONSUMER' } as const
+const kinds = { entry: 'INTERNAL', leader: 'SERVER', route: 'SERVER', handler: 'CONSUMER' } as const
 
 /** Runs `act` in a span. It receives the span's `traceparent`, or the parent's if tracing is off. */
 export function traced<Result>(
@@ -82,12 +82,21 @@ export function traced<Result>(
     } catch (error) {
       const text = messageOf(error)
       if (isGlynError(error)) span.setAttribute('error.type', error.code)
+      span.recordException(error instanceof Error ? error : text)
       span.setStatus({ code: SpanStatusCode.ERROR, message: text })
       throw error
     } finally {
       span.end()
     }
   })
+}
+
+/** Runs `act` under a span of another thread, so that the spans and errors of `act` belong to that trace. */
+export function underSpan<Result>(traceparent: string | undefined, act: () => Result): Result {
+  const api = findTracing()?.api
+  const above = api && parseTraceparent(traceparent)
+  if (api === undefined || above === undefined) return act()
+  return api.context.with(api.trace.setSpanContext(api.context.active(), above), act)
 }
 
 /** Traces a command at its entry point or on its leader. `send` receives the command with the new trace parent. */

@@ -12,6 +12,7 @@ import { type KeptCode, recordParts, unscopedFileOf } from './resolve-hook.ts'
 import { type PluginChannel, receivePlugins } from './sharing/receive-plugins.ts'
 import type { PluginLoad, ThreadData } from './start-thread.ts'
 import { type OutputMessage, takeOutput } from './thread-output.ts'
+import { loadPreload } from './thread-preload.ts'
 
 /** What one plugin sees of its thread. */
 export interface InsideThread<ToThread, FromThread> extends PluginChannel<ToThread, FromThread> {
@@ -33,12 +34,14 @@ export function runPlugins<ToThread, FromThread>(
   const data = workerData as ThreadData
   guardSqlite()
   collectOnRequest(data.collector)
+  let preloaded: Promise<void> | undefined
+  const preload = () => (preloaded ??= data.preload && loadPreload(data.preload))
   if ('load' in data) {
-    run({ ...loaderOf(data.load, noScope), ...ownChannel() })
+    run({ ...loaderOf(data.load, noScope, preload), ...ownChannel() })
     return
   }
   receivePlugins<ToThread, FromThread>(data.activity, ({ id, load, channel, onLoaded }) => {
-    const loader = loaderOf(load, id)
+    const loader = loaderOf(load, id, preload)
     const code = loader.recordCode()
     run({
       ...loader,
@@ -61,10 +64,12 @@ function ownChannel<ToThread, FromThread>(): PluginChannel<ToThread, FromThread>
 function loaderOf(
   { plugin, kept, importTimeoutMs, types }: PluginLoad,
   scope: ScopeId,
+  preload: () => Promise<void> | undefined,
 ): Pick<InsideThread<never, never>, 'load' | 'recordCode' | 'codeHash'> {
   let recorded = kept === null ? undefined : recordParts(kept, scope)
   return {
     async load(kind, normalize) {
+      await preload()
       const value = await importPlugin(plugin, { timeoutMs: importTimeoutMs, types, scope })
       return checkDefinition(plugin.file, kind, () => normalize(value, stemOf(plugin.file)))
     },

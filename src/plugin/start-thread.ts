@@ -1,5 +1,4 @@
 // Starts a worker thread that isolates user code. All plugin threads are created here.
-
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads'
 import { type entryPoints, entryPointUrl } from '../core/entry-points.ts'
 import { GuardedWorker } from '../threads/guarded-worker.ts'
@@ -10,6 +9,7 @@ import type { PluginFile } from './plugin-files.ts'
 import type { KeptCode } from './resolve-hook.ts'
 import type { ThreadActivity } from './sharing/thread-activity.ts'
 import type { Output, OutputMessage } from './thread-output.ts'
+import type { PreloadData } from './thread-preload.ts'
 import { shareTypeStripper, type TypeStripper } from './type-stripper.ts'
 
 /** The host's end of the message channel. */
@@ -63,6 +63,8 @@ export interface ThreadCode {
   readonly kept?: KeptCode | null
   /** Defaults to the environment of the process. */
   readonly env?: NodeJS.ProcessEnv
+  /** Connects a new thread to the node's preload, if it has one. */
+  readonly preload?: (() => PreloadData) | undefined
   readonly limits: { readonly loadMsMax: number; readonly memoryMbMax: number }
 }
 
@@ -78,6 +80,7 @@ export interface PluginLoad {
 export type ThreadData = {
   /** Receives requests to collect garbage. */
   readonly collector: MessagePort
+  readonly preload: PreloadData | undefined
 } & ThreadPurpose
 
 /** A thread either runs one plugin, or receives its plugins from the pool. */
@@ -127,7 +130,7 @@ export function prepareLoad({ plugin, kept = null, limits }: ThreadCode): {
 
 /** Starts a worker with a memory limit. Throws if the system has run out of threads. */
 export function startWorker(
-  code: Pick<ThreadCode, 'name' | 'entry' | 'env' | 'limits'>,
+  code: Pick<ThreadCode, 'name' | 'entry' | 'env' | 'limits' | 'preload'>,
   purpose: ThreadPurpose,
   onExit: (error: ErrorText | null, cause: { readonly isOutOfMemory: boolean }) => void,
 ): Worker {
@@ -135,11 +138,13 @@ export function startWorker(
   // The thread inherits this time only if it is already being measured.
   activeTime()
   const { port1: hostPort, port2: collector } = new MessageChannel()
+  const preload = code.preload?.()
+  const ports = [collector, preload?.port, 'load' in purpose ? purpose.load.types.port : undefined]
   let worker: Worker
   try {
     worker = new GuardedWorker(entryPointUrl(code.entry), {
-      workerData: { collector, ...purpose } satisfies ThreadData,
-      transferList: 'load' in purpose ? [purpose.load.types.port, collector] : [collector],
+      workerData: { collector, preload, ...purpose } satisfies ThreadData,
+      transferList: ports.filter(port => port !== undefined),
       env: code.env ?? process.env,
       resourceLimits: { maxOldGenerationSizeMb: heapLimitMb(memoryMbMax) },
       name: code.name,
@@ -149,6 +154,7 @@ export function startWorker(
     })
   } catch (error) {
     hostPort.close()
+    preload?.port.close()
     throw error
   }
   let crash: unknown

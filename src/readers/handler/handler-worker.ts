@@ -1,12 +1,12 @@
 // The entry point of a worker thread that runs handler files.
 
-import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
+import { systemClock } from '../../platform/system-clock.ts'
+import { underSpan } from '../../platform/tracing.ts'
 import { toErrorText } from '../../plugin/error-text.ts'
 import { type InsideThread, runPlugins } from '../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../plugin/release-memory.ts'
-import { activeTime } from '../../time/active-time.ts'
-import { startTimer } from '../../time/waiting.ts'
+import { reportToPreload } from '../../plugin/thread-preload.ts'
 import { findDefinitionFields } from '../definition-fields.ts'
 import { adviceOf } from '../reactions/call-errors.ts'
 import { type NormalHandler, normalizeHandler } from './define-handler.ts'
@@ -14,17 +14,6 @@ import type { FromHandler, ToHandler } from './handler-messages.ts'
 import type { ReadRequest } from './read-context.ts'
 import { runHandler } from './run-handler.ts'
 import { watchRejections } from './unhandled-rejections.ts'
-
-const clock: Clock = {
-  now: () => performance.now(),
-  wallTime: () => Date.now(),
-  activeTime,
-  after: startTimer,
-  soon(action) {
-    const immediate = setImmediate(action)
-    return () => clearImmediate(immediate)
-  },
-}
 
 const toHandler = (value: unknown, name?: string) => ({
   ...normalizeHandler(value, name),
@@ -49,7 +38,9 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
         thread.onMessage(message => {
           if (message.type === 'abort') running.get(message.id)?.abort()
           else if (message.type === 'handle')
-            void rejections.within(message.event.id, () => handle(handler, message))
+            void rejections.within(message.event.id, () =>
+              underSpan(message.traceparent, () => handle(handler, message)),
+            )
           else if (message.type === 'close') close()
           else endRead(message)
         })
@@ -91,12 +82,13 @@ function runHandlerFile(thread: InsideThread<ToHandler, FromHandler>): void {
     try {
       const result = await runHandler(handler, call, {
         signal: ending.signal,
-        clock,
+        clock: systemClock,
         read,
         onSent: aggregateType => thread.post({ type: 'sent', aggregateType }),
       })
       thread.post({ type: 'done', id, result })
     } catch (error) {
+      if (!ending.signal.aborted) reportToPreload(error)
       thread.post({ type: 'failed', id, error: toErrorText(error), advice: adviceOf(error) })
     } finally {
       running.delete(id)

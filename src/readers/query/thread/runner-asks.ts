@@ -4,6 +4,7 @@ import { GlynError, hasCode, isGlynError, toErrorBody } from '../../../core/erro
 import { encodeJson } from '../../../core/json.ts'
 import { locatedMessage } from '../../../core/located-message.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
+import { reportToPreload } from '../../../plugin/thread-preload.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { AnswerCall, FromRunner, ToRunner } from '../runner-messages.ts'
 import { unknownQuestion } from '../unknown-question.ts'
@@ -149,6 +150,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
 
   const explain = ({ kind, question }: Pick<AskMessage, 'kind' | 'question'>, error: unknown): unknown => {
     if (isGlynError(error)) return error
+    reportToPreload(error)
     const why = locatedMessage(error)
     const what = kind === 'question' || kind === 'watch' ? question : `${kind} of parked entries`
     return new GlynError('QUERY_FAILED', `query ${query.name}: ${what} threw: ${why}`)

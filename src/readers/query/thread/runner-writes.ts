@@ -3,6 +3,7 @@ import { counted } from '../../../core/counted.ts'
 import { locatedMessage } from '../../../core/located-message.ts'
 import type { QueryMessage } from '../../../core/query-message.ts'
 import { toError, toErrorText } from '../../../plugin/error-text.ts'
+import { reportToPreload } from '../../../plugin/thread-preload.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { applyBatch, applyInTurn, type FullRun, parkBatch, type Run } from './apply-batch.ts'
 import { applyMessage } from './apply-message.ts'
@@ -144,6 +145,7 @@ export class RunnerWrites {
   }
 
   fail(partition: number, { by, error }: { by: 'handler' | 'source' | 'read-model'; error: unknown }): void {
+    if (by === 'handler') reportToPreload(error)
     this.#init.partitions.backOff(partition)
     this.#init.post({ type: 'failed', partition, by, error: toErrorText(error) })
   }
