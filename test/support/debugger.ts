@@ -25,5 +25,5 @@ export async function attachDebugger(output: string) {
   socket.onmessage = ({ data }) => receive(data)
   send(undefined, 'Debugger.enable')
   send(undefined, 'NodeWorker.enable', { waitForDebuggerOnStart: false })
-  return { stops, scripts }
+  return { stops, scripts, detach: () => socket.close() }
 }
