@@ -239,6 +239,7 @@ async function openStorage(
   if (settings !== undefined || !waitsForOthers(options)) await connect(settings ?? options)
   const threads = openPluginThreads({
     sharedThreads: options.sharedThreads,
+    threadPreload: options.threadPreload,
     dataDirectory: directory.path,
     startThread: ports.startThread,
     limits: tuning.sharedThreads,
@@ -528,6 +529,7 @@ function serve(
       await finishWork({ ...context, waitingQuestions: queries.waiting }, deadline)
       await finalCopy?.(Math.max(finalCopyMsMin, deadline - clock.now()))
       await storeCommitIndexes(context)
+      await storage.threads.flush()
     },
     retryProcess,
   }

@@ -150,6 +150,11 @@ export interface NodeOptions {
    */
   readonly sharedThreads?: number
   /**
+   * The path of a module that each thread of a query, handler, activity or route loads first, typically to start a telemetry
+   * SDK. It may export `onError(error)`, which receives what your code throws, and `flush()`, which `close` calls.
+   */
+  readonly threadPreload?: string
+  /**
    * Set this if nothing else runs in the OS process, as `glyn-node start` does. The node then releases memory after a
    * few idle seconds, which pauses the process for about 100 ms. It also makes V8 collect garbage earlier under load.
    */

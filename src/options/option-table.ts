@@ -157,6 +157,23 @@ export const optionTable = {
       }),
     },
   },
+  threadPreload: {
+    check(path) {
+      if (typeof path === 'string' && existsSync(path)) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `threadPreload is ${JSON.stringify(path)}; allowed: the path of a module that exists`,
+      )
+    },
+    setting: {
+      group: 'Node',
+      flag: [
+        '--thread-preload <file>',
+        'a module that the threads of queries, handlers, activities and routes load first, such as a telemetry SDK',
+      ],
+      value: ({ file }) => file('the path of a JavaScript or TypeScript module'),
+    },
+  },
   listen: {
     default: ['/ip4/127.0.0.1/tcp/0'],
     setting: {

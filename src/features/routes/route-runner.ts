@@ -4,9 +4,12 @@ import { type NamedCalls, withDefinitions } from '../../api/glyn-node.ts'
 import { describeValue } from '../../core/check-definition.ts'
 import { toJsonCommand } from '../../core/command.ts'
 import { fromErrorBody, GlynError, isGlynError } from '../../core/errors.ts'
+import { underSpan } from '../../platform/tracing.ts'
 import { toErrorText } from '../../plugin/error-text.ts'
+import { reportToPreload } from '../../plugin/thread-preload.ts'
 import { BodyReceiver, BodySender } from './body-channel.ts'
 import type { NormalRoute, RouteCalls } from './define-route.ts'
+import { isRefusal } from './route-errors.ts'
 import type { CallName, FromRoute, RequestHead, ToRoute } from './route-messages.ts'
 
 /** The listener frames the response itself, and HTTP/2 forbids these headers. */
@@ -72,12 +75,9 @@ export function createRouteRunner(
       await sendResponse(head, running, await route.handle(running.request, context))
       post({ type: 'end', id })
     } catch (error) {
-      post({
-        type: 'failed',
-        id,
-        error: toErrorText(error),
-        code: isGlynError(error) ? error.code : 'INTERNAL',
-      })
+      const code = isGlynError(error) ? error.code : 'INTERNAL'
+      if (requests.has(id) && !isRefusal(code)) reportToPreload(error)
+      post({ type: 'failed', id, error: toErrorText(error), code })
     } finally {
       stop(id)
     }
@@ -137,7 +137,7 @@ export function createRouteRunner(
         if (!message.hasBody) running.upload.end()
         requests.set(id, running)
         // A small body follows in the same batch.
-        return queueMicrotask(() => void run(message, running))
+        return queueMicrotask(() => void underSpan(message.traceparent, () => run(message, running)))
       }
       case 'chunk':
         return requests.get(message.id)?.upload.push(message.bytes)
