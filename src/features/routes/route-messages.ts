@@ -57,7 +57,7 @@ export type FromRoute =
   | { readonly type: 'failed'; readonly id: number; readonly error: ErrorText; readonly code: string }
   | { readonly type: 'pong' }
 
-export type ToThread = readonly ToRoute[] | { readonly type: 'close' }
+export type ToThread = readonly ToRoute[]
 
 export type FromThread =
   | { readonly type: 'batch'; readonly messages: readonly FromRoute[] }

@@ -128,8 +128,7 @@ export function startRouteThread(
     problem: () => (thread.phase === 'open' ? null : (lastError.last?.message ?? null)),
     stop() {
       lastError.remember({ message: 'it has stopped', stack: null })
-      const reason = new GlynError('SHUTTING_DOWN', 'the node is stopping')
-      return thread.stop(reason, thread.phase === 'open' ? { type: 'close' } : undefined)
+      return thread.stop(new GlynError('SHUTTING_DOWN', 'the node is stopping'))
     },
   }
 }

@@ -15,8 +15,7 @@ runPlugins<ToThread, FromThread>(thread => {
       const post = inBatches<FromRoute>(setImmediate, messages => thread.post({ type: 'batch', messages }))
       const receive = createRouteRunner(route, post)
       thread.onMessage(batch => {
-        if ('type' in batch) thread.close()
-        else for (const message of batch) receive(message)
+        for (const message of batch) receive(message)
       })
       thread.post({ type: 'loaded', settings: route.settings, code: code(), hash: thread.codeHash() })
       releaseMemory()
