@@ -117,7 +117,7 @@ export function serveRoutes(needs: {
     const { promise, resolve } = Promise.withResolvers<RouteResponse>()
     const attributes = { 'http.request.method': request.method, 'http.route': host.settings.path }
     // A visitor's `traceparent` is not trusted. The span lasts until the response is complete, and records a failure.
-    const span = { kind: 'leader', parent: undefined, attributes } as const
+    const span = { kind: 'route', parent: undefined, attributes } as const
     const work = (traceparent: string | undefined): Promise<void> =>
       new Promise((end, fail) => {
         const onEnd: Admitted['onEnd'] = failure => {
