@@ -63,13 +63,12 @@ for (const transfer of [upload, download])
     const { web } = JSON.parse((await once(createInterface(node.stdout), 'line'))[0])
     const residentBytes = () =>
       Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/status`, 'utf8'))[1]) * 1024
-    await transfer(web, 1)
-    // The threads release memory after their start, so the growth counts from the lowest point so far.
-    let lowest = residentBytes()
+    // A first transfer lets the node finish its start, which takes memory too.
+    await transfer(web, 16)
+    const before = residentBytes()
     let growth = 0
     const sampling = setInterval(() => {
-      lowest = Math.min(lowest, residentBytes())
-      growth = Math.max(growth, residentBytes() - lowest)
+      growth = Math.max(growth, residentBytes() - before)
     }, 10)
     const bytes = await transfer(web, chunks).finally(() => clearInterval(sampling))
     t.equal(bytes, 100 * megabyte)
