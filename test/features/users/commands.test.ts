@@ -87,6 +87,7 @@ t.test('events name their user, and only that user is passed to handle', async t
 t.test('no access token passes as a user', async t => {
   await t.rejects(node.tokens.create('glyn:user/bob', { may: ['execute'] }), /marks users/)
   t.same(signed({}, { ...unnamed(''), name: 'glyn:user/bob' }), { 'glyn.by': 'token:glyn:user/bob' })
+  t.same(signed({}, { ...unnamed(''), name: 'glyn:route/pay' }), { 'glyn.by': 'token:glyn:route/pay' })
 })
 
 t.test('a user can set neither metadata nor a condition on other aggregates', async t => {
