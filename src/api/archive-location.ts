@@ -20,7 +20,8 @@ export function isFolder(url: URL): boolean {
 export function isArchiveLocation(text: string): boolean {
   if (!URL.canParse(text)) return false
   const url = new URL(text)
-  return isFolder(url) || isBucket(url)
+  // The beginning of a secret with an unescaped slash can pass for a port, and its end for a path.
+  return isFolder(url) || (isBucket(url) && !/\/\/[^/]*:.*@/s.test(text))
 }
 
 /** Accepts `s3://bucket/prefix`, optionally with `?endpoint=https://…` and `region=…`. */

@@ -1,6 +1,7 @@
 // Reports a failed command: the error, the next step and the exit code.
 import { CommanderError } from 'commander'
 import { type ErrorCode, exitCodeOf, GlynError, isGlynError, messageOf, toErrorBody } from '../core/errors.ts'
+import { withoutSecrets } from '../core/without-secrets.ts'
 import { isPermanentFailure } from '../features/archive/locations/object-store.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, isGone, writeJson, writeLine } from './io.ts'
@@ -113,7 +114,10 @@ function toKnown(error: unknown): unknown {
     if (error.code === 'commander.help') {
       return new GlynError('INVALID_ARGUMENT', 'no command was named; choose one from the list above')
     }
-    const text = error.message.replace(/^error: /, '')
+    const message = error.message.replace(/^error: /, '')
+    const text = error.code.startsWith('commander.unknown')
+      ? message.replace(/(?<=').*(?=')/s, withoutSecrets)
+      : message
     const isValue = error.code === 'commander.unknownOption' && /'-[^-]/.test(text)
     const hint = "; put a value that begins with a dash last, after '--'"
     const isPeer = error.code === 'commander.unknownOption' && text.includes("'--peer'")

@@ -3,6 +3,7 @@
 import { multiaddr } from '@multiformats/multiaddr'
 import { invariant } from '../core/assert.ts'
 import { GlynError } from '../core/errors.ts'
+import { hasAmbiguousLogin, withoutSecrets } from '../core/without-secrets.ts'
 
 const allowed =
   'host:port, /ip4/<address>/tcp/<port>, /ip6/<address>/tcp/<port>, /dns4/<name>/tcp/<port>, ws://host:port/path, wss://host:port/path'
@@ -19,7 +20,7 @@ export interface ListenAddress {
 /** Throws INVALID_CONFIGURATION with the address and the allowed forms. */
 export function parseListenAddress(address: string): ListenAddress {
   const fail = (fault: string): never => {
-    const text = `address is ${JSON.stringify(address)}: ${fault}; allowed: ${allowed}`
+    const text = `address is ${JSON.stringify(withoutSecrets(address))}: ${fault}; allowed: ${allowed}`
     throw new GlynError('INVALID_CONFIGURATION', text)
   }
   const components = componentsOf(address)
@@ -93,7 +94,7 @@ export function toMultiaddr(text: string): string {
 }
 
 function fromWebSocketUrl(text: string): string {
-  const url = URL.parse(text)
+  const url = hasAmbiguousLogin(text) ? null : URL.parse(text)
   // A multiaddr has no place for these parts.
   if (url === null || `${url.username}${url.password}${url.search}${url.hash}` !== '') return text
   const isTls = url.protocol === 'wss:'
@@ -107,7 +108,10 @@ export const contactAddresses =
   'host:port, such as node-1:4001; a ws:// or wss:// URL without a query or credentials; or a multiaddr, with or without /p2p/, such as /ip4/10.0.0.1/tcp/4001'
 
 const noContact = (text: string): GlynError =>
-  new GlynError('INVALID_CONFIGURATION', `address is ${JSON.stringify(text)}; allowed: ${contactAddresses}`)
+  new GlynError(
+    'INVALID_CONFIGURATION',
+    `address is ${JSON.stringify(withoutSecrets(text))}; allowed: ${contactAddresses}`,
+  )
 
 /** True for 127.0.0.0/8, ::1 and the name localhost. False for anything else, including an invalid address. */
 export function isLoopbackAddress(address: string): boolean {

@@ -1,5 +1,6 @@
 // Parses the URL of a store on the command line.
 import { GlynError } from '../core/errors.ts'
+import { parseConnectionUrl, toPostgresOptions } from '../store/postgres/connection-url.ts'
 import type { PostgresOptions } from '../store/postgres/postgres-options.ts'
 import { postgresStore } from '../store/postgres/postgres-store.ts'
 import type { SharedStore } from '../store/shared-store.ts'
@@ -15,35 +16,23 @@ export interface StoreUrl {
  * `?mode=log`. Throws INVALID_CONFIGURATION, whose message never includes the password.
  */
 export function parseStoreUrl(text: string): StoreUrl {
-  if (!/^postgres(ql)?:\/\//.test(text)) {
+  const url = parseConnectionUrl(text)
+  if (url === null) {
     throw new GlynError(
       'INVALID_CONFIGURATION',
       'the store type is unknown; allowed: sqlite, memory, postgres://…',
     )
   }
-  const queryStart = text.indexOf('?')
-  if (queryStart === -1) return { mode: 'shared', options: { connectionString: text } }
-  // `schema` and `mode` are our parameters, not the driver's. The other parameters are passed on unchanged.
-  const query = text.slice(queryStart + 1)
-  const pairs = query.split('&')
-  const valuesOf = (name: string): string[] =>
-    pairs.filter(pair => pair.startsWith(`${name}=`)).map(pair => pair.slice(name.length + 1))
-  const [schema] = valuesOf('schema')
-  const modes = valuesOf('mode')
+  const modes = url.pairs.filter(pair => pair.startsWith('mode='))
+  const isMisplaced = modes.length === 0 && url.pairs.some(pair => /(^|[?;,])mode=/i.test(pair))
   // A mistyped mode must not create a store of the other kind. The value is not shown, because it may belong to a password.
-  if (modes.some(mode => mode !== 'log') || (modes.length === 0 && /(^|[?&;,])mode=/i.test(query))) {
+  if (isMisplaced || modes.some(mode => mode !== 'mode=log')) {
     throw new GlynError(
       'INVALID_CONFIGURATION',
       'the mode in the store URL cannot be read; allowed: ?mode=log, or &mode=log after another parameter. Omit it for a shared store',
     )
   }
-  const others = pairs.filter(pair => !/^(schema|mode)=/.test(pair)).join('&')
-  const connectionString =
-    others === '' ? text.slice(0, queryStart) : `${text.slice(0, queryStart)}?${others}`
-  return {
-    mode: modes.length === 0 ? 'shared' : 'log',
-    options: { connectionString, ...(schema === undefined ? {} : { schema }) },
-  }
+  return { mode: modes.length === 0 ? 'shared' : 'log', options: toPostgresOptions(url) }
 }
 
 /** Creates a shared store for direct access, without a node. Throws INVALID_ARGUMENT for the URL of a log. */

@@ -2,6 +2,7 @@
 // first primary wins, so a host that is down causes no delay.
 import type { ClientBase, ClientConfig, Pool, PoolClient } from 'pg'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
+import { unreadableUrl } from './connection-url.ts'
 import { durableCommitSettings } from './durable-commit.ts'
 import { loadDriver } from './load-driver.ts'
 import { codeOf, isRefusal, standbyError, toStoreError, toUnknownOutcome } from './postgres-errors.ts'
@@ -62,6 +63,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
       configOf(connectionString)
     } catch (error) {
       if (isGlynError(error)) throw error
+      if (error instanceof URIError || codeOf(error) === 'ERR_INVALID_URL') throw unreadableUrl()
       // The error may contain the connection string with its password, so report only the code.
       const code = codeOf(error) || 'it cannot be read'
       throw new GlynError(
@@ -133,7 +135,6 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     // If the connection is in use, its statement fails and reports the error.
     client.on('error', () => {})
   })
-  // Before a login has succeeded, a parameter might be the rest of a password with an unescaped &.
   pool.once('connect', () => warnOfIgnoredParameters(primary, location))
   pool.on('remove', client => clients.delete(client))
 

@@ -1,6 +1,7 @@
 // Maps PostgreSQL and network errors to GlynErrors.
 import { InvariantError } from '../../core/assert.ts'
 import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/errors.ts'
+import { escapeAdvice } from './connection-url.ts'
 
 /** Returns an error's SQLSTATE or Node.js code, or ''. */
 export function codeOf(error: unknown): string {
@@ -172,7 +173,11 @@ const explanations: readonly Explanation[] = [
     'INVALID_CONFIGURATION',
     'it requires a password, and the connection string has none',
   ],
-  [/^28P01$/, 'INVALID_CONFIGURATION', 'user or password is wrong; check the connection string'],
+  [
+    /^28P01$/,
+    'INVALID_CONFIGURATION',
+    `user or password is wrong; check the connection string, ${escapeAdvice}`,
+  ],
   [
     /^28/,
     'INVALID_CONFIGURATION',

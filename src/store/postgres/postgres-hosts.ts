@@ -1,5 +1,6 @@
 // Parses the hosts of a connection string. As in libpq, there may be several: `postgres://bank@db-1,db-2:5433/bank`, or
 // lists in `?host=` and `?port=`. The driver supports only one, so each host gets its own connection string.
+import { type ConnectionUrl, formatConnectionUrl } from './connection-url.ts'
 
 /** One server of a connection string. */
 export interface PostgresHost {
@@ -10,15 +11,11 @@ export interface PostgresHost {
 }
 
 /** A string with one host is left unchanged. Returns null if the numbers of ports and hosts do not match. */
-export function hostsOf(connectionString: string): readonly PostgresHost[] | null {
-  const [, scheme = '', authority = '', rest = ''] =
-    /^(postgres(?:ql)?:\/\/)([^/?#]*)(.*)$/s.exec(connectionString) ?? []
-  const at = authority.lastIndexOf('@') + 1
-  const queryAt = rest.indexOf('?')
-  const path = queryAt === -1 ? rest : rest.slice(0, queryAt)
-  const query = new URLSearchParams(queryAt === -1 ? '' : rest.slice(queryAt + 1))
+export function hostsOf(url: ConnectionUrl): readonly PostgresHost[] | null {
+  const connectionString = formatConnectionUrl(url)
+  const query = new URLSearchParams(url.pairs.join('&'))
   const { env } = process
-  const inAuthority = splitPorts(authority.slice(at))
+  const inAuthority = splitPorts(url.servers)
   const hosts = listOf(query.get('host')) ?? inAuthority.hosts ?? listOf(env['PGHOST']) ?? ['localhost']
   const ports = listOf(query.get('port')) ?? inAuthority.ports ?? listOf(env['PGPORT']) ?? ['5432']
   if (ports.length !== 1 && ports.length !== hosts.length) return null
@@ -29,7 +26,7 @@ export function hostsOf(connectionString: string): readonly PostgresHost[] | nul
     // The driver prefers the host and port in the query to those in the authority.
     query.set('host', host.replace(/^\[(.+)\]$/, '$1'))
     query.set('port', port)
-    const single = `${scheme}${authority.slice(0, at)}server${path || '/'}?${query}`
+    const single = `${url.login}server${url.path || '/'}?${query}`
     return { name: nameOf(host, port), connectionString: single }
   })
 }

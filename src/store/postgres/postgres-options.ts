@@ -1,6 +1,7 @@
 // Validates the PostgreSQL options and derives the store's name for logs and errors.
 import { GlynError } from '../../core/errors.ts'
 import type { FieldNames } from '../../core/unknown-fields.ts'
+import { parseConnectionUrl, unreadableUrl } from './connection-url.ts'
 import { decoded, hostsOf, type PostgresHost } from './postgres-hosts.ts'
 import { numbersInUrl } from './url-parameters.ts'
 
@@ -90,27 +91,22 @@ function checkNumber(name: string, value: number, max: number): void {
 }
 
 function checkHosts(connectionString: string): readonly PostgresHost[] {
-  if (typeof connectionString !== 'string' || !/^postgres(ql)?:\/\//.test(connectionString)) {
+  const url = parseConnectionUrl(connectionString)
+  if (url === null) {
     throw new GlynError(
       'INVALID_CONFIGURATION',
       'postgres store: connectionString is not a PostgreSQL URL; allowed: postgres://user:password@host:5432/database',
     )
   }
-  const authority = connectionString.replace(/^postgres(ql)?:\/\//, '').split(/[/?#]/)[0] ?? ''
-  // With an unescaped / ? or # in the password, its beginning would be parsed as a port and shown in messages.
-  const isCut = !authority.includes('@') && connectionString.includes('@')
-  const hosts = isCut ? [] : hostsOf(connectionString)
+  const hosts = hostsOf(url)
   if (hosts === null) {
     throw new GlynError(
       'INVALID_CONFIGURATION',
       'postgres store: connectionString has different numbers of ports and hosts; allowed: one port for all hosts, or one for each',
     )
   }
-  if (hosts.length > 0 && hosts.every(host => parsed(host) !== null)) return hosts
-  throw new GlynError(
-    'INVALID_CONFIGURATION',
-    'postgres store: connectionString cannot be read; allowed: postgres://user:password@host:5432/database, with special characters of user and password as %XX (/ is %2F, # is %23, ? is %3F, @ is %40)',
-  )
+  if (hosts.every(host => parsed(host) !== null)) return hosts
+  throw unreadableUrl()
 }
 
 const parsed = ({ connectionString }: PostgresHost): URL | null =>

@@ -11,6 +11,8 @@ const readNames: ReadonlySet<string> = new Set([
   ...['ssl', 'sslmode', 'sslrootcert', 'sslcert', 'sslkey', 'sslnegotiation', 'uselibpqcompat'],
 ])
 
+export const isReadParameter = (name: string): boolean => readNames.has(name)
+
 /** The command line takes `schema` and `mode` out of the URL, so only a program can pass them on. */
 const remedies: readonly (readonly [name: RegExp, remedy: string])[] = [
   [/^schema$/, 'Pass the option schema'],
@@ -38,10 +40,14 @@ const warned = new Set<string>()
 
 /** It only warns, because providers put parameters for other drivers into the URLs that they hand out. */
 export function warnOfIgnoredParameters(connectionString: string, location: string): void {
+  let followsPassword = false
   for (const name of parametersOf(connectionString).keys()) {
+    followsPassword ||= name === 'password'
     if (readNames.has(name)) continue
     const remedy = remedies.find(([pattern]) => pattern.test(name))?.[1] ?? 'Correct its name, or remove it'
-    const text = `store ${location}: the parameter ${showValue(name, 60)} of the URL is ignored. ${remedy}`
+    // The name may be the rest of a password with an unescaped &.
+    const shown = followsPassword ? 'after the password' : showValue(name, 60)
+    const text = `store ${location}: the parameter ${shown} of the URL is ignored. ${remedy}`
     if (!warned.has(text)) process.emitWarning(text)
     warned.add(text)
   }

@@ -4,6 +4,7 @@ import { basename, dirname, join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { archiveLocations, isArchiveLocation, isFolder, keyPrefixOf } from '../../../api/archive-location.ts'
 import { GlynError } from '../../../core/errors.ts'
+import { withoutSecrets } from '../../../core/without-secrets.ts'
 import { realTimers, within } from '../../../time/waiting.ts'
 import { openFolderStore } from './folder-store.ts'
 import type { ObjectStore } from './object-store.ts'
@@ -14,7 +15,7 @@ export async function openObjectStore(location: string): Promise<ObjectStore> {
   if (!isArchiveLocation(location))
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `archive is ${JSON.stringify(location)}; allowed: ${archiveLocations}`,
+      `archive is ${JSON.stringify(withoutSecrets(String(location)))}; allowed: ${archiveLocations}`,
     )
   const url = new URL(location)
   return isFolder(url) ? openFolderStore(url) : await openS3Store(url)
