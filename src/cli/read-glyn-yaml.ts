@@ -2,7 +2,7 @@
 // does not become 1.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parse } from 'yaml'
+import { parseDocument, YAMLError } from 'yaml'
 import { decodeFile } from '../api/decode-text.ts'
 import { findNearest } from '../api/suggest.ts'
 
@@ -43,9 +43,12 @@ export function readGlynYaml(
   try {
     const text = decodeFile(readFileSync(path), 'its text').replaceAll(/\r\n?/g, '\n')
     const plain = text.replace(besideValues, blanks => blanks.replaceAll(/\p{Zs}/gu, ' '))
-    content = parse(plain, { schema: 'failsafe' }) ?? {}
+    const document = parseDocument(plain, { schema: 'failsafe', logLevel: 'error' })
+    if (document.errors[0] !== undefined) throw document.errors[0]
+    for (const warning of document.warnings) process.emitWarning(`${path}: ${describe(warning)}`)
+    content = document.toJS() ?? {}
   } catch (cause) {
-    addProblem('glyn.yaml', (cause as Error).message, 'a YAML file with one setting per line')
+    addProblem('glyn.yaml', describe(cause as Error), 'a YAML file with one setting per line')
     return {}
   }
   if (typeof content !== 'object' || Array.isArray(content)) {
@@ -56,9 +59,20 @@ export function readGlynYaml(
   for (const [key, value] of entries) {
     if (fileSettings.includes(key)) continue
     const nearest = findNearest(key, fileSettings)
-    addProblem(key, value, nearest === null ? fileSettings.join(', ') : `${nearest} (did you mean that?)`)
+    const allowed = nearest === null ? fileSettings.join(', ') : `${nearest} (did you mean that?)`
+    // The line may hold a token, or a URL that YAML has split within its password.
+    const isName = /^[\w .-]+$/.test(key)
+    const isHarmless = isName && !/token|secret|pass|key/i.test(key) && !String(value).includes(':')
+    addProblem(isName ? key : 'a line', isHarmless ? value : '…', allowed)
   }
   return Object.fromEntries(entries.filter(([, value]) => !isNothing(value)))
+}
+
+/** The parser's own messages quote the file, which may hold a password. */
+function describe(error: Error): string {
+  if (!(error instanceof YAMLError)) return error.message.replace(/(alias.*?):.*/is, '$1')
+  const [{ line, col }] = error.linePos ?? [{ line: 1, col: 1 }]
+  return `${error.code.toLowerCase().replaceAll('_', ' ')} at line ${line}, column ${col}`
 }
 
 const isNothing = (value: unknown): boolean =>

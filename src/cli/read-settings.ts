@@ -3,6 +3,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { GlynError } from '../core/errors.ts'
+import { withoutSecrets } from '../core/without-secrets.ts'
 import type { NodeSettings } from '../options/node-settings.ts'
 import { settingNames } from '../options/option-table.ts'
 import { connectionValues, type SettingValue, type ValueOf } from '../options/text-values.ts'
@@ -71,12 +72,10 @@ export function readSettings<const Name extends SettingName>(
       complaints.push({ key, source, value, allowed: `${setting.allowed}; ${doubt.text}` })
       continue
     }
-    if (doubt !== undefined) notes.push(`${key} is ${JSON.stringify(value)} (from ${source}): ${doubt.text}`)
+    if (doubt !== undefined)
+      notes.push(`${key} is ${JSON.stringify(toShown(value))} (from ${source}): ${doubt.text}`)
     if (result.success) values[key] = result.data
-    else {
-      const shown = setting.hasSecret === true ? withoutSecret(value) : value
-      complaints.push({ key, source, value: shown, allowed: setting.allowed })
-    }
+    else complaints.push({ key, source, value, allowed: setting.allowed })
   }
   const all = [...settingNames, ...Object.keys(connectionValues)]
   const stray = findStrayVariables(sources.env, { wanted: keys, all })
@@ -109,6 +108,8 @@ function doubtOf(
   sources: Sources,
 ): { readonly text: string; readonly isRefused: boolean } | undefined {
   const isNew = isPath && !existsSync(resolve(sources.cwd, value))
+  if (isNew && /^(-----BEGIN|\/key\/swarm\/)/.test(value))
+    return { text: 'set the path of the file, not its content', isRefused: true }
   const placeholder = hasSecret ? undefined : findPlaceholder(value)
   if (placeholder !== undefined)
     return { text: `the placeholder ${placeholder} was not expanded`, isRefused: isNew }
@@ -120,9 +121,11 @@ function doubtOf(
   return { text, isRefused: false }
 }
 
-/** Redacts URL credentials up to the last `@`, and any `password` parameter. */
-const withoutSecret = (value: unknown): unknown =>
-  typeof value === 'string' ? value.replace(/(:\/*).*@/, '$1…@').replace(/(password=)[^&]*/gi, '$1…') : value
+/** A list is judged as a whole, because it may have been split within a password. */
+function toShown(value: unknown): unknown {
+  const text = typeof value === 'string' ? value : (JSON.stringify(value) ?? '')
+  return withoutSecrets(text) === text ? value : withoutSecrets(Array.isArray(value) ? value.join(' ') : text)
+}
 
 function findValue(
   key: string,
@@ -162,7 +165,8 @@ function findConfigDirectory(sources: Sources, complaints: Complaint[]): string 
   return null
 }
 
-function toError(complaints: readonly Complaint[]): GlynError {
+function toError(found: readonly Complaint[]): GlynError {
+  const complaints = found.map(complaint => ({ ...complaint, value: toShown(complaint.value) }))
   const lines = complaints.map(({ key, source, value, allowed }) =>
     value === undefined
       ? `${key} is missing: set it with ${source}; allowed: ${allowed}`

@@ -10,6 +10,7 @@ import { openLightPool } from '../client/light-pool.ts'
 import type { PeerClient } from '../client/peer-client.ts'
 import { executeRetrying } from '../client/retrying.ts'
 import { GlynError, isGlynError } from '../core/errors.ts'
+import { withoutLogin } from '../core/without-secrets.ts'
 import { connectionValues } from '../options/text-values.ts'
 import { findPath } from './clean-value.ts'
 import type { Io } from './io.ts'
@@ -193,8 +194,9 @@ function findTargets(io: Io, flags: TargetFlags) {
   }
   // Flags override both settings. Between the settings, `url` takes precedence.
   if (flags.dataDir !== undefined || flags.url !== undefined) {
-    return { dataDirectories: flags.dataDir ?? [], urls: flags.url ?? [], ...caller }
+    return { dataDirectories: flags.dataDir ?? [], urls: (flags.url ?? []).map(withoutLogin), ...caller }
   }
-  if (settings.url !== undefined) return { dataDirectories: [], urls: [settings.url], ...caller }
+  if (settings.url !== undefined)
+    return { dataDirectories: [], urls: [withoutLogin(settings.url)], ...caller }
   return { dataDirectories: [settings['data-dir']], urls: [], ...caller }
 }

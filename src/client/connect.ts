@@ -12,6 +12,7 @@ import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { type Log, silentLog } from '../core/log.ts'
 import { type FieldNames, findUnknownFields } from '../core/unknown-fields.ts'
+import { withoutLogin, withoutSecrets } from '../core/without-secrets.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 import { consumeEvents } from './consume.ts'
@@ -108,9 +109,9 @@ export async function connect(
 
 async function openClient(target: string | readonly string[], options: ConnectOptions): Promise<Client> {
   const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? connectTimeoutMs)
-  const targets = [target].flat()
+  const kind = await kindOfAll([target].flat())
+  const targets = [target].flat().map(one => (kind.type === 'url' ? withoutLogin(one) : one))
   const name = targets.join(', ')
-  const kind = await kindOfAll(targets)
   refuseOptions(targets, kind, options)
   const { signal, lazy = false } = options
   signal?.throwIfAborted()
@@ -208,7 +209,7 @@ async function kindOfAll(targets: readonly unknown[]): Promise<Kind> {
     return first
   throw new GlynError(
     'INVALID_ARGUMENT',
-    `target is ${JSON.stringify(targets).slice(0, 200)}; allowed in a list: several members (node-1:4001, or multiaddrs), or several addresses (http://… or https://…)`,
+    `target is ${withoutSecrets(JSON.stringify(targets)).slice(0, 200)}; allowed in a list: several members (node-1:4001, or multiaddrs), or several addresses (http://… or https://…)`,
   )
 }
 
@@ -225,7 +226,7 @@ async function kindOf(target: unknown): Promise<Kind> {
     if (found === null && /[/\\]|\.sock$/.test(target) && !/^[a-z][a-z0-9+.-]*:/i.test(target))
       return { type: 'socket', path }
   }
-  const shown = showValue(target, 200)
+  const shown = showValue(typeof target === 'string' ? withoutSecrets(target) : target, 200)
   throw new GlynError(
     'INVALID_ARGUMENT',
     `target is ${shown}; allowed: a member (node-1:4001, wss://…, or a multiaddr), an address (http://… or https://…), or a socket (data/control.sock, or the data directory)`,
@@ -242,7 +243,7 @@ async function checkMember(target: string): Promise<Kind> {
     const allowed = 'host:port, such as node-1:4001, or a multiaddr'
     throw new GlynError(
       'INVALID_ARGUMENT',
-      `target is ${JSON.stringify(target)}: ${why}; allowed: ${allowed}`,
+      `target is ${JSON.stringify(withoutSecrets(target))}: ${why}; allowed: ${allowed}`,
       { cause },
     )
   }
