@@ -106,6 +106,8 @@ export type ToRunner =
       readonly type: 'complete'
       readonly positions: readonly (readonly [partition: number, index: number])[]
     }
+  /** The number of builds that are running on the threads of this process. */
+  | { readonly type: 'builds'; readonly count: number }
   /** A published message for `onMessage`. */
   | {
       readonly type: 'message'
@@ -206,6 +208,10 @@ export type FromRunner =
       /** Present if the entry was parked. The host must never see the new position with the old counts. */
       readonly parked?: ParkedCounts
     }
+  /** A batch of a build that is not committed yet. The `progress` that follows does not count its events again. */
+  | Readonly<{ type: 'handled'; partition: number; events: number; traces?: BatchTraces }>
+  /** A build on a thread takes or returns its share of the memory and the disk space. */
+  | { readonly type: 'building'; readonly isRunning: boolean }
   /** No batch is in progress, and none starts until `release`. */
   | { readonly type: 'held' }
   /** The parked counts have changed. `note` describes the newly parked entry, for the log. */

@@ -11,7 +11,7 @@ export const localLog = { path: 'glyn.db', readerModule: 'reader' }
 export const close = { type: 'close', isUrgent: false }
 
 /** `query` is a function query, or fields of a definition. The read model is a file only if `settings` has a path. */
-export async function openRunner(t: Test, { query = {}, settings = {}, openReader } = {}) {
+export async function openRunner(t: Test, { query = {}, settings = {}, openReader, shareOf } = {}) {
   const clock = createManualClock()
   const source = createMemorySource(null, clock)
   const seen = { reports: [], handled: [], databases: [], isClosed: false, workedMs: 0, yields: 0 }
@@ -36,7 +36,7 @@ export async function openRunner(t: Test, { query = {}, settings = {}, openReade
     after: clock.after,
     now: () => clock.now() + seen.workedMs,
     wallTime: clock.wallTime,
-    buildLimits: { openMs: 200, logPages: 2000 },
+    buildLimits: { openMs: 200, logPages: 2000, shareOf },
     connect(path) {
       seen.databases.push(new Sqlite(settings.path === undefined ? ':memory:' : path))
       seen.databases.at(-1).exec('pragma synchronous = off; pragma journal_mode = wal')

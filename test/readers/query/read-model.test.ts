@@ -125,7 +125,7 @@ t.test('a build never shrinks the cache, and its settings end with it', async t 
   ]) {
     const model = open(t)
     const tune = () => {
-      model.tuneForBuild({ cacheBytes: 2 ** 20, logPages: 77 })
+      model.tuneForBuild({ cacheBytes: 4 * 2 ** 20, logPages: 77 })
       return ['cache_size', 'wal_autocheckpoint', 'temp_store'].map(name =>
         model.db.pragma(name, { simple: true }),
       )

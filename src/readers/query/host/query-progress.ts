@@ -42,6 +42,8 @@ export interface QueryProgress {
   open(positions: Extract<FromRunner, { type: 'opened' }>['positions']): void
   /** Records a progress report from the runner. */
   move(seen: Extract<FromRunner, { type: 'progress' }>): void
+  /** Adds handled events to the rate. */
+  count(events: number): void
   /** Records that the query has caught up. */
   catchUp(): void
   /** The number of unprocessed entries across all partitions. */
@@ -135,16 +137,16 @@ export function createQueryProgress({
       positions = new Map(found)
       hasCaughtUp = false
     },
-    move({ partition, index, events, timeMs }) {
+    move({ partition, index, timeMs }) {
       invariant(
         index >= checkpointOf(partition),
         'G4: a checkpoint never moves back while its read model is open',
       )
       checkpoints.set(partition, index)
       positions.set(partition, Math.max(index, positions.get(partition) ?? 0))
-      rate.handled(events)
       if (timeMs !== null) lastSeenMs.set(partition, timeMs)
     },
+    count: rate.handled,
     catchUp() {
       hasCaughtUp = true
     },

@@ -72,6 +72,12 @@ export class RunnerReports {
     const { identity, completion, progress, lastError, asks, messages, feed, holds, thread, failures } =
       this.#parts
     if (revisingMessages.has(message.type)) this.revision = Symbol()
+    if (message.type === 'progress' || message.type === 'handled') {
+      const { partition, events, traces } = message
+      progress.count(events)
+      this.#init.meter.add({ busyMs: 0, events })
+      if (traces) this.#init.tracing?.batch({ ...traces, query: identity.name, partition, events })
+    }
     switch (message.type) {
       case 'loaded':
         this.scrub = undefined
@@ -99,12 +105,7 @@ export class RunnerReports {
       case 'progress':
         progress.move(message)
         feed.progressed()
-        this.#init.meter.add({ busyMs: 0, events: message.events })
         this.parked = message.parked ?? this.parked
-        if (message.traces !== undefined) {
-          const { partition, events } = message
-          this.#init.tracing?.batch({ ...message.traces, query: identity.name, partition, events })
-        }
         failures.progressed(message.partition, message.index)
         thread.forgetCrashes()
         completion.check()

@@ -15,6 +15,15 @@ import { groupAsks } from './group-asks.ts'
 /** Starts a runner that immediately loads its query: from `kept`, or from disk if that is null. */
 export type SpawnRunner = (events: ThreadEvents<FromRunner>, kept: KeptCode | null) => ThreadHandle<ToRunner>
 
+/** The builds on the threads of this process, which share its memory and the free disk space equally. */
+const builds = new Set<ThreadHandle<ToRunner>>()
+
+function countBuild(runner: ThreadHandle<ToRunner>, isRunning: boolean): void {
+  if (isRunning) builds.add(runner)
+  else if (!builds.delete(runner)) return
+  for (const build of builds) build.post({ type: 'builds', count: builds.size })
+}
+
 /**
  * Runs the query in a worker thread, which isolates a plugin that loops, leaks or exits. `dataDirectory` becomes
  * `GLYN_DATA_DIR` in the thread's environment.
@@ -36,11 +45,18 @@ export function spawnInThread(
       {
         ...events,
         onMessage(reports) {
-          for (const report of reports) events.onMessage(report)
+          for (const report of reports)
+            if (report.type === 'building') countBuild(runner, report.isRunning)
+            else events.onMessage(report)
+        },
+        onExit(error) {
+          countBuild(runner, false)
+          events.onExit(error)
         },
       },
     )
-    return { ...thread, ...groupAsks(thread, nativeImmediate) }
+    const runner: ThreadHandle<ToRunner> = { ...thread, ...groupAsks(thread, nativeImmediate) }
+    return runner
   }
 }
 

@@ -1,15 +1,38 @@
-// The SQLite settings with which a large build writes less.
-import type { Database } from 'better-sqlite3'
+// The settings with which a large build writes less.
+import Sqlite, { type Database } from 'better-sqlite3'
 
-/** SQLite writes a changed page each time that it has to leave the cache. */
-const cacheFactor = 4
+export interface BuildPlan {
+  /** How long a transaction stays open. */
+  readonly openMs: number
+  /** The write-ahead log is copied into the database when it has this many pages. */
+  readonly logPages: number
+  /** SQLite writes a changed page each time that it has to leave the cache. */
+  readonly cacheBytes: number
+}
+
+type Share = { readonly memoryBytes: number; readonly diskBytes: number }
+
+/** Beyond this size, the interval grows in proportion to the read model, so the bytes written per event do not. */
+const smallBytes = 16 * 1024 ** 2
+/** With the last batch and the commit itself, a kill then costs at most ten seconds of work. */
+const openMsMax = 8000
 const tempStoreInMemory = 2
 
-/** Returns a function that restores the settings. Neither may be called in a transaction. */
-export function useBuildSettings(
-  db: Database,
-  { cacheBytes, logPages }: { readonly cacheBytes: number; readonly logPages: number },
-): () => void {
+/** Adapts the plan to the size of the read model. `logPages` never grows, because a long fsync would delay commands. */
+export function growPlan(small: BuildPlan, db: Pick<Database, 'pragma'>, share: Share): BuildPlan {
+  const pageBytes = Number(db.pragma('page_size', { simple: true }))
+  const bytes = Number(db.pragma('page_count', { simple: true })) * pageBytes
+  // A long transaction may write every page of the read model to the log.
+  const factor = bytes > share.diskBytes ? 1 : Math.max(1, bytes / smallBytes)
+  return {
+    openMs: Math.min(openMsMax, Math.round(small.openMs * factor)),
+    logPages: Math.min(small.logPages, Math.floor(share.diskBytes / pageBytes) + 1),
+    cacheBytes: Math.min(share.memoryBytes, Math.max(small.cacheBytes, 2 * bytes)),
+  }
+}
+
+/** Returns a function that applies a plan, or restores the settings for null. It must not be called in a transaction. */
+export function useBuildSettings(db: Database): (plan: Omit<BuildPlan, 'openMs'> | null) => void {
   const read = (name: string): number => Number(db.pragma(name, { simple: true }))
   const write = (cacheSize: number, checkpointPages: number, tempStore: number): void => {
     db.pragma(`cache_size = ${cacheSize}`)
@@ -21,7 +44,21 @@ export function useBuildSettings(
   const before = [read('cache_size'), read('wal_autocheckpoint'), read('temp_store')] as const
   // A negative size is in KiB. The query may have chosen a larger cache itself.
   const ownBytes = before[0] < 0 ? -1024 * before[0] : before[0] * read('page_size')
-  // Once one savepoint has overflowed into a temporary file, all later ones of the transaction are written there too.
-  write(-Math.ceil(Math.max(ownBytes, cacheFactor * cacheBytes) / 1024), logPages, tempStoreInMemory)
-  return () => write(...before)
+  return plan => {
+    if (plan === null) write(...before)
+    // Once one savepoint has overflowed into a temporary file, all later ones of the transaction are written there too.
+    else write(-Math.ceil(Math.max(ownBytes, plan.cacheBytes) / 1024), plan.logPages, tempStoreInMemory)
+  }
+}
+
+/** glibc keeps a freed cache until `malloc_trim`. Node.js cannot call that, but SQLite can, as an extension's entry point. */
+export function returnFreedMemory(): void {
+  const db = new Sqlite(':memory:') as Database & { loadExtension(file: string, entry: string): void }
+  try {
+    if (process.platform === 'linux') db.loadExtension('libc.so.6', 'malloc_trim')
+  } catch (error) {
+    // SQLite reports an error if memory was released, or if the C library is not glibc.
+    if (!(error instanceof Sqlite.SqliteError)) throw error
+  }
+  db.close()
 }

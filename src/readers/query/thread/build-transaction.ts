@@ -5,15 +5,18 @@
 // size, and SQLite moves changed pages to the write-ahead log when its cache is full.
 import type { Cancel, Clock } from '../../../core/clock.ts'
 import type { FromRunner } from '../runner-messages.ts'
+import { type BuildPlan, growPlan } from './build-settings.ts'
 import type { ReadModel } from './read-model.ts'
 
 type Progress = Extract<FromRunner, { type: 'progress' }>
 
-export interface BuildLimits {
-  /** How long a transaction stays open. */
-  readonly openMs: number
-  /** The write-ahead log is copied into the database when it has this many pages. */
-  readonly logPages: number
+const cacheFactor = 4
+/** A build that begins no transaction for this long has ended, has failed or is paused, and returns its share. */
+const idleMs = 1000
+
+export interface BuildLimits extends Omit<BuildPlan, 'cacheBytes'> {
+  /** Returns the share of one of this many builds. Without it, the limits do not grow. */
+  shareOf?(path: string, builds: number): Parameters<typeof growPlan>[2]
 }
 
 export interface BuildTransactionInit extends Pick<Clock, 'after'>, BuildLimits {
@@ -21,7 +24,7 @@ export interface BuildTransactionInit extends Pick<Clock, 'after'>, BuildLimits 
   readonly cacheBytes: number
   /** The runner's first events get short transactions, because a small read model has nothing to gain. */
   readonly afterEvents: number
-  post(progress: Progress): void
+  post(message: FromRunner): void
   /** The read model was closed, because its checkpoints in memory may be ahead of its file. It must be reopened. */
   onLost(partition: number, error: unknown): void
 }
@@ -38,6 +41,10 @@ export class BuildTransaction {
   readonly #init: BuildTransactionInit
   #open: Open | undefined
   #eventsToWait: number
+  /** Defined while this build has a share. */
+  #cancelRelease: Cancel | undefined
+  /** The number of running builds, as the host has reported it. */
+  builds = 1
 
   constructor(init: BuildTransactionInit) {
     this.#init = init
@@ -51,14 +58,18 @@ export class BuildTransaction {
   /** Begins a transaction, unless one is open. Returns false if that has failed. */
   begin(model: ReadModel, partition: number): boolean {
     if (this.#open !== undefined) return true
-    const { after, openMs, logPages, cacheBytes } = this.#init
+    const { after, openMs, logPages, cacheBytes, shareOf, post } = this.#init
+    let plan: BuildPlan = { openMs, logPages, cacheBytes: cacheFactor * cacheBytes }
     try {
-      model.tuneForBuild({ cacheBytes, logPages })
+      if (shareOf !== undefined) plan = growPlan(plan, model.db, shareOf(model.db.name, this.builds))
+      model.tuneForBuild(plan)
       model.transaction.begin()
     } catch (error) {
       return this.#giveUp(model, partition, error)
     }
-    this.#open = { model, partition, progress: new Map(), cancel: after(openMs, () => this.commit()) }
+    if (this.#cancelRelease !== undefined) this.#cancelRelease()
+    else if (shareOf !== undefined) post({ type: 'building', isRunning: true })
+    this.#open = { model, partition, progress: new Map(), cancel: after(plan.openMs, () => this.commit()) }
     return true
   }
 
@@ -69,10 +80,14 @@ export class BuildTransaction {
       this.#init.post(progress)
       return
     }
+    const { traces, ...rest } = progress
+    // The rate in the status and the span of a batch cannot wait for a long transaction.
+    const isEarly = this.#init.shareOf !== undefined || traces !== undefined
+    if (isEarly) this.#init.post({ ...progress, type: 'handled' })
     const before = this.#open.progress.get(progress.partition)
     this.#open.progress.set(progress.partition, {
-      ...progress,
-      events: progress.events + (before?.events ?? 0),
+      ...rest,
+      events: (isEarly ? 0 : progress.events) + (before?.events ?? 0),
       timeMs: progress.timeMs ?? before?.timeMs ?? null,
     })
   }
@@ -90,9 +105,21 @@ export class BuildTransaction {
       model.transaction.commit()
     } catch (error) {
       return this.#giveUp(model, partition, cause ?? error)
+    } finally {
+      if (this.#init.shareOf !== undefined)
+        this.#cancelRelease = this.#init.after(idleMs, () => this.release(model))
     }
     for (const one of progress.values()) this.#init.post(one)
     return true
+  }
+
+  /** Returns the share, if this build has one. */
+  release(model?: ReadModel): void {
+    if (this.#cancelRelease === undefined) return
+    this.#cancelRelease()
+    this.#cancelRelease = undefined
+    model?.tuneForBuild(null)
+    this.#init.post({ type: 'building', isRunning: false })
   }
 
   #giveUp(model: ReadModel, partition: number, error: unknown): false {

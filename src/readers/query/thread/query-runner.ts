@@ -85,7 +85,7 @@ export class QueryRunner {
       ...init.buildLimits,
       cacheBytes: settings.cacheBytes,
       afterEvents: staysShort ? Number.POSITIVE_INFINITY : settings.batchEventsMax,
-      post,
+      post: message => init.port.post(message),
       onLost: (partition, error) => this.#writes.failAt(partition, { by: 'read-model', error }),
     })
     this.#scrubs = new ScrubSchedule({
@@ -225,6 +225,9 @@ export class QueryRunner {
       case 'complete':
         this.#model.complete(message.positions)
         break
+      case 'builds':
+        this.#build.builds = message.count
+        break
       case 'message':
         this.#writes.handleMessage(message)
         break
@@ -315,7 +318,7 @@ export class QueryRunner {
     if (!leavesOpen) this.#build.commit()
     if (!this.#isCurrent(model)) return
     if (parking !== undefined) this.#writes.park(model, batch, parking)
-    else if (definition === null || limit === 1 || this.#isTakingSteps())
+    else if (definition === null || limit === 1 || this.#isTakingSteps(leavesOpen))
       await this.#writes.apply(model, batch)
     else if (this.#order !== undefined)
       await this.#applyInOrder({ ...this.#writes.runOn(model), definition, leavesOpen }, batch, this.#order)
@@ -355,12 +358,10 @@ export class QueryRunner {
     return this.#reads.read(partition, { afterIndex, readable, limit, last, turn })
   }
 
-  /**
-   * Each batch gets its own transaction while it is unknown which batch crashed the thread, and while tracing is on.
-   */
-  #isTakingSteps(): boolean {
+  /** Each batch gets its own transaction while it is unknown which batch crashed the thread, or for tracing outside a build. */
+  #isTakingSteps(isBuild: boolean): boolean {
     this.#steps -= 1
-    return this.#steps >= 0 || this.#settings.isTracing
+    return this.#steps >= 0 || (this.#settings.isTracing && !isBuild)
   }
 
   /** Turns in the global order are short, so many of them share a transaction and a progress report. */
@@ -408,6 +409,7 @@ export class QueryRunner {
 
   #release(): void {
     this.#model.close()
+    this.#build.release()
     this.#reads.close()
     this.#init.port.close()
   }

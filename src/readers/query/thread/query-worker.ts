@@ -1,9 +1,12 @@
 // The entry point of a worker thread that runs query files.
+import { totalmem } from 'node:os'
+import { diskOf } from '../../../platform/disk-space.ts'
 import { type InsideThread, runPlugins } from '../../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../../plugin/release-memory.ts'
 import { normalizeQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
+import { returnFreedMemory } from './build-settings.ts'
 import { deliverGroup } from './deliver-group.ts'
 import { createReportBuffer } from './report-buffer.ts'
 import { startQueryRunner } from './start-query-runner.ts'
@@ -34,7 +37,8 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
       onMessage: listener => thread.onMessage(group => deliverGroup(group, listener)),
       post(message) {
         report(message)
-        if (message.type === 'progress') handled += message.events
+        if (message.type === 'progress' || message.type === 'handled') handled += message.events
+        else if (message.type === 'building' && !message.isRunning) returnFreedMemory()
         else if (message.type === 'idle') onIdle()
       },
     },
@@ -45,8 +49,16 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
       const timer = setTimeout(action, delayMs)
       return () => clearTimeout(timer)
     },
-    // With the last batch and the commit itself, the checkpoint is then stored once a second.
-    buildLimits: { openMs: 800, logPages: 16_000 },
+    // With the last batch and the commit itself, a small read model stores its checkpoint once a second.
+    buildLimits: {
+      openMs: 800,
+      logPages: 16_000,
+      shareOf: (path, builds) => ({
+        // Without a limit, `constrainedMemory` returns 0 or a huge number.
+        memoryBytes: Math.min(totalmem(), process.constrainedMemory() || totalmem()) / 4 / builds,
+        diskBytes: (diskOf(path)?.freeBytes ?? Number.POSITIVE_INFINITY) / 4 / builds,
+      }),
+    },
     now: () => performance.now(),
     wallTime: () => Date.now(),
     async openReader({ path, readerModule }) {

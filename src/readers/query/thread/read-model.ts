@@ -5,7 +5,7 @@ import Sqlite, { type Database } from 'better-sqlite3'
 import { messageOf } from '../../../core/errors.ts'
 import type { EntryRef } from '../../../core/record.ts'
 import { type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
-import { useBuildSettings } from './build-settings.ts'
+import { type BuildPlan, useBuildSettings } from './build-settings.ts'
 import {
   type BuildingMark,
   hasTable,
@@ -34,8 +34,8 @@ export interface ReadModel {
   readonly scrubber: Scrubber
   /** Null if the read model is complete. */
   readonly mark: BuildingMark | null
-  /** Changes SQLite's settings until the read model is complete. Later calls do nothing. */
-  tuneForBuild(limits: Parameters<typeof useBuildSettings>[1]): void
+  /** Changes SQLite's settings until the read model is complete, or until the plan is null. */
+  tuneForBuild(plan: Omit<BuildPlan, 'openMs'> | null): void
   /** Removes the building mark. If the write fails, this throws, and the mark returns when the file is reopened. */
   complete(): void
   /** Records the code that continues with this read model. Call it once that code's `init` has succeeded. */
@@ -237,7 +237,7 @@ function prepare(
     const parked = createParkedEntries(db)
     const scrubber = new Scrubber(db)
     let mark = readMark(db)
-    let restoreSettings: (() => void) | undefined
+    let tune: ReturnType<typeof useBuildSettings> | undefined
     const begin = statement(db, 'begin immediate')
     const rollBack = statement(db, 'rollback')
     const rollBackToGroup = statement(db, 'rollback to glyn_group')
@@ -286,14 +286,16 @@ function prepare(
       get mark() {
         return mark
       },
-      tuneForBuild(limits) {
-        if (mark !== null) restoreSettings ??= useBuildSettings(db, limits)
+      tuneForBuild(plan) {
+        if (mark === null || !db.open) return
+        tune ??= useBuildSettings(db)
+        tune(plan)
       },
       complete() {
         if (mark === null) return
         mark = null
         removeMark(db)
-        restoreSettings?.()
+        tune?.(null)
       },
       recordIdentity: () => recordIdentity(db, identity),
       transaction,

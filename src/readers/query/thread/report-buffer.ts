@@ -1,10 +1,10 @@
 // Combines the reports of a query's thread, because each message wakes the main thread.
 import type { FromRunner } from '../runner-messages.ts'
 
-const waitingTypes: ReadonlySet<FromRunner['type']> = new Set(['end', 'progress', 'answer'])
+const waitingTypes: ReadonlySet<FromRunner['type']> = new Set(['end', 'handled', 'progress', 'answer'])
 
 /**
- * Returns a function that posts reports in order. Under load, `end`, `progress` and `answer` are followed by another
+ * Returns a function that posts reports in order. Under load, those of `waitingTypes` are followed by another
  * report at once, so they wait for it, but only until `defer` runs its action. All other reports leave immediately. In
  * particular, the host always receives `begin`, and everything before it, before the query's code runs.
  */
