@@ -76,10 +76,10 @@ export const failureOf = (error: unknown): BatchFailure => ({
 /** The maximum number of links in a span. */
 const traceparentsMax = 32
 
-/** Returns the distinct trace parents of the batch's events, up to this index. */
-export function traceparentsOf({ events }: Batch, index: number): readonly string[] {
+/** Returns the distinct trace parents in these batches of one partition, up to this index. */
+export function traceparentsOf(batches: readonly Batch[], index: number): readonly string[] {
   const found = new Set<string>()
-  for (const { position, metadata } of events) {
+  for (const { position, metadata } of batches.flatMap(({ events }) => events)) {
     if (position.index > index || found.size >= traceparentsMax) break
     if (metadata['traceparent'] !== undefined) found.add(metadata['traceparent'])
   }

@@ -54,11 +54,12 @@ export class RunnerWrites {
     const end = this.#init.begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
     const { parked, db } = run.model
     const { held } = parked.counts()
+    const begunAt = run.budget.now()
     const { reached, failure, lastPartition } = applyInTurn(run, batches)
     end()
     for (const [id, index] of reached) {
       const own = batches.filter(batch => batch.partition === id)
-      this.#init.build.report({ type: 'progress', partition: id, index, ...this.#handledOf(own, index) })
+      this.#report(own, id, index, begunAt)
     }
     // The host blames the entry after the checkpoint that it knows.
     if (failure !== null && !this.#init.build.commit(failure.error)) return
@@ -68,7 +69,7 @@ export class RunnerWrites {
   }
 
   async apply(model: ReadModel, batch: Batch): Promise<void> {
-    const { budget, isTracing, build } = this.#init
+    const { budget } = this.#init
     const { partition, afterIndex, throughIndex, events } = batch
     const isAlone = events.every(({ position }) => position.index === events[0]?.position.index)
     const held = model.parked.counts().held
@@ -79,12 +80,8 @@ export class RunnerWrites {
     this.#isApplying = false
     if (this.#release !== undefined) return this.#release()
     end()
-    if (index > afterIndex && this.#init.model.current === model) {
-      const traceparents = isTracing ? traceparentsOf(batch, index) : []
-      const traces =
-        traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: budget.now() - begunAt } }
-      build.report({ type: 'progress', partition, index, ...this.#handledOf([batch], index), ...traces })
-    }
+    if (index > afterIndex && this.#init.model.current === model)
+      this.#report([batch], partition, index, begunAt)
     if (model.db.open && model.parked.counts().held !== held) this.reportParked()
     if (failure === null) this.#init.partitions.grow(partition)
     else this.failAt(partition, failure)
@@ -108,6 +105,14 @@ export class RunnerWrites {
     this.reportParked(
       `${name}${of} is parked after ${counted(why.attempts, 'attempt')}: ${locatedMessage(toError(why))}`,
     )
+  }
+
+  #report(batches: readonly Batch[], partition: number, index: number, begunAt: number): void {
+    const { isTracing, budget, build } = this.#init
+    const traceparents = isTracing ? traceparentsOf(batches, index) : []
+    const traces =
+      traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: budget.now() - begunAt } }
+    build.report({ type: 'progress', partition, index, ...this.#handledOf(batches, index), ...traces })
   }
 
   #handledOf(batches: readonly Batch[], index: number): ReturnType<typeof handledOf> {
