@@ -4,17 +4,20 @@ import { fullMessage } from './errors.ts'
 import { stackOf } from './thrown-value.ts'
 import { errorLocationOf } from './upcast.ts'
 
-/** Returns a text such as `card is undefined (charge.ts:12)`. If it is too long, the location survives. */
-export function locatedMessage(error: unknown, charactersMax = Number.POSITIVE_INFINITY): string {
+/** Returns a text such as ` (charge.ts:12)`, or an empty string if the stack has no user code. */
+export function userLocationOf(error: unknown): string {
   // A linked or checked-out package is not under node_modules.
   const ownFolder = ownFileUrl('').pathname
   const frames = stackOf(error)
     ?.split('\n')
     .filter(line => !line.includes(ownFolder))
+  return errorLocationOf({ stack: frames?.join('\n') })
+}
+
+/** Returns a text such as `card is undefined (charge.ts:12)`. If it is too long, the location survives. */
+export function locatedMessage(error: unknown, charactersMax = Number.POSITIVE_INFINITY): string {
   const message = fullMessage(error)
   // An error that wraps another, such as that of an aggregate, may already name the better location.
-  const location = /\([^\s()]+\.[cm]?[jt]sx?:\d+\)$/.test(message)
-    ? ''
-    : errorLocationOf({ stack: frames?.join('\n') })
+  const location = /\([^\s()]+\.[cm]?[jt]sx?:\d+\)$/.test(message) ? '' : userLocationOf(error)
   return `${message.slice(0, charactersMax - location.length)}${location}`
 }

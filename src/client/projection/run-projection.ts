@@ -10,6 +10,7 @@ import type {
 import type { Clock, Random } from '../../core/clock.ts'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import type { EventEnvelope } from '../../core/event.ts'
+import { userLocationOf } from '../../core/located-message.ts'
 import type { Log } from '../../core/log.ts'
 import type { Positions } from '../../core/position.ts'
 import { parseToken } from '../../core/token.ts'
@@ -329,7 +330,7 @@ class ProjectionRun {
     else if (isNew)
       this.#needs.log.warn(
         { projection: name },
-        `projection ${name} failed, and will retry: ${describe(failure)}`,
+        `projection ${name} failed, and will retry: ${describe(failure)}${userLocationOf(errorOf(failure))}`,
       )
   }
 

@@ -257,7 +257,9 @@ t.test(
       }
       await t.rejects(catchUp(node, database, { handle }), { message: 'a bug' })
       t.equal(
-        world.logs.filter(line => line.includes('projection revenue failed, and will retry: a bug')).length,
+        world.logs.filter(line =>
+          /revenue failed, and will retry: a bug.*\(project\.test\.ts:\d+\)/.test(line),
+        ).length,
         1,
       )
       const onError = (cause: unknown): never => {
