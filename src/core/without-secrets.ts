@@ -11,8 +11,9 @@ const afterMarker = /((?:password|secret|token|key)\w*=|-----BEGIN|\/key\/swarm\
 export const withoutSecrets = (text: string): string =>
   text.replace(afterScheme, '$1…').replace(afterUser, '$1…').replace(afterMarker, '$1…')
 
-/** True if an unescaped / ? or # makes a part of a password pass for the host or the port. A path such as `/@ann` is fine. */
-export const hasAmbiguousLogin = (url: string): boolean => /\/\/[^/]*:.*[/?#\\].*[^/]@/s.test(url)
+/** True if an unescaped / ? or # makes a part of a password pass for the host or the port. A path such as `/me@corp` is fine. */
+export const hasAmbiguousLogin = (url: string): boolean =>
+  /\/\/[^/]*:.*[/?#\\].*[^/]@/s.test(url) && !/^\w+:\/\/[^/@]+:\d+\/[^:]*$/.test(url)
 
 /** Removes the login from a node's HTTP address, because a client never sends it, and messages show the address. */
 export function withoutLogin(url: string): string {

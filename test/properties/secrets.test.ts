@@ -122,10 +122,12 @@ t.test('an @ that belongs to a name or a parameter still works', async t => {
   for (const [connectionString, location] of [
     ['postgres://bank@corp:a@b@db/bank', 'postgres://db:5432/bank'],
     ['postgres://bank:a@db.example/bank@eu', 'postgres://db.example:5432/bank@eu'],
+    ['postgres://bank:a@db/bank@eu', 'postgres://db:5432/bank@eu'],
     ['postgres://bank:a@db/bank?application_name=me@host:1', 'postgres://db:5432/bank'],
     ['postgres://bank:a@db:7/bank?owner=me@host', 'postgres://db:7/bank'],
   ])
     t.equal(postgresStore({ connectionString }).location, location)
+  t.equal(withoutLogin('http://gateway:8080/me@corp'), 'http://gateway:8080/me@corp')
 })
 
 /** These URLs allow no login, or have the wrong scheme. */

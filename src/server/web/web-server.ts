@@ -63,7 +63,7 @@ function adapt(request: Http2ServerRequest): ServerHttp2Stream {
   // Fastify, like our own checks, takes a request without either header for empty.
   if (!stream.endAfterHeaders && headers['content-length'] === undefined)
     headers['transfer-encoding'] = 'chunked'
-  // Node would end the body of a reset stream as if it were complete. Whoever reads the body has a listener of its own.
+  // Node would end the body of a reset stream as if it were complete. The reader of the body has a listener of its own.
   request.on('error', () => {}).once('aborted', () => request.destroy(new Error('aborted')))
   // As in `watchIdleSockets`, a call that awaits its response has a deadline of its own.
   stream.setTimeout(idleMsMax)

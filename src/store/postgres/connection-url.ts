@@ -28,10 +28,9 @@ export function parseConnectionUrl(text: string): ConnectionUrl | null {
   const [, login = '', servers = '', path = '', query] = parts
   const pairs = query?.split('&') ?? []
   // An unescaped / ? or # ends the login early, so a later @ may be the real end of the password. It is taken for part of a
-  // name only if the URL already has a login and a plausible server, and no port or database follows it.
-  const isComplete = login.endsWith('@') && /[.:]|^localhost$/.test(servers)
+  // name only if the URL already has a login, and no port or database follows it.
   const doubtful = [path, ...pairs.filter(pair => !isReadParameter(pair.split('=')[0] ?? ''))]
-  if (doubtful.some(part => (isComplete ? /@.*[:/]/s : /@/).test(part))) throw unreadableUrl()
+  if (doubtful.some(part => (login.endsWith('@') ? /@.*[:/]/s : /@/).test(part))) throw unreadableUrl()
   return { login, servers, path, pairs }
 }
 
