@@ -15,22 +15,24 @@ import { misfitDetailsOf } from './aggregate-code.ts'
 /** A quarantined aggregate and the first event that its code cannot read. */
 export interface QuarantinedAggregate {
   readonly aggregate: AggregateKey
+  /** @count */
   readonly partition: number
-  /** The sequence of the event. */
+  /** The sequence of the first event that the code of the aggregate cannot read. @count */
   readonly sequence: number
   readonly eventType: string
+  /** @count */
   readonly version: number
   /** `events-lost`: a restore could not recover all of its events. Otherwise the code does not fit the history. */
   readonly misfit: Misfit | 'events-lost'
   /** A human-readable description of the problem. */
   readonly reason: string
-  /** When the problem was detected, in ISO 8601. */
+  /** When the problem was detected, in ISO 8601. @format date-time */
   readonly since: string
 }
 
 /** The aggregates that refuse commands because they are quarantined. */
 export interface QuarantineStatus {
-  /** The number of quarantined aggregates found since the node started. */
+  /** The number of quarantined aggregates found since the node started. @count */
   readonly count: number
   /** The first few of them. */
   readonly first: readonly QuarantinedAggregate[]

@@ -11,7 +11,7 @@ import type { AggregateBindings } from './aggregate-code.ts'
 
 /** A command that its aggregate or its schema refused. */
 export interface Refusal {
-  /** When the command was refused, in ISO 8601. */
+  /** When the command was refused, in ISO 8601. @format date-time */
   readonly time: string
   readonly commandId: string
   /** The command's type. */

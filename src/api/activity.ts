@@ -5,18 +5,21 @@
  * step.
  */
 export interface ClusterActivity {
-  /** ISO 8601: when the first step began. */
+  /** ISO 8601: when the first step began. @format date-time */
   readonly from: string
+  /** @count */
   readonly stepSeconds: number
-  /** Includes retries of commands that were already accepted. */
+  /** Includes retries of commands that were already accepted. @count */
   readonly accepted: readonly number[]
-  /** Commands that the aggregate rejected. */
+  /** Commands that the aggregate rejected. @count */
   readonly rejected: readonly number[]
+  /** @count */
   readonly failed: readonly number[]
-  /** Approximate median and 99th percentile latency. Null for a step without commands. */
+  /** The approximate median latency. Null for a step without commands. */
   readonly p50Ms: readonly (number | null)[]
+  /** The approximate 99th percentile latency. */
   readonly p99Ms: readonly (number | null)[]
-  /** Failed commands by error code. */
+  /** Failed commands by error code. @count */
   readonly errors: Readonly<Record<string, number>>
   /** The names of members that did not respond. Their commands are not counted. */
   readonly silent: readonly string[]
@@ -26,16 +29,19 @@ export interface ClusterActivity {
 export interface SpeedItem {
   /** A `command` is timed from its arrival at the leader until it is durable, regardless of the sender. */
   readonly kind: 'command' | 'query' | 'handler'
-  /** `order PlaceOrder`, `orders get`, `receipt`. */
+  /** The command type, question or handler, such as `order PlaceOrder`, `orders get` or `receipt`. */
   readonly name: string
-  /** Counts per minute, oldest first. The last minute is incomplete. */
+  /** Counts per minute, oldest first. The last minute is incomplete. @count */
   readonly perMinute: readonly number[]
+  /** @count */
   readonly count: number
-  /** Commands that the aggregate rejected. */
+  /** The number of commands that the aggregate rejected. @count */
   readonly rejected: number
+  /** @count */
   readonly failed: number
-  /** Approximate median and 99th percentile latency. */
+  /** The approximate median latency. */
   readonly p50Ms: number
+  /** The approximate 99th percentile latency. */
   readonly p99Ms: number
 }
 
@@ -43,13 +49,14 @@ export interface SpeedItem {
 export interface Speed {
   /** Sorted by total time, highest first. */
   readonly items: readonly SpeedItem[]
-  /** Names of members that did not answer. */
+  /** The names of the members that did not respond. */
   readonly silent: readonly string[]
 }
 
 /** A vertex of the flow graph: an aggregate type or a reader of events. */
 export interface FlowBox {
   readonly kind: 'aggregate' | 'process' | 'handler' | 'query' | 'consumer'
+  /** The name of the aggregate type or the reader. */
   readonly name: string
   /** The aggregate types that a reader's filter names, if any. Releases before 0.7.0 leave it out. */
   readonly aggregateTypes?: readonly string[] | undefined
@@ -60,10 +67,11 @@ export interface FlowBox {
  * aggregate type.
  */
 export interface FlowLine {
-  /** An index into `boxes`. */
+  /** An index into `boxes`. @count */
   readonly from: number
+  /** @count */
   readonly to: number
-  /** The number of events or commands in the last hour. */
+  /** The number of events or commands in the last hour. @count */
   readonly count: number
 }
 
@@ -72,6 +80,6 @@ export interface Flow {
   readonly boxes: readonly FlowBox[]
   /** Idle readers have edges too. Command edges exist only if commands were sent in the last hour. */
   readonly lines: readonly FlowLine[]
-  /** Names of members that did not answer. */
+  /** The names of the members that did not respond. */
   readonly silent: readonly string[]
 }

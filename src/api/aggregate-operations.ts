@@ -1,29 +1,10 @@
 // The HTTP routes of aggregates.
 import { z } from 'zod'
 import { commandListMax } from './command-request.ts'
-import { deletion } from './deletion.ts'
-import {
-  aggregateKey,
-  errorBody,
-  event,
-  failure,
-  metadata,
-  outcome,
-  outcomes,
-  position,
-  quarantined,
-} from './event-schemas.ts'
 import { everydayCalls } from './everyday-calls.ts'
 import { executeOptions } from './execute-options.ts'
-import type {
-  AggregateSnapshot,
-  AggregateStats,
-  SnapshotRebuildProgress,
-  SnapshotRebuildSummary,
-} from './inspection.ts'
-import type { LoadedAggregate } from './node-api.ts'
 import { limit, type Operation, timeoutMs, timeoutMsMax } from './operation.ts'
-import { count, named, schemaOf, time } from './schema-of.ts'
+import { count, named } from './request-schemas.ts'
 
 const commandFields = {
   command: z.string().describe('The name of the command.'),
@@ -49,12 +30,6 @@ const batchLine = named(
   z.strictObject({ key: key.optional(), type: z.string(), id: z.string(), ...commandFields }),
 )
 
-const failedLine = z.object({
-  key: key.nullable().describe('Null if the line could not be parsed, which ends the request.'),
-  error: errorBody,
-})
-const batchAnswer = named('BatchAnswer', z.union([z.object({ key, outcome }), failedLine]))
-
 const commandList = named(
   'CommandList',
   z.strictObject({
@@ -63,12 +38,6 @@ const commandList = named(
       .min(1)
       .max(commandListMax),
   }),
-)
-
-const index = count().describe('The index of the command in the request, from 0.')
-const commandListAnswer = named(
-  'CommandListAnswer',
-  z.union([z.object({ index, outcome }), z.object({ index, error: errorBody })]),
 )
 
 const appendLine = named(
@@ -82,7 +51,7 @@ const appendLine = named(
     ),
     commandId: z.string(),
     time: z.string().describe('ISO 8601: when the events were decided.'),
-    metadata: metadata.optional(),
+    metadata: z.record(z.string(), z.string()).optional(),
     events: z
       .array(
         z.strictObject({
@@ -97,90 +66,6 @@ const appendLine = named(
       )
       .min(1),
     timeoutMs: z.number().min(1).max(timeoutMsMax).optional(),
-  }),
-)
-
-const appendAnswer = named(
-  'AppendAnswer',
-  z.union([
-    z.object({
-      key,
-      result: z.discriminatedUnion('type', [
-        z.object({ type: z.literal('appended'), position }),
-        z.object({ type: z.literal('conflict'), sequence: count() }),
-        z.object({ type: z.literal('duplicate'), events: z.array(event) }),
-      ]),
-    }),
-    failedLine,
-  ]),
-)
-
-const loaded = schemaOf<LoadedAggregate>()(
-  'LoadedAggregate',
-  z.object({ aggregate: aggregateKey, sequence: count(), state: z.unknown(), position }),
-)
-
-const snapshotFields = {
-  sequence: count().describe('The sequence of the last event that the state includes.'),
-  position,
-  time: time(),
-  definition: z.string().describe('Identifies the code that created the snapshot.'),
-  isCurrent: z.boolean().describe('False if different code created the snapshot. It is then ignored.'),
-  bytes: count().describe('The size of the state as JSON.'),
-}
-
-const snapshot = schemaOf<AggregateSnapshot>()(
-  'Snapshot',
-  z.object({ aggregate: aggregateKey, state: z.unknown(), ...snapshotFields }),
-)
-
-const stats = schemaOf<AggregateStats>()(
-  'AggregateStats',
-  z.object({
-    aggregate: aggregateKey,
-    position,
-    leader: z.object({ peerId: z.string(), name: z.string() }),
-    sequence: count(),
-    events: count(),
-    bytes: count().nullable().describe('The size of data and metadata as JSON. Null above 100,000 events.'),
-    firstTime: time().nullable(),
-    lastTime: time().nullable(),
-    snapshot: z.object(snapshotFields).nullable(),
-    pending: count().describe('The number of commands that are waiting to be committed.'),
-    quarantined: quarantined.nullable().describe('Why the aggregate is quarantined and accepts no commands.'),
-  }),
-)
-
-const rebuildProgress = schemaOf<SnapshotRebuildProgress & { readonly event: 'rebuilding' }>()(
-  'SnapshotRebuildProgress',
-  z.object({
-    event: z.literal('rebuilding'),
-    done: count(),
-    total: count(),
-    current: z.object({ aggregate: aggregateKey, sequence: count() }).nullable(),
-  }),
-)
-
-const rebuildSummary = schemaOf<SnapshotRebuildSummary & { readonly event: 'rebuilt' }>()(
-  'SnapshotRebuildSummary',
-  z.object({
-    event: z.literal('rebuilt'),
-    rebuilt: count(),
-    failed: count(),
-    busy: count().describe(
-      'The number of aggregates that kept changing during the rebuild. Repeat the request.',
-    ),
-    failures: z.array(z.object({ aggregate: aggregateKey, error: z.string() })),
-    differences: z.array(
-      z.object({
-        aggregate: aggregateKey,
-        where: z.enum(['snapshot', 'memory']),
-        sequence: count(),
-        found: z.string(),
-        replayed: z.string(),
-      }),
-    ),
-    differencesTotal: count(),
   }),
 )
 
@@ -224,9 +109,9 @@ export const aggregateOperations = {
     ],
     body: { json: command },
     answers: {
-      200: { json: outcomes.accepted, description: 'The command was accepted, and its events are durable.' },
+      200: { json: 'Accepted', description: 'The command was accepted, and its events are durable.' },
       422: {
-        json: outcomes.rejected,
+        json: 'Rejected',
         description: 'The aggregate rejected the command. No event was stored.',
       },
     },
@@ -241,7 +126,7 @@ export const aggregateOperations = {
     description:
       'The state includes every command that was acknowledged before the request. The `ETag` is the sequence. Send it as `If-Match` with a command, which is then refused if the aggregate has changed.',
     ...everydayCalls['GET /v1/aggregates/:type/:id'],
-    answers: { 200: { json: loaded } },
+    answers: { 200: { json: 'LoadedAggregate' } },
     errors: ['ENTITY_NOT_FOUND', ...errorsOfReads, 'AGGREGATE_FAILED', 'AGGREGATE_QUARANTINED'],
   },
   'DELETE /v1/aggregates/:type/:id': {
@@ -251,7 +136,7 @@ export const aggregateOperations = {
     audited: [],
     summary: 'Permanently removes all events of an aggregate, once every reader has processed them',
     parameters: [timeoutMs],
-    answers: { 200: { json: deletion } },
+    answers: { 200: { json: 'Deletion' } },
     errors: ['ENTITY_NOT_FOUND'],
     call: { method: 'deleteAggregate' },
   },
@@ -277,7 +162,7 @@ export const aggregateOperations = {
         schema: { type: 'string' },
       },
     ],
-    answers: { 200: { lines: event } },
+    answers: { 200: { lines: 'Event' } },
     errors: errorsOfReads,
   },
   'GET /v1/aggregates/:type/:id/snapshot': {
@@ -286,7 +171,7 @@ export const aggregateOperations = {
     right: 'load',
     summary: 'Returns the snapshot of an aggregate from its leader',
     parameters: [timeoutMs],
-    answers: { 200: { json: snapshot } },
+    answers: { 200: { json: 'Snapshot' } },
     errors: ['ENTITY_NOT_FOUND', ...errorsOfReads],
     call: { method: 'latestSnapshot', anyMember: true, nullIs: 'snapshot' },
   },
@@ -296,7 +181,7 @@ export const aggregateOperations = {
     right: 'load',
     summary: 'Returns statistics of an aggregate, and the reason for a quarantine',
     parameters: [timeoutMs],
-    answers: { 200: { json: stats } },
+    answers: { 200: { json: 'AggregateStats' } },
     errors: ['ENTITY_NOT_FOUND', ...errorsOfReads],
     call: { method: 'aggregateStats', anyMember: true, needsEvents: true },
   },
@@ -311,7 +196,7 @@ export const aggregateOperations = {
       json: named('SnapshotRebuild', z.strictObject({ type: z.string(), id: z.string().optional() })),
     },
     answers: {
-      200: { lines: named('SnapshotRebuildLine', z.union([rebuildProgress, rebuildSummary, failure])) },
+      200: { lines: 'SnapshotRebuildLine' },
     },
     errors: ['UNKNOWN_AGGREGATE_TYPE'],
   },
@@ -325,7 +210,7 @@ export const aggregateOperations = {
     description:
       'Outcomes arrive in the order of completion, while the request is still being sent. Commands of one aggregate are executed in the order of their lines.',
     body: { lines: batchLine },
-    answers: { 200: { lines: batchAnswer } },
+    answers: { 200: { lines: 'BatchAnswer' } },
     errors: errorsOfCommands,
   },
   'POST /v1/commands': {
@@ -338,7 +223,7 @@ export const aggregateOperations = {
     description:
       'Each command is authorised, validated and executed as if it had a request of its own, and waits for no other. Outcomes arrive in the order of completion. The header `traceparent` is ignored: put it in the metadata of each command.',
     body: { json: commandList },
-    answers: { 200: { lines: commandListAnswer } },
+    answers: { 200: { lines: 'CommandListAnswer' } },
     errors: errorsOfCommands,
   },
   'POST /v1/append': {
@@ -349,7 +234,7 @@ export const aggregateOperations = {
     summary: 'Appends events without executing a command',
     description: 'Each line holds events of one aggregate, which are stored atomically.',
     body: { lines: appendLine },
-    answers: { 200: { lines: appendAnswer } },
+    answers: { 200: { lines: 'AppendAnswer' } },
     errors: [
       'OVERLOADED',
       'AGGREGATE_FAILED',

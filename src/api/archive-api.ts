@@ -10,7 +10,7 @@ export const archiveChangeMsDefault = 10_000
 export interface ArchiveSync {
   /** The URL of the archive, without credentials. */
   readonly location: string
-  /** ISO 8601: the time of the newest restore point. */
+  /** ISO 8601: the time of the newest restore point. @format date-time */
   readonly restorePoint: string | null
   /** The URL of the key copy, or null if the cluster runs without `--keys-to`. */
   readonly keyLocation: string | null

@@ -26,19 +26,19 @@ export interface DamagedArchiveObject {
 export interface ArchiveRepairReport {
   /** The URL of the archive, without credentials. */
   readonly location: string
-  /** The number of objects that were checked, including damaged and missing ones. */
+  /** The number of objects that were checked, including damaged and missing ones. @count */
   readonly checked: number
   readonly repaired: readonly RepairedArchiveObject[]
   readonly damaged: readonly DamagedArchiveObject[]
-  /** The number of objects that were not checked because they are in a cold storage class, such as GLACIER. */
+  /** The number of objects that were not checked because they are in a cold storage class, such as GLACIER. @count */
   readonly cold: number
 }
 
 /** How far a repair has read the archive. */
 export interface ArchiveRepairProgress {
-  /** The number of objects that were checked or skipped so far. */
+  /** The number of objects that were checked or skipped so far. @count */
   readonly done: number
-  /** The number of objects in the archive. It can change while the cluster writes and merges objects. */
+  /** The number of objects in the archive. It can change while the cluster writes and merges objects. @count */
   readonly total: number
 }
 

@@ -1,77 +1,8 @@
 // The HTTP routes that report on the cluster and administer it.
 import { z } from 'zod'
-import type { Flow, Speed } from './activity.ts'
-import { failure } from './event-schemas.ts'
 import { everydayCalls } from './everyday-calls.ts'
-import type { LeaveProgress } from './node-api.ts'
 import type { Operation } from './operation.ts'
-import { count, named, schemaOf } from './schema-of.ts'
-import { activity, explanation, nodeStatus, placement } from './status-schemas.ts'
-
-const leaving = schemaOf<LeaveProgress & { readonly event: 'leaving' }>()(
-  'LeaveProgress',
-  z.object({
-    event: z.literal('leaving'),
-    replicas: count(),
-    leads: count(),
-    total: count(),
-    waitsFor: z.array(z.string()),
-    copiesLeft: count().optional().describe('The number of voters per partition after the node has left.'),
-    copiesWanted: count().optional().describe('The number of voters that each partition should have.'),
-  }),
-)
-const left = z.object({ event: z.literal('left'), peerId: z.string() })
-
-const speed = schemaOf<Speed>()(
-  'Speed',
-  z.object({
-    items: z
-      .array(
-        z.object({
-          kind: z.enum(['command', 'query', 'handler']),
-          name: z
-            .string()
-            .describe(
-              'The command type, question or handler, such as `order PlaceOrder`, `orders get` or `receipt`.',
-            ),
-          perMinute: z
-            .array(count())
-            .describe('Counts per minute, oldest first. The last minute is incomplete.'),
-          count: count(),
-          rejected: count().describe('The number of commands that the aggregate rejected.'),
-          failed: count(),
-          p50Ms: z.number().describe('The approximate median latency.'),
-          p99Ms: z.number().describe('The approximate 99th percentile latency.'),
-        }),
-      )
-      .describe('Sorted by total time, highest first.'),
-    silent: z.array(z.string()).describe('The names of the members that did not respond.'),
-  }),
-)
-
-const flow = schemaOf<Flow>()(
-  'Flow',
-  z.object({
-    boxes: z.array(
-      z.object({
-        kind: z.enum(['aggregate', 'process', 'handler', 'query', 'consumer']),
-        name: z.string().describe('The name of the aggregate type or the reader.'),
-        aggregateTypes: z
-          .array(z.string())
-          .optional()
-          .describe('The aggregate types that the filter of a reader names, if any.'),
-      }),
-    ),
-    lines: z.array(
-      z.object({
-        from: count().describe('An index into `boxes`.'),
-        to: count(),
-        count: count().describe('The number of events or commands in the last hour.'),
-      }),
-    ),
-    silent: z.array(z.string()).describe('The names of the members that did not respond.'),
-  }),
-)
+import { count, named } from './request-schemas.ts'
 
 const sharedSettings = z.object({
   replicas: count().describe('The maximum number of voters per partition. It must be odd.'),
@@ -87,14 +18,14 @@ export const clusterOperations = {
     right: 'status',
     summary: 'Returns the status of this node, its cluster and its queries, including problems',
     ...everydayCalls['GET /v1/cluster'],
-    answers: { 200: { json: nodeStatus } },
+    answers: { 200: { json: 'NodeStatus' } },
   },
   'GET /v1/activity': {
     id: 'getActivity',
     group: 'cluster',
     summary: 'Returns the counts, latency and errors of commands in the whole cluster during the last hour',
     right: 'status',
-    answers: { 200: { json: activity } },
+    answers: { 200: { json: 'ClusterActivity' } },
     call: { method: 'activity', anyMember: true },
   },
   'GET /v1/speed': {
@@ -103,7 +34,7 @@ export const clusterOperations = {
     summary:
       'Returns the latency by command type, question and handler in the whole cluster during the last hour',
     right: 'status',
-    answers: { 200: { json: speed } },
+    answers: { 200: { json: 'Speed' } },
     call: { method: 'speed', anyMember: true },
   },
   'GET /v1/flow': {
@@ -112,7 +43,7 @@ export const clusterOperations = {
     summary:
       'Returns the flow of events and commands between aggregate types and their readers during the last hour',
     right: 'status',
-    answers: { 200: { json: flow } },
+    answers: { 200: { json: 'Flow' } },
     call: { method: 'flow', anyMember: true },
   },
   'GET /v1/placement': {
@@ -120,7 +51,7 @@ export const clusterOperations = {
     group: 'cluster',
     right: 'status',
     summary: 'Returns the placement of replicas and leaders, and the pending moves',
-    answers: { 200: { json: placement } },
+    answers: { 200: { json: 'Placement' } },
     call: { method: 'placement', anyMember: true },
   },
   'GET /v1/explain/:type/:id': {
@@ -128,7 +59,7 @@ export const clusterOperations = {
     group: 'cluster',
     right: 'status',
     summary: 'Explains which nodes hold an aggregate and why, with the lag of its replicas and queries',
-    answers: { 200: { json: explanation } },
+    answers: { 200: { json: 'Explanation' } },
     call: { method: 'explain', anyMember: true },
   },
   'POST /v1/cluster/settings': {
@@ -138,7 +69,7 @@ export const clusterOperations = {
     audited: ['replicas', 'replaceAfterMs'],
     summary: 'Changes cluster-wide settings, and returns the new settings',
     body: { json: named('SettingsToChange', sharedSettings.partial()) },
-    answers: { 200: { json: named('SharedSettings', sharedSettings) } },
+    answers: { 200: { json: 'SharedSettings' } },
     call: { method: 'changeSettings' },
   },
   'DELETE /v1/members/:peerId': {
@@ -147,7 +78,7 @@ export const clusterOperations = {
     right: 'operate',
     audited: [],
     summary: 'Permanently removes a dead member',
-    answers: { 200: { json: named('Removed', z.object({ removed: z.string() })) } },
+    answers: { 200: { json: 'Removed' } },
     errors: ['ENTITY_NOT_FOUND'],
     call: {
       method: 'removeMember',
@@ -161,7 +92,7 @@ export const clusterOperations = {
     right: 'operate',
     audited: [],
     summary: 'Resumes handlers and processes that stopped because the shared store lost events',
-    answers: { 200: { json: named('Resumed', z.object({ resumed: z.literal(true) })) } },
+    answers: { 200: { json: 'Resumed' } },
     call: { method: 'resumeReactions', toBody: () => ({ resumed: true }), fromBody: () => undefined },
   },
   'POST /v1/cluster/keep': {
@@ -171,7 +102,7 @@ export const clusterOperations = {
     audited: [],
     summary:
       'Confirms that this cluster was started beside an older one on purpose, so that it accepts commands again',
-    answers: { 200: { json: named('Kept', z.object({ kept: z.literal(true) })) } },
+    answers: { 200: { json: 'Kept' } },
     call: { method: 'keepCluster', toBody: () => ({ kept: true }), fromBody: () => undefined },
   },
   'POST /v1/leave': {
@@ -182,7 +113,7 @@ export const clusterOperations = {
     summary: 'Decommissions this node: moves its replicas, and then removes it permanently',
     description:
       'The response has several progress lines per second. The last line is `left` or an error. The node continues to leave if the caller disconnects.',
-    answers: { 200: { lines: named('LeaveLine', z.union([leaving, left, failure])) } },
+    answers: { 200: { lines: 'LeaveLine' } },
   },
   'DELETE /v1/leave': {
     id: 'cancelLeave',
@@ -190,7 +121,7 @@ export const clusterOperations = {
     right: 'operate',
     audited: [],
     summary: 'Cancels the decommissioning of this node',
-    answers: { 200: { json: named('Staying', z.object({ staying: z.string() })) } },
+    answers: { 200: { json: 'Staying' } },
     errors: ['MEMBER_REMOVED'],
     call: {
       method: 'cancelLeave',

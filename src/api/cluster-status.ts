@@ -14,8 +14,9 @@ export interface MemberStatus {
   readonly state: 'active' | 'draining' | 'removed'
   readonly role: 'full' | 'query'
   readonly addresses: readonly string[]
+  /** True if the responding node can reach the member. */
   readonly reachable: boolean
-  /** ISO 8601, as this node sees it; null when it is reachable. */
+  /** ISO 8601, as this node sees it; null when it is reachable. @format date-time */
   readonly unreachableSince: string | null
   /**
    * The shutdown reason that the member reported: `it was stopped`, or a failure. Null if it is reachable or reported
@@ -53,35 +54,44 @@ export interface MemberStatus {
    * and null until the copy has advanced. Null if the member copies nothing or is unreachable. Releases before 0.6.0 leave it out.
    */
   readonly copying?:
-    | { readonly done: number; readonly total: number; readonly leftMs: number | null }
+    | {
+        /** @count */
+        readonly done: number
+        /** @count */
+        readonly total: number
+        /** @count */
+        readonly leftMs: number | null
+      }
     | null
     | undefined
-  /** The highest level that its release understands, see `cluster.level` of {@link NodeStatus}. */
+  /** The highest level that its release understands, see `cluster.level` of {@link NodeStatus}. @count */
   readonly level: number
   /** How far its clock is ahead of this node's clock. Null if unknown, and for members of older releases. */
   readonly clockOffsetMs: number | null
-  /** Data partitions that it leads. */
+  /** The number of data partitions that it leads. @count */
   readonly leads: number
 }
 
 /** Cluster-wide settings. They are set when the cluster is formed and can be changed later. */
 export interface SharedSettings {
-  /** The maximum number of voters per partition. It must be odd. */
+  /** The maximum number of voters per partition. It must be odd. @count */
   readonly replicas: number
-  /** How long a member may be down before its replicas are reassigned. 0 disables reassignment. */
+  /** How long a member may be down before its replicas are reassigned. 0 disables reassignment. @count */
   readonly replaceAfterMs: number
 }
 
 /** The leader and replicas of a partition. */
 export interface PartitionStatus {
+  /** @count */
   readonly id: number
   /** The peer id of the leader, or null if this node knows of none. */
   readonly leader: string | null
+  /** @count */
   readonly term: number
   /** Peer ids. */
   readonly voters: readonly string[]
   readonly learners: readonly string[]
-  /** On a shared store: the last index of the partition there, as far as this node knows. */
+  /** On a shared store: the last index of the partition there, as far as this node knows. @count */
   readonly commitIndex: number
 }
 
@@ -89,11 +99,13 @@ export interface PartitionStatus {
 export interface DiskStatus {
   /** The path of the data directory. */
   readonly path: string
+  /** @count */
   readonly freeBytes: number
+  /** @count */
   readonly totalBytes: number
   /**
    * Days until the disk is full at last week's growth rate. Null if the history does not grow or is stored on another
-   * system.
+   * system. @count
    */
   readonly daysLeft: number | null
 }
@@ -126,15 +138,15 @@ export interface NodeStatus {
     readonly addresses: readonly string[]
     readonly dataDirectory: string | null
     readonly uptimeSeconds: number
-    /** ISO 8601: when the HTTPS certificate expires. Null without TLS. */
+    /** ISO 8601: when the HTTPS certificate expires. Null without TLS. @format date-time */
     readonly certificateEnds: string | null
     /** `failed` means that the store failed. The node transfers its leaderships and stops. */
     readonly state: 'starting' | 'joining' | 'ready' | 'stopping' | 'failed'
-    /** Where the files of queries, handlers and activities run. Absent without the option `sharedThreads`. */
+    /** Where the files of queries, handlers and activities run. Absent without `--shared-threads` (`sharedThreads`). */
     readonly sharedThreads?: {
-      /** The number of shared threads that are running. */
+      /** The number of shared threads that are running. @count */
       readonly threads: number
-      /** The number of files that run on them. */
+      /** The number of files that run on them. @count */
       readonly files: number
       /** The files that have a thread to themselves. `detail` describes the failure, or names the CommonJS module. */
       readonly alone: readonly {
@@ -148,11 +160,11 @@ export interface NodeStatus {
   readonly store: {
     readonly type: 'local' | 'shared'
     readonly location: string
-    /** The size of the database in this node's data directory. */
+    /** The size of the database in this node's data directory. @count */
     readonly bytes: number
     /**
-     * The approximate bytes that `compressAfter` would free for new events. Absent if compression is on or there are no
-     * old events.
+     * The approximate bytes that compressing old events (`compressAfter`) would free for new ones. Absent if
+     * compression is on or there are no old events. @count
      */
     readonly savesBytes?: number
     /** Disk commit latency since the node started. Absent for in-memory stores and in earlier releases. */
@@ -175,17 +187,20 @@ export interface NodeStatus {
     readonly history?: string | undefined
     readonly topic: string
     readonly scope: string
+    /** @count */
     readonly partitions: number
+    /** @count */
     readonly replicas: number
-    /** How long a member may be down before its replicas are reassigned. 0 disables reassignment. */
+    /** How long a member may be down before its replicas are reassigned. 0 disables reassignment. @count */
     readonly replaceAfterMs: number
     /**
      * The zones of the members, if there are several. `stops` lists the partitions that lose quorum without the zone.
+     * @count
      */
     readonly zones: readonly { readonly name: string; readonly stops: readonly number[] }[]
     /**
      * The feature level that every member can read. It rises automatically once all members run a newer release. After
-     * that, no member can downgrade.
+     * that, no member can downgrade. @count
      */
     readonly level: number
     /**
@@ -193,9 +208,12 @@ export interface NodeStatus {
      * refused. Null if a member runs an older release or holds the level, or if no rise is pending.
      */
     readonly levelRisesInMs: number | null
-    /** The names of the members that run with `--hold-level`. Omitted if there are none. */
+    /**
+     * The names of the members that run with `--hold-level`, which keeps the level from rising. Omitted if there are
+     * none.
+     */
     readonly levelHeldBy?: readonly string[]
-    /** ISO 8601: the time of the newest backup reported to the cluster, or null. */
+    /** ISO 8601: the time of the newest backup reported to the cluster, or null. @format date-time */
     readonly lastBackup: string | null
   }
   /** The archive status, as reported by the writer if it responded. Null without an archive. */
@@ -203,26 +221,26 @@ export interface NodeStatus {
   readonly members: readonly MemberStatus[]
   /** The number of degraded partitions, including the controller. */
   readonly partitionCounts: {
-    /** Commands for these partitions wait for an election or a quorum. */
+    /** Commands for these partitions wait for an election or a quorum. @count */
     readonly withoutLeader: number
-    /** These partitions have a leader, but a voter is unreachable. */
+    /** These partitions have a leader, but a voter is unreachable. @count */
     readonly withoutReplica: number
-    /** These partitions are moving replicas to their assigned nodes. */
+    /** These partitions are moving replicas to their assigned nodes. @count */
     readonly moving: number
   }
   /** Controller group first (id 0), then the data partitions. Empty in a brief status. */
   readonly partitions: readonly PartitionStatus[]
   readonly queries: readonly QueryStatus[]
-  /** Handlers and processes, for the partitions that this node leads. */
+  /** Handlers and process managers, for the partitions that this node leads. */
   readonly reactions: readonly ReactionStatus[]
-  /** The routes that this node serves. Absent without `--web`. */
+  /** The routes that this node serves, with their counts since it started. Absent without `--web`. */
   readonly routes?: readonly RouteStatus[]
   /** Named consumers, in the whole cluster. */
   readonly consumers: readonly ConsumerStatus[]
   /** Aggregates whose history does not match their code, as found by this node since it started. */
   readonly quarantined: QuarantineStatus
   readonly commands: CommandCounts
-  /** How often this node has become a partition leader since it started. */
+  /** How often this node has become a partition leader since it started. @count */
   readonly leaderships: number
   /** A description of each problem in the cluster and its fix. Empty if the cluster is healthy. */
   readonly problems: readonly string[]
@@ -230,19 +248,20 @@ export interface NodeStatus {
   readonly problemKinds: readonly ProblemKind[]
   /** The same problems in structured form, in the same order. */
   readonly problemDetails: readonly ProblemDetails[]
-  /** Informational notes, one line each. */
+  /** Informational notes that are not problems, one line each. */
   readonly notes: readonly string[]
   /** All health checks. `lost` is the number of problems that fail the check. */
   readonly promises: readonly (Pick<ProblemDetails, 'severity'> & {
     readonly name: string
     readonly holds: string
+    /** @count */
     readonly lost: number
   })[]
 }
 
 /** A failed health check: what is wrong, since when, on which nodes, and how to fix it. */
 export interface ProblemDetails {
-  /** The name of the health check, as in the label of `glyn_promise_lost`. Later releases may add names. */
+  /** The name of the failed health check, as in the label of `glyn_promise_lost`. Later releases may add names. */
   readonly promise: string
   readonly severity: 'critical' | 'warning' | 'info'
   readonly what: string
@@ -250,7 +269,7 @@ export interface ProblemDetails {
   readonly todo: string | null
   /** The nodes that have or observe the problem. Empty if it affects the whole cluster. */
   readonly nodes: readonly { readonly peerId: string; readonly name: string }[]
-  /** ISO 8601, as far as the nodes know. */
+  /** ISO 8601, as far as the nodes know. @format date-time */
   readonly since: string
   /** True if the problem is transient and needs no action. */
   readonly isPassing: boolean
@@ -277,7 +296,9 @@ export type ProblemKind =
 /** The placement of replicas and leaders, and the pending moves. */
 export interface PlacementStatus {
   readonly partitions: readonly {
+    /** @count */
     readonly id: number
+    /** The peer id of the leader, or null if this node knows of none. */
     readonly leader: string | null
     /** Peer ids of the wanted replicas, the preferred leader first. */
     readonly wanted: readonly string[]
@@ -287,15 +308,20 @@ export interface PlacementStatus {
   readonly nodes: readonly {
     readonly peerId: string
     readonly name: string
+    /** @count */
     readonly leads: number
+    /** @count */
     readonly votes: number
+    /** @count */
     readonly learns: number
-    /** The number of partitions that prefer this node as leader, and that want it as a replica. */
+    /** The number of partitions that prefer this node as leader, and that want it as a replica. @count */
     readonly wantedLeads: number
+    /** @count */
     readonly wantedReplicas: number
   }[]
   /** The moves that are needed until every partition has its assigned replicas. */
   readonly moves: readonly {
+    /** @count */
     readonly partition: number
     readonly peerId: string
     readonly name: string

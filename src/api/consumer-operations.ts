@@ -1,11 +1,7 @@
 // The HTTP routes of named consumers.
 import { z } from 'zod'
-import type { ConsumerStatus, ParkedEvent, ParkedEventOutcome, PulledEvents } from './consumers-api.ts'
-import { aggregateKey, event } from './event-schemas.ts'
-import type { PauseOutcome } from './handlers-api.ts'
 import { handlingDeadLetters, type Operation, timeoutMs } from './operation.ts'
-import { lastError } from './query-schemas.ts'
-import { count, named, schemaOf, time } from './schema-of.ts'
+import { named } from './request-schemas.ts'
 
 const filter = z
   .object({
@@ -19,49 +15,6 @@ const order = z
   .describe(
     '`cluster` delivers events in global order, to one client at a time. If omitted, each partition is ordered.',
   )
-
-export const consumerStatus = schemaOf<ConsumerStatus>()(
-  'ConsumerStatus',
-  z.object({
-    name: z.string(),
-    from: z.string().describe('The starting position: `start`, `now`, a position token, or a time.'),
-    filter,
-    order: order.exactOptional(),
-    maxAttempts: count(),
-    created: time(),
-    projection: z
-      .object({
-        needsEnded: z.boolean(),
-        rebuiltAt: time()
-          .exactOptional()
-          .describe('When it restarted without its checkpoint. Absent once an operator has confirmed that.'),
-      })
-      .exactOptional()
-      .describe('Present if the consumer mirrors the checkpoint of a read model in another database.'),
-    state: z
-      .enum(['running', 'retrying'])
-      .describe('`retrying` means that an event failed and is being retried.'),
-    lag: count().describe(
-      'The number of unprocessed entries, counted from the first event that matches the filter.',
-    ),
-    lagSeconds: z
-      .number()
-      .describe('The age of the oldest unprocessed event, in the partition with the most lag.'),
-    token: z
-      .string()
-      .exactOptional()
-      .describe(
-        'The checkpoint as a position token, usable as `from` of another consumer. Absent until every leader has reported.',
-      ),
-    leased: count().describe('The number of partitions that are leased to a client.'),
-    parked: count().describe('The number of events that were parked after repeated failures.'),
-    silentSeconds: count().describe('Seconds since a client last pulled events.'),
-    unknown: z
-      .array(count())
-      .describe('The partitions whose leader has not reported the progress of the consumer.'),
-    lastError,
-  }),
-)
 
 const newConsumer = named(
   'NewConsumer',
@@ -79,39 +32,6 @@ const newConsumer = named(
       .describe('An event is parked after this many failures. Defaults to 10.'),
   }),
 )
-
-const pulled = schemaOf<PulledEvents>()(
-  'PulledEvents',
-  z.object({
-    lease: z.string().nullable().describe('The id of the lease, or null if there were no events.'),
-    leaseMs: count().describe('How long the events are reserved for this client.'),
-    attempt: count().describe('The delivery attempt of the first event, starting at 1.'),
-    events: z
-      .array(event)
-      .describe('The events in order. They belong to one partition, unless the consumer has an `order`.'),
-  }),
-)
-
-const parked = schemaOf<ParkedEvent>()(
-  'ParkedEvent',
-  z.object({
-    aggregate: aggregateKey,
-    event: z.string().describe('The id of the event.'),
-    type: z.string(),
-    sequence: count(),
-    attempts: count(),
-    message: z.string().describe('The reason that was reported for the last failure.'),
-    time: time(),
-    state: z
-      .enum(['parked', 'retrying'])
-      .describe(
-        '`retrying` means that the event is being redelivered, followed by the events held back behind it.',
-      ),
-  }),
-)
-
-const handled = schemaOf<ParkedEventOutcome>()('ParkedEventOutcome', z.object({ handled: count() }))
-const lease = named('Lease', z.object({ lease: z.string() }))
 const selection = named(
   'ParkedEventSelection',
   z.union([
@@ -139,7 +59,7 @@ const settle = (
         z.strictObject({ lease: z.string().min(1), ...options, timeoutMs: z.int().min(1).optional() }),
       ),
     },
-    answers: { 200: { json: lease } },
+    answers: { 200: { json: 'Lease' } },
     errors: ['LEASE_ENDED'],
     call: {
       method: `consumers.${id}`,
@@ -156,19 +76,14 @@ const listed = {
   summary: 'Lists the events that were parked after repeated failures',
   description: 'Later events of their aggregates are held back.',
   parameters: [timeoutMs],
-  answers: { 200: { json: named('ParkedEvents', z.array(parked)) } },
+  answers: { 200: { json: 'ParkedEvents' } },
   errors: notFound,
 } as const
 const retries = 'Redelivers parked events, followed by the events held back behind them'
 const drops = 'Permanently discards parked events, and delivers the events held back behind them'
-const common = { selection, outcome: handled, errors: notFound }
+const common = { selection, outcome: 'ParkedEventOutcome', errors: notFound } as const
 const ofConsumer = handlingDeadLetters({ ...common, group: 'consumers' })
 const ofHandler = handlingDeadLetters({ ...common, group: 'handlers' })
-
-const pauseOutcome = schemaOf<PauseOutcome>()(
-  'PauseOutcome',
-  z.object({ name: z.string(), isPaused: z.boolean() }),
-)
 
 export const pausing = (
   group: 'handlers' | 'processes',
@@ -183,7 +98,7 @@ export const pausing = (
     'It applies to the whole cluster. After a failure it may apply to some partitions, so repeat it.',
   audited: [],
   parameters: [timeoutMs],
-  answers: { 200: { json: pauseOutcome } },
+  answers: { 200: { json: 'PauseOutcome' } },
   errors: ['ENTITY_NOT_FOUND', 'UNAVAILABLE'],
   call: { method: `${group}.${action}` },
 })
@@ -226,7 +141,7 @@ export const consumerOperations = {
     right: 'status',
     summary: 'Lists all consumers with their lag',
     parameters: [timeoutMs],
-    answers: { 200: { json: named('ConsumerStatuses', z.array(consumerStatus)) } },
+    answers: { 200: { json: 'ConsumerStatuses' } },
     call: { method: 'consumers.list', anyMember: true },
   },
   'PUT /v1/consumers/:name': {
@@ -240,7 +155,7 @@ export const consumerOperations = {
     parameters: [timeoutMs],
     body: { json: newConsumer },
     isBodyOptional: true,
-    answers: { 200: { json: consumerStatus } },
+    answers: { 200: { json: 'ConsumerStatus' } },
     call: { method: 'consumers.create', anyMember: true },
   },
   'DELETE /v1/consumers/:name': {
@@ -250,7 +165,7 @@ export const consumerOperations = {
     audited: [],
     summary: 'Removes a consumer and its checkpoint',
     parameters: [timeoutMs],
-    answers: { 200: { json: named('RemovedConsumer', z.object({ removed: z.string() })) } },
+    answers: { 200: { json: 'RemovedConsumer' } },
     errors: notFound,
     call: {
       method: 'consumers.remove',
@@ -267,7 +182,7 @@ export const consumerOperations = {
     summary: 'Confirms that a projection which restarted without its checkpoint has a correct read model',
     description: 'It only ends the warning in `status`. A consumer without that warning is unchanged.',
     parameters: [timeoutMs],
-    answers: { 200: { json: consumerStatus } },
+    answers: { 200: { json: 'ConsumerStatus' } },
     errors: notFound,
     call: { method: 'consumers.confirmRebuild', anyMember: true },
   },
@@ -298,7 +213,7 @@ export const consumerOperations = {
         }),
       ),
     },
-    answers: { 200: { json: consumerStatus } },
+    answers: { 200: { json: 'ConsumerStatus' } },
     errors: notFound,
     call: { method: 'consumers.reset', anyMember: true },
   },
@@ -327,7 +242,7 @@ export const consumerOperations = {
         schema: { type: 'integer', minimum: 1, default: 10_000 },
       },
     ],
-    answers: { 200: { json: pulled } },
+    answers: { 200: { json: 'PulledEvents' } },
     errors: notFound,
     call: { method: 'consumers.pull', anyMember: true, isOnce: true },
   },

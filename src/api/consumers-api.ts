@@ -30,7 +30,7 @@ export interface NewConsumer {
 export interface ConsumerStatus extends ConsumerDefinition {
   /** `retrying` means that an event failed and is being retried. See `lastError`. */
   readonly state: 'running' | 'retrying'
-  /** The number of unprocessed entries, counted from the first event that matches the filter. */
+  /** The number of unprocessed entries, counted from the first event that matches the filter. @count */
   readonly lag: number
   /** The age of the oldest unprocessed event, in the partition with the most lag. */
   readonly lagSeconds: number
@@ -38,13 +38,13 @@ export interface ConsumerStatus extends ConsumerDefinition {
    * The checkpoint as a position token, usable as `from` of another consumer. Absent until every leader has reported.
    */
   readonly token?: string
-  /** The number of partitions that are leased to a client. */
+  /** The number of partitions that are leased to a client. @count */
   readonly leased: number
-  /** The number of events that were parked after repeated failures. */
+  /** The number of events that were parked after repeated failures. @count */
   readonly parked: number
-  /** Seconds since a client last pulled events, as far as the current leaders know. */
+  /** Seconds since a client last pulled events, as far as the current leaders know. @count */
   readonly silentSeconds: number
-  /** Partitions whose leader has not reported the consumer's progress. */
+  /** Partitions whose leader has not reported the consumer's progress. @count */
   readonly unknown: readonly number[]
   readonly lastError: LastError | null
 }
@@ -53,11 +53,11 @@ export interface ConsumerStatus extends ConsumerDefinition {
 export interface PulledEvents {
   /** The id of the lease, or null if there were no events. */
   readonly lease: string | null
-  /** How long the events are reserved for this client. 0 without a lease. */
+  /** How long the events are reserved for this client. 0 without a lease. @count */
   readonly leaseMs: number
-  /** The delivery attempt of the first event, starting at 1, as far as the cluster remembers. */
+  /** The delivery attempt of the first event, starting at 1, as far as the cluster remembers. @count */
   readonly attempt: number
-  /** The events belong to one partition, unless the consumer has an `order`. */
+  /** The events in order. They belong to one partition, unless the consumer has an `order`. */
   readonly events: readonly EventEnvelope[]
 }
 
@@ -169,6 +169,6 @@ export interface ConsumersApi extends ParkedEventsApi {
 
 /** The result of retrying or dropping parked events. */
 export interface ParkedEventOutcome {
-  /** The number of events that were redelivered or discarded. */
+  /** The number of events that were redelivered or discarded. @count */
   readonly handled: number
 }

@@ -1,19 +1,19 @@
 // The result of deleting an aggregate.
-import { z } from 'zod'
 import type { AggregateKey } from '../core/command.ts'
 import type { NotReached } from './erasure-reports.ts'
-import { aggregateKey } from './event-schemas.ts'
-import { schemaOf } from './schema-of.ts'
 
 /** The result of a request to delete an aggregate. */
 export interface Deletion {
   readonly aggregate: AggregateKey
   /**
-   * True if the events are gone for every reader. False if nothing has happened yet because of the readers in
-   * `waitsFor`.
+   * True if the events are gone for every reader. False if nothing has been deleted yet because of the readers in
+   * `waitsFor`. Repeat the request later.
    */
   readonly isDeleted: boolean
-  /** The readers that have not processed all its events, with advice. Empty once the aggregate is deleted. */
+  /**
+   * The readers that have not processed all events of the aggregate, each with advice and the names of the affected
+   * members. Empty once the aggregate is deleted.
+   */
   readonly waitsFor: readonly NotReached[]
   /** Where its data may still be, with what to do about it. */
   readonly notReached: readonly NotReached[]
@@ -23,24 +23,3 @@ export interface Deletion {
    */
   readonly warnings?: readonly NotReached[] | undefined
 }
-
-const notReachedList = z.array(z.object({ text: z.string(), nodes: z.array(z.string()) }))
-
-export const deletion = schemaOf<Deletion>()(
-  'Deletion',
-  z.object({
-    aggregate: aggregateKey,
-    isDeleted: z
-      .boolean()
-      .describe(
-        'False if nothing has been deleted yet because of the readers in `waitsFor`. Repeat the request later.',
-      ),
-    waitsFor: notReachedList.describe(
-      'The readers that have not processed all events of the aggregate, each with advice and the names of the affected members.',
-    ),
-    notReached: notReachedList.describe('Where the data may remain, with advice.'),
-    warnings: notReachedList
-      .describe('The readers that receive `glyn.Removed` without declaring that they handle it.')
-      .optional(),
-  }),
-)

@@ -12,12 +12,12 @@ export interface MemberMemory {
   readonly state: 'forgotten' | 'remembers' | 'unknown'
   /**
    * The number of the subject's keys, destroyed or not, with one per aggregate. It is null if the member did not
-   * answer.
+   * answer. @count
    */
   readonly keys: number | null
   /**
    * The number of aggregates whose log still lacks a tombstone, among those that the member leads or that have no
-   * leader. It is null if the last request got no answer.
+   * leader. It is null if the last request got no answer. @count
    */
   readonly untold: number | null
   /** Why the last request got no answer. */
@@ -35,11 +35,14 @@ export interface NotReached {
 /** The state of a subject's erasure on each member. */
 export interface SubjectReport extends KeysReport {
   /**
-   * Where the data may remain: read models, parked entries, process managers, handlers and files unknown to glyn-node.
-   * It is empty if nothing was encrypted for the subject.
+   * Where the data may remain, each with advice and the names of the affected members: read models, parked entries,
+   * process managers, handlers and files unknown to glyn-node. It is empty if nothing was encrypted for the subject.
    */
   readonly notReached: readonly NotReached[]
-  /** The state of the key copy. Omitted without `--keys-to`, and while no member has forgotten the subject. */
+  /**
+   * Whether the keys have left the key copy. Omitted without `--keys-to`, and while no member has forgotten the
+   * subject.
+   */
   readonly keyCopy?: KeyCopyReport | undefined
 }
 
@@ -62,8 +65,8 @@ export interface KeysReport {
   /** The pseudonym that stands for the subject in key files. */
   readonly reference: string
   /**
-   * True once every member has destroyed its keys, every aggregate's log has a tombstone, and the keys have left the
-   * key copy.
+   * True once every member has destroyed the keys, every affected aggregate has a tombstone in its log, and the keys
+   * have left the key copy.
    */
   readonly complete: boolean
   readonly members: readonly MemberMemory[]
@@ -80,8 +83,9 @@ export interface ForgetOptions {
 
 /** The result of a search for keys that no member has. */
 export interface LostKeys {
+  /** @count */
   readonly keys: number
-  /** The number of events that cannot be decrypted. */
+  /** The number of events that cannot be decrypted. @count */
   readonly events: number
   /** The first ten aggregates with such events. */
   readonly aggregates: readonly AggregateKey[]

@@ -1,23 +1,10 @@
 // The HTTP routes that read the whole history: the event stream, its heads and backups.
 import { z } from 'zod'
-import { event, failure } from './event-schemas.ts'
 import { everydayCalls } from './everyday-calls.ts'
 import { octets } from './media-types.ts'
 import type { Operation } from './operation.ts'
-import { named, time } from './schema-of.ts'
-import { confirmedNames, streamParameters } from './subscribe-options.ts'
-
-const streamReady = named(
-  'StreamReady',
-  z.object({
-    ...Object.fromEntries(confirmedNames.map(name => [name, z.literal(true).optional()])),
-    history: z
-      .string()
-      .optional()
-      .describe('Identifies the history of the ids in this stream. Send it as `history` when you resume.'),
-  }),
-)
-const noData = named('NoData', z.object({}))
+import { named, time } from './request-schemas.ts'
+import { streamParameters } from './subscribe-options.ts'
 
 export const eventOperations = {
   'GET /v1/events': {
@@ -51,8 +38,8 @@ export const eventOperations = {
     ],
     answers: {
       200: {
-        messages: event,
-        named: { ready: streamReady, place: noData, end: noData, error: failure, failure },
+        messages: 'Event',
+        named: { ready: 'StreamReady', place: 'NoData', end: 'NoData', error: 'Error', failure: 'Error' },
       },
       204: {
         isEmpty: true,
@@ -68,14 +55,14 @@ export const eventOperations = {
     isCheckedByItem: true,
     summary: 'Issues a ticket that opens the event stream without the access token, for one minute',
     description: 'Every node that accepts the access token also accepts the ticket.',
-    answers: { 200: { json: named('Ticket', z.object({ ticket: z.string(), expiresAt: time() })) } },
+    answers: { 200: { json: 'Ticket' } },
   },
   'GET /v1/heads': {
     id: 'getHeads',
     group: 'events',
     right: 'any',
     summary: 'Returns a position token that covers everything acknowledged before the request, on any node',
-    answers: { 200: { json: named('Heads', z.object({ token: z.string() })) } },
+    answers: { 200: { json: 'Heads' } },
     ...everydayCalls['GET /v1/heads'],
   },
   'GET /v1/backup': {
@@ -104,7 +91,7 @@ export const eventOperations = {
         }),
       ),
     },
-    answers: { 200: { json: named('NotedBackup', z.object({ noted: z.literal(true) })) } },
+    answers: { 200: { json: 'NotedBackup' } },
     errors: ['CLUSTER_MISMATCH'],
     call: { method: 'noteBackup', toBody: () => ({ noted: true }), fromBody: () => undefined },
   },

@@ -8,17 +8,21 @@ import type { Role } from '../raft/raft.ts'
 /** The result of `explain`: which nodes hold an aggregate, and why. */
 export interface Explanation {
   readonly aggregate: AggregateKey
+  /** @count */
   readonly partition: number
-  /** The total number of partitions. */
+  /** The total number of partitions. @count */
   readonly partitions: number
   readonly leader: { readonly peerId: string; readonly name: string; readonly isPreferred: boolean } | null
+  /** @count */
   readonly term: number
-  /** The leader's commit index or, without a leader, the highest that any replica knows. */
+  /** The leader's commit index or, without a leader, the highest that any replica knows. @count */
   readonly commitIndex: number
+  /** @count */
   readonly lastIndex: number
   readonly replicas: readonly ReplicaExplanation[]
   /** Every node that may hold replicas, in the order in which this partition prefers them. */
   readonly ranking: readonly {
+    /** @count */
     readonly rank: number
     readonly peerId: string
     readonly name: string
@@ -29,12 +33,15 @@ export interface Explanation {
   /** The leadership changes that the responding replicas remember, newest first. */
   readonly changes: readonly LeadershipChange[]
   readonly pending: {
+    /** @count */
     readonly commands: number
     readonly oldest: readonly {
       readonly aggregate: AggregateKey
       readonly commandId: string
+      /** @count */
       readonly index: number
     }[]
+    /** @count */
     readonly reads: number
   }
   /** Recent refusals of its commands, newest first, as far as its current and former leaders remember. */
@@ -47,8 +54,9 @@ export interface Explanation {
     readonly state: string
     /** The error that stalls the query, if any. */
     readonly reason?: string
-    /** The last index that the query has processed in this partition. */
+    /** The last index that the query has processed in this partition. @count */
     readonly position: number
+    /** @count */
     readonly behind: number
   }[]
   /**
@@ -56,7 +64,7 @@ export interface Explanation {
    * been loaded.
    */
   readonly quarantined: QuarantinedAggregate | null
-  /** The problems of this partition, with advice. */
+  /** A description of each problem of this partition, and its fix. Empty if there is none. */
   readonly problems: readonly string[]
 }
 
@@ -70,11 +78,11 @@ export interface ReplicaExplanation {
   /** False if the replica is being removed. */
   readonly isWanted: boolean
   readonly isReachable: boolean
-  /** ISO 8601; null when it is reachable. */
+  /** ISO 8601; null when it is reachable. @format date-time */
   readonly unreachableSince: string | null
-  /** The last durable index according to the leader or, without a leader, the replica. Null if unknown. */
+  /** The last durable index according to the leader or, without a leader, the replica. Null if unknown. @count */
   readonly matchIndex: number | null
-  /** The replica's lag in entries behind the end of the leader's log. */
+  /** The replica's lag in entries behind the end of the leader's log. @count */
   readonly behind: number | null
   /** True if the leader received a message from it within the last election timeout. */
   readonly isActive: boolean
@@ -82,12 +90,13 @@ export interface ReplicaExplanation {
 
 /** One change of leadership of a partition, as a node remembers it. */
 export interface LeadershipChange {
-  /** ISO 8601, by the clock of that node. */
+  /** ISO 8601, by the clock of that node. @format date-time */
   readonly time: string
   readonly peerId: string
   readonly name: string
   readonly type: 'elected' | 'stepped-down' | 'stood'
   readonly role: Role
+  /** @count */
   readonly term: number
   readonly reason: string
 }

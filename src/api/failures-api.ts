@@ -14,11 +14,11 @@ export interface DeadLetter {
   readonly what: string
   /** `held`: it waits behind an earlier entry of its aggregate. `retrying`: a retry was requested. */
   readonly state: 'failed' | 'refused' | 'held' | 'retrying'
-  /** Null if attempts were not counted or there were none. */
+  /** Null if attempts were not counted or there were none. @count */
   readonly attempts: number | null
   readonly message: string | null
   readonly stack: string | null
-  /** ISO 8601. */
+  /** ISO 8601. @format date-time */
   readonly time: string
   /** The names of the nodes that have the entry. Absent if it is cluster-wide or only one node was asked. */
   readonly nodes?: readonly string[]
@@ -29,11 +29,14 @@ export type FailureKind = 'query' | 'consumer' | 'handler' | 'process'
 
 /** An item that is failing or parked. */
 export interface Failure extends Omit<DeadLetter, 'state'> {
-  /** `failing`: the item is retried periodically and blocks later items. For other states, see {@link DeadLetter}. */
+  /**
+   * `failing`: the item is retried periodically, and blocks later items. `held`: it waits behind an earlier item of its
+   * aggregate. For other states, see `DeadLetter`.
+   */
   readonly state: DeadLetter['state'] | 'failing'
   /** The names of the affected nodes, since each has its own read models. Empty if the failure is cluster-wide. */
   readonly nodes: readonly string[]
-  /** The number of blocked aggregates by type. Empty if only the item's own aggregate is blocked. */
+  /** The number of blocked aggregates by type. Empty if only the item's own aggregate is blocked. @count */
   readonly behind: readonly { readonly type: string; readonly aggregates: number }[]
 }
 
@@ -41,7 +44,7 @@ export interface Failure extends Omit<DeadLetter, 'state'> {
 export interface FailuresOf {
   readonly kind: FailureKind
   readonly name: string
-  /** The total number of failures. The list may be shorter. */
+  /** The total number of failures. The list may be shorter. @count */
   readonly total: number
   /** Items being retried come first, then the oldest failures. */
   readonly failures: readonly Failure[]
@@ -63,9 +66,9 @@ export type FailureSelection = { readonly kind: FailureKind; readonly name: stri
 
 /** The result of retrying, parking or dropping failures. */
 export interface FailureOutcome {
-  /** The number of items processed or redelivered. For a query, each node's items count. */
+  /** The number of items processed or redelivered. For a query, each node's items count. @count */
   readonly handled: number
-  /** The number of items discarded. */
+  /** The number of items discarded. @count */
   readonly dropped: number
   /** The items that failed again immediately. */
   readonly failed: readonly Pick<Failure, 'entry' | 'aggregate' | 'message' | 'stack'>[]

@@ -7,17 +7,17 @@ import type { Position } from '../core/position.ts'
 /** The stored state of an aggregate at a sequence. It is only a cache of the events. */
 export interface AggregateSnapshot<State = unknown> {
   readonly aggregate: AggregateKey
-  /** The sequence of the last event that the state includes. */
+  /** The sequence of the last event that the state includes. @count */
   readonly sequence: number
   readonly position: Position
   readonly state: State
-  /** ISO 8601. */
+  /** ISO 8601. @format date-time */
   readonly time: string
   /** Identifies the code that created the snapshot. */
   readonly definition: string
   /** False if different code created the snapshot. It is then ignored. */
   readonly isCurrent: boolean
-  /** The size of the state as JSON. */
+  /** The size of the state as JSON. @count */
   readonly bytes: number
 }
 
@@ -28,16 +28,18 @@ export interface AggregateStats {
   readonly position: Position
   /** The leader that computed the statistics. */
   readonly leader: { readonly peerId: string; readonly name: string }
-  /** The sequence of the last event, or 0 without events. */
+  /** The sequence of the last event, or 0 without events. @count */
   readonly sequence: number
+  /** @count */
   readonly events: number
-  /** The size of data and metadata as JSON. Null above 100,000 events. */
+  /** The size of data and metadata as JSON. Null above 100,000 events. @count */
   readonly bytes: number | null
-  /** The times of the first and the last event, in ISO 8601. Null without events. */
+  /** The times of the first and the last event, in ISO 8601. Null without events. @format date-time */
   readonly firstTime: string | null
+  /** @format date-time */
   readonly lastTime: string | null
   readonly snapshot: Omit<AggregateSnapshot, 'aggregate' | 'state'> | null
-  /** The number of commands that are waiting to be committed. */
+  /** The number of commands that are waiting to be committed. @count */
   readonly pending: number
   /** Why the aggregate accepts no commands. Null if it is healthy or has not been loaded since the node started. */
   readonly quarantined: QuarantinedAggregate | null
@@ -45,20 +47,27 @@ export interface AggregateStats {
 
 /** The commands that this node has received since it started, by outcome. */
 export interface CommandCounts {
+  /** @count */
   readonly accepted: number
-  /** Retries of commands that were already accepted. */
+  /** Retries of commands that were already accepted. @count */
   readonly replayed: number
+  /** @count */
   readonly rejected: number
+  /** @count */
   readonly failed: number
-  /** Failed commands by error code. */
+  /** Failed commands by error code. @count */
   readonly errors: Readonly<Record<string, number>>
   /** A latency histogram of all commands, including failed ones. */
   readonly durations: {
     readonly sumMs: number
     /** Non-cumulative buckets with the upper bound `maxMs`. Null marks the overflow bucket. */
-    readonly counts: readonly { readonly maxMs: number | null; readonly count: number }[]
+    readonly counts: readonly {
+      readonly maxMs: number | null
+      /** @count */
+      readonly count: number
+    }[]
   }
-  /** The commands in flight on this node. */
+  /** The commands in flight on this node. @count */
   readonly pending: number
 }
 
@@ -69,43 +78,55 @@ export interface SystemStats {
     readonly name: string
     readonly version: string
     readonly uptimeSeconds: number
+    /** @count */
     readonly memoryBytes: number
   }
   /** The contents of the replicas on this node's disk. */
   readonly store: {
     readonly location: string
+    /** @count */
     readonly partitions: number
+    /** @count */
     readonly events: number
+    /** @count */
     readonly entries: number
+    /** @count */
     readonly bytes: number
-    /** Durable transactions since the node started. */
+    /** Durable transactions since the node started. @count */
     readonly commits: number
     /** By aggregate type. */
     readonly aggregates: readonly {
       readonly type: string
+      /** @count */
       readonly aggregates: number
+      /** @count */
       readonly events: number
-      /** By event type and version. */
+      /** By event type and version. @count */
       readonly kinds: readonly { readonly type: string; readonly version: number; readonly events: number }[]
     }[]
   }
   readonly commands: CommandCounts
   readonly queries: {
+    /** @count */
     readonly total: number
+    /** @count */
     readonly running: number
-    /** The lag of the slowest query, in entries. */
+    /** The lag of the slowest query, in entries. @count */
     readonly lagMax: number
-    /** Questions since the node started, by outcome. */
+    /** Questions since the node started, by outcome. @count */
     readonly answered: number
+    /** @count */
     readonly failed: number
   }
   readonly mesh: {
+    /** @count */
     readonly members: number
-    /** The number of other members that this node can reach. */
+    /** The number of other members that this node can reach. @count */
     readonly connected: number
-    /** Partitions that this node leads. */
+    /** Partitions that this node leads. @count */
     readonly leads: number
   }
+  /** @count */
   readonly quarantined: number
 }
 
@@ -114,6 +135,7 @@ export interface SnapshotDifference {
   readonly aggregate: AggregateKey
   /** Where the differing state was found: in the snapshot, or in the memory of the leader. */
   readonly where: 'snapshot' | 'memory'
+  /** @count */
   readonly sequence: number
   /** The state as JSON, truncated to 2000 characters. */
   readonly found: string
@@ -136,22 +158,26 @@ export interface RebuiltSnapshot {
 
 /** The progress of a snapshot rebuild. */
 export interface SnapshotRebuildProgress {
-  /** The number of aggregates that are done. */
+  /** The number of aggregates that are done. @count */
   readonly done: number
-  /** The number of aggregates that the leaders know of. It may grow during the rebuild. */
+  /** The number of aggregates that the leaders know of. It may grow during the rebuild. @count */
   readonly total: number
-  /** The aggregate being rebuilt, and the progress of its replay. */
+  /** The aggregate being rebuilt, and the progress of its replay. @count */
   readonly current: { readonly aggregate: AggregateKey; readonly sequence: number } | null
 }
 
 /** The result of a snapshot rebuild. */
 export interface SnapshotRebuildSummary {
+  /** @count */
   readonly rebuilt: number
+  /** @count */
   readonly failed: number
+  /** The number of aggregates that kept changing during the rebuild. Repeat the request. @count */
   readonly busy: number
   /** The first 100 of each. */
   readonly failures: readonly { readonly aggregate: AggregateKey; readonly error: string }[]
   readonly differences: readonly SnapshotDifference[]
+  /** @count */
   readonly differencesTotal: number
 }
 

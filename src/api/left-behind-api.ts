@@ -6,9 +6,9 @@ export interface LeftBehind {
   readonly kind: 'handler' | 'process'
   /** The original name, before any rename. */
   readonly name: string
-  /** The number of timers of a process. They do not fire. */
+  /** The number of timers of a process manager. They do not fire. @count */
   readonly timers: number
-  /** The number of parked events. */
+  /** The number of parked events. @count */
   readonly parked: number
 }
 

@@ -1,18 +1,7 @@
 // The HTTP routes for orphaned state of handlers and processes.
 import { z } from 'zod'
-import type { LeftBehind } from './left-behind-api.ts'
 import { type Operation, timeoutMs } from './operation.ts'
-import { count, named, schemaOf } from './schema-of.ts'
-
-const leftBehind = schemaOf<LeftBehind>()(
-  'LeftBehind',
-  z.object({
-    kind: z.enum(['handler', 'process']),
-    name: z.string().describe('The original name, before any rename.'),
-    timers: count().describe('The number of timers of a process manager. They do not fire.'),
-    parked: count().describe('The number of parked events.'),
-  }),
-)
+import { named } from './request-schemas.ts'
 
 const common = { group: 'cluster', parameters: [timeoutMs], errors: ['ENTITY_NOT_FOUND'] } as const
 
@@ -22,7 +11,7 @@ export const leftBehindOperations = {
     id: 'getLeftBehind',
     right: 'status',
     summary: 'Lists the orphaned state of handlers and process managers whose files were removed',
-    answers: { 200: { json: named('AllLeftBehind', z.array(leftBehind)) } },
+    answers: { 200: { json: 'AllLeftBehind' } },
     call: { method: 'leftBehind.list' },
   },
   'DELETE /v1/left-behind/:kind/:name': {
@@ -32,7 +21,7 @@ export const leftBehindOperations = {
     audited: [],
     summary:
       'Permanently discards orphaned state: the checkpoint, parked events, timers and refused commands',
-    answers: { 200: { json: leftBehind } },
+    answers: { 200: { json: 'LeftBehind' } },
     call: { method: 'leftBehind.drop', timeoutMs: 60_000 },
   },
   'POST /v1/left-behind/:kind/:name/hand-over': {
@@ -49,7 +38,7 @@ export const leftBehindOperations = {
         }),
       ),
     },
-    answers: { 200: { json: leftBehind } },
+    answers: { 200: { json: 'LeftBehind' } },
     call: { method: 'leftBehind.handOver', timeoutMs: 60_000 },
   },
 } satisfies Readonly<Record<string, Operation>>

@@ -1,40 +1,7 @@
 // The HTTP routes of broadcast messages and their subscribers.
 import { z } from 'zod'
-import { aggregateKey } from './event-schemas.ts'
-import type { NodeSubscribers, PublishedMessage } from './node-api.ts'
 import { type Operation, timeoutMs } from './operation.ts'
-import { lastError, messageCounts, queryState } from './query-schemas.ts'
-import { count, named, schemaOf } from './schema-of.ts'
-
-const published = schemaOf<PublishedMessage>()(
-  'PublishedMessage',
-  z.object({
-    id: z.string(),
-    peers: count().describe('The number of neighbours that received the message to forward it.'),
-  }),
-)
-
-const subscribers = schemaOf<readonly NodeSubscribers[]>()(
-  'Subscribers',
-  z.array(
-    z.object({
-      peerId: z.string(),
-      name: z.string(),
-      state: z.enum(['known', 'unknown']).describe('`unknown` means that the node did not respond in time.'),
-      queries: z.array(
-        z.object({
-          name: z.string(),
-          version: count(),
-          state: queryState,
-          lag: count(),
-          lastError,
-          messages: messageCounts.exactOptional(),
-        }),
-      ),
-      error: z.string().nullable(),
-    }),
-  ),
-)
+import { aggregateKey, named } from './request-schemas.ts'
 
 export const messageOperations = {
   'POST /v1/messages': {
@@ -52,7 +19,7 @@ export const messageOperations = {
         }),
       ),
     },
-    answers: { 200: { json: published } },
+    answers: { 200: { json: 'PublishedMessage' } },
     errors: ['OVERLOADED'],
     call: { method: 'publish', anyMember: true, isOnce: true },
   },
@@ -62,7 +29,7 @@ export const messageOperations = {
     right: 'status',
     summary: 'Lists the queries that each node runs',
     parameters: [timeoutMs],
-    answers: { 200: { json: subscribers } },
+    answers: { 200: { json: 'Subscribers' } },
     call: { method: 'subscribers', anyMember: true, timeoutMs: 2000 },
   },
 } satisfies Readonly<Record<string, Operation>>

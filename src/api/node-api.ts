@@ -98,7 +98,9 @@ export interface LoadOptions extends ReadOptions {
 /** The state of an aggregate, as read from its leader. */
 export interface LoadedAggregate<State = unknown> {
   readonly aggregate: AggregateKey
-  /** The sequence of the last event. It is 0 for an aggregate without events, whose `state` is the empty state. */
+  /**
+   * The sequence of the last event. It is 0 for an aggregate without events, whose `state` is the empty state. @count
+   */
   readonly sequence: number
   readonly state: State
   readonly position: Position
@@ -191,7 +193,7 @@ export interface PublishedMessage {
   readonly id: string
   /**
    * The number of neighbours that received the message to forward it. 0 on a single node, whose own queries still
-   * receive it.
+   * receive it. @count
    */
   readonly peers: number
 }

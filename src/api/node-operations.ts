@@ -1,8 +1,5 @@
 // The HTTP routes of the node itself: statistics, health checks, metrics, the dashboard and the OpenAPI document.
-import { z } from 'zod'
 import type { Operation } from './operation.ts'
-import { named } from './schema-of.ts'
-import { systemStats } from './status-schemas.ts'
 
 export const nodeOperations = {
   'GET /v1/stats': {
@@ -10,7 +7,7 @@ export const nodeOperations = {
     group: 'node',
     right: 'status',
     summary: 'Returns statistics of the store of this node, and counters since it started',
-    answers: { 200: { json: systemStats } },
+    answers: { 200: { json: 'SystemStats' } },
     call: { method: 'systemStats' },
   },
   'GET /healthz': {
@@ -18,14 +15,14 @@ export const nodeOperations = {
     group: 'node',
     right: 'open',
     summary: 'Liveness check: succeeds while the process responds',
-    answers: { 200: { json: named('Alive', z.object({ status: z.literal('ok') })) } },
+    answers: { 200: { json: 'Alive' } },
   },
   'GET /readyz': {
     id: 'isReady',
     group: 'node',
     right: 'open',
     summary: 'Readiness check: succeeds if this node should receive traffic',
-    answers: { 200: { json: named('Ready', z.object({ status: z.literal('ready'), peerId: z.string() })) } },
+    answers: { 200: { json: 'Ready' } },
   },
   'GET /metrics': {
     id: 'getMetrics',
@@ -46,6 +43,6 @@ export const nodeOperations = {
     group: 'node',
     right: 'any',
     summary: 'Returns this OpenAPI document',
-    answers: { 200: { json: named('Document', z.record(z.string(), z.unknown())) } },
+    answers: { 200: { json: 'Document' } },
   },
 } satisfies Readonly<Record<string, Operation>>

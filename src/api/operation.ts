@@ -5,6 +5,7 @@ import { type ErrorCode, GlynError } from '../core/errors.ts'
 import type { everything, Verb } from '../core/rights.ts'
 import type { ConsumersApi } from './consumers-api.ts'
 import type { MemberApi, NodeApi } from './node-api.ts'
+import type { Responses } from './responses.ts'
 
 export { timeoutMsMax } from './timeouts.ts'
 
@@ -48,7 +49,7 @@ export interface Operation {
   readonly isBodyOptional?: true
   /** By status. Every route may also answer with an error. */
   readonly answers: Readonly<
-    Record<number, (Body | { readonly isEmpty: true }) & { readonly description?: string }>
+    Record<number, (Answer | { readonly isEmpty: true }) & { readonly description?: string }>
   >
   /** Error codes specific to this operation. The common ones are in `src/server/openapi-document.ts`. */
   readonly errors?: readonly ErrorCode[]
@@ -145,12 +146,14 @@ export type Method =
   | `archive.${MethodsOf<NodeApi['archive']>}`
   | `tokens.${MethodsOf<NodeApi['tokens']>}`
 
-/** `json`: one value. `lines`: one value per line. `text`: as its media type says. All named by `named`. */
-export type Body =
-  | { readonly json: z.ZodType }
-  | { readonly lines: z.ZodType }
+/** `json`: one value. `lines`: one value per line. The schema of a request must have a name from `named`. */
+export type Body<Schema = z.ZodType> = { readonly json: Schema } | { readonly lines: Schema }
+
+/** The body of a response. `text` is the media type of a body that is not JSON. */
+export type Answer =
+  | Body<keyof Responses>
   /** Server-sent events. `messages` describes the `data` of unnamed events, and `named` that of named ones. */
-  | { readonly messages: z.ZodType; readonly named: Readonly<Record<string, z.ZodType>> }
+  | { readonly messages: keyof Responses; readonly named: Readonly<Record<string, keyof Responses>> }
   | { readonly text: string }
 
 /** An option of the HTTP API and the CLI. */
@@ -227,7 +230,10 @@ export const handlingDeadLetters =
     selection,
     outcome,
     ...owner
-  }: Pick<Operation, 'group' | 'errors'> & { readonly selection: z.ZodType; readonly outcome: z.ZodType }) =>
+  }: Pick<Operation, 'group' | 'errors'> & {
+    readonly selection: z.ZodType
+    readonly outcome: keyof Responses
+  }) =>
   (call: Call, summary: string, id: string = call.method.split('.').at(-1) ?? ''): Operation => ({
     ...owner,
     id,

@@ -1,40 +1,8 @@
 // The HTTP routes of process managers.
 import { z } from 'zod'
 import { pausing } from './consumer-operations.ts'
-import { aggregateKey } from './event-schemas.ts'
 import { handlingDeadLetters, type Operation, type Parameter, timeoutMs } from './operation.ts'
-import type { InstanceCounts, MigratedInstances, RefusedCommand, RefusedOutcome } from './processes-api.ts'
-import { count, named, schemaOf, time } from './schema-of.ts'
-
-const refusedCommand = schemaOf<RefusedCommand>()(
-  'RefusedCommand',
-  z.object({
-    entry: z.string().describe('The identifier of the entry: `<step>.<number within the step>/<instance>`.'),
-    instance: z.string(),
-    aggregate: aggregateKey.describe('The target of the command.'),
-    command: z.string().describe('The command type.'),
-    event: z
-      .string()
-      .exactOptional()
-      .describe(
-        'Set if the entry is not a command, but an event that the process manager failed to handle. `command` and `aggregate` then describe that event.',
-      ),
-    code: z.string().describe('A rejection code or an error code.'),
-    message: z.string(),
-    time: time(),
-    attempt: count().describe('The attempt number that the command id will contain at the next retry.'),
-  }),
-)
-
-const refusedOutcome = schemaOf<RefusedOutcome>()(
-  'RefusedOutcome',
-  z.object({
-    sent: count().describe('The number of commands that were accepted this time.'),
-    dropped: count(),
-    refused: z.array(refusedCommand).describe('The commands that were refused again, with the new reason.'),
-    left: count().describe('The number of commands that are still listed.'),
-  }),
-)
+import { named } from './request-schemas.ts'
 
 const refusedSelection = named(
   'RefusedSelection',
@@ -47,7 +15,7 @@ const refusedSelection = named(
 const handleRefused = handlingDeadLetters({
   group: 'processes',
   selection: refusedSelection,
-  outcome: refusedOutcome,
+  outcome: 'RefusedOutcome',
   errors: ['ENTITY_NOT_FOUND'],
 })
 
@@ -56,33 +24,6 @@ const after: Parameter = {
   description: 'The `next` of the previous response. Omit it for the first page.',
   schema: { type: 'string' },
 }
-
-const next = z.string().nullable().describe('Pass it as `after` to continue. Null after the last page.')
-
-const instanceCounts = schemaOf<InstanceCounts>()(
-  'InstanceCounts',
-  z.object({
-    activeVersion: count().describe('The version that the cluster runs.'),
-    versions: z
-      .array(z.object({ version: count(), instances: count() }))
-      .describe('The running instances of this page by their stored version.'),
-    ended: count().describe('The number of ended instances in this page. They need no migration.'),
-    next,
-  }),
-)
-
-const migratedInstances = schemaOf<MigratedInstances>()(
-  'MigratedInstances',
-  z.object({
-    version: count().describe('The active version, to which the instances were migrated.'),
-    examined: count().describe('The number of instances in this page.'),
-    migrated: count(),
-    failed: z
-      .array(z.object({ instance: z.string(), message: z.string() }))
-      .describe('The instances whose migration failed. They are unchanged.'),
-    next,
-  }),
-)
 
 export const processOperations = {
   'POST /v1/processes/:name/pause': pausing(
@@ -97,7 +38,7 @@ export const processOperations = {
     right: 'status',
     summary: 'Counts one page of the instances of a process manager by version',
     parameters: [after, timeoutMs],
-    answers: { 200: { json: instanceCounts } },
+    answers: { 200: { json: 'InstanceCounts' } },
     errors: ['ENTITY_NOT_FOUND'],
     call: { method: 'processes.countInstances' },
   },
@@ -107,7 +48,7 @@ export const processOperations = {
     right: 'operate',
     summary: 'Migrates one page of the instances of a process manager to its active version',
     parameters: [after, timeoutMs],
-    answers: { 200: { json: migratedInstances } },
+    answers: { 200: { json: 'MigratedInstances' } },
     errors: ['ENTITY_NOT_FOUND'],
     call: { method: 'processes.migrateInstances', timeoutMs: 60_000 },
   },
@@ -117,7 +58,7 @@ export const processOperations = {
     right: 'status',
     summary: 'Lists the refused commands and parked events of a process manager',
     parameters: [timeoutMs],
-    answers: { 200: { json: named('RefusedCommands', z.array(refusedCommand)) } },
+    answers: { 200: { json: 'RefusedCommands' } },
     errors: ['ENTITY_NOT_FOUND'],
     call: { method: 'processes.refused' },
   },

@@ -11,12 +11,13 @@ export type RefusedSelection = ParkedSelection
 
 /** The result of retrying or dropping refused commands. */
 export interface RefusedOutcome {
-  /** The number of commands that were accepted this time. */
+  /** The number of commands that were accepted this time. @count */
   readonly sent: number
+  /** @count */
   readonly dropped: number
   /** The commands that were refused again, with the new reason. */
   readonly refused: readonly RefusedCommand[]
-  /** The number of commands still listed. */
+  /** The number of commands still listed. @count */
   readonly left: number
 }
 
@@ -28,11 +29,11 @@ export interface InstancesOptions extends ReadOptions {
 
 /** The counts of one page of instances. */
 export interface InstanceCounts {
-  /** The version that the cluster runs. */
+  /** The version that the cluster runs. @count */
   readonly activeVersion: number
-  /** The running instances by their stored version, in ascending order. */
+  /** The running instances by their stored version, in ascending order. A page counts only its own instances. @count */
   readonly versions: readonly { readonly version: number; readonly instances: number }[]
-  /** The number of ended instances. They need no migration. */
+  /** The number of ended instances, which need no migration. A page counts only its own instances. @count */
   readonly ended: number
   /** Pass it as `after` to continue. It is null after the last page. */
   readonly next: string | null
@@ -40,10 +41,11 @@ export interface InstanceCounts {
 
 /** The result of migrating one page of instances. */
 export interface MigratedInstances {
-  /** The active version, to which they were migrated. */
+  /** The active version, to which the instances were migrated. @count */
   readonly version: number
-  /** The number of instances in the page, including ended ones and those that had the version already. */
+  /** The number of instances in the page, including ended ones and those that had the version already. @count */
   readonly examined: number
+  /** @count */
   readonly migrated: number
   /** The instances whose migration failed. They are unchanged. */
   readonly failed: readonly { readonly instance: string; readonly message: string }[]

@@ -1,11 +1,10 @@
 // The HTTP routes that `project` uses.
 import { z } from 'zod'
-import { event } from './event-schemas.ts'
 import { type Operation, timeoutMs } from './operation.ts'
-import type { OpenedProjection, PartitionProgress, ProjectionPage } from './projections-api.ts'
-import { count, named, schemaOf } from './schema-of.ts'
+import type { PartitionProgress } from './projections-api.ts'
+import { count, named } from './request-schemas.ts'
 
-const partitionProgress = schemaOf<PartitionProgress>()(
+const partitionProgress = named(
   'PartitionProgress',
   z.object({
     partition: count(),
@@ -13,7 +12,7 @@ const partitionProgress = schemaOf<PartitionProgress>()(
     hash: z.string().describe('Identifies that entry. It is opaque.'),
     handledIndex: count().describe('The last entry that had events for the projection, or 0.'),
     handledHash: z.string(),
-  }),
+  }) satisfies z.ZodType<PartitionProgress>,
 )
 
 const state = {
@@ -60,18 +59,7 @@ export const projectionOperations = {
     ],
     answers: {
       200: {
-        json: schemaOf<OpenedProjection>()(
-          'OpenedProjection',
-          z.object({
-            heads: z.string().describe('Covers everything acknowledged before the call.'),
-            isRebuild: z
-              .literal(true)
-              .exactOptional()
-              .describe(
-                'Present if `progress` is empty, although the projection has reported handled events.',
-              ),
-          }),
-        ),
+        json: 'OpenedProjection',
       },
     },
     errors: ['HISTORY_TRUNCATED'],
@@ -97,14 +85,7 @@ export const projectionOperations = {
     ],
     answers: {
       200: {
-        json: schemaOf<ProjectionPage>()(
-          'ProjectionPage',
-          z.object({
-            isVerified: z.literal(true).describe('The node has compared the hashes with its history.'),
-            events: z.array(event).describe('Whole commands, upcast.'),
-            progress: z.array(partitionProgress),
-          }),
-        ),
+        json: 'ProjectionPage',
       },
     },
     call: { method: 'projections.read', anyMember: true },
@@ -121,7 +102,7 @@ export const projectionOperations = {
         z.object({ ...state, error: z.string().optional().describe('Why the projection is failing.') }),
       ),
     },
-    answers: { 200: { json: named('ReportedProjection', z.object({ reported: z.string() })) } },
+    answers: { 200: { json: 'ReportedProjection' } },
     call: {
       method: 'projections.report',
       anyMember: true,

@@ -126,7 +126,7 @@ export interface ProjectionState {
 export interface OpenedProjection {
   /** A position token that covers everything acknowledged before the call. */
   readonly heads: string
-  /** Present if the call had no progress, although the projection has reported handled events before. */
+  /** Present if `progress` is empty, although the projection has reported handled events. */
   readonly isRebuild?: true
 }
 

@@ -1,6 +1,5 @@
 // The HTTP routes of queries.
 import { z } from 'zod'
-import { aggregateKey } from './event-schemas.ts'
 import { everydayCalls } from './everyday-calls.ts'
 import {
   after,
@@ -11,43 +10,7 @@ import {
   partial,
   timeoutMs,
 } from './operation.ts'
-import type { ParkedList, ParkedOutcome, SqlAnswer } from './queries-api.ts'
-import { queryStatus } from './query-schemas.ts'
-import { count, named, schemaOf, time } from './schema-of.ts'
-
-const parkedCounts = z.object({ failed: count(), held: count() })
-const parkedEntry = {
-  entry: z.string().describe('The position of the entry: `<partition>:<index>`.'),
-  aggregate: aggregateKey,
-  message: z.string().nullable(),
-  stack: z.string().nullable(),
-}
-
-const parkedList = schemaOf<ParkedList>()(
-  'ParkedList',
-  z.object({
-    counts: parkedCounts,
-    entries: z.array(
-      z.object({
-        ...parkedEntry,
-        events: z.array(z.object({ id: z.string(), type: z.string() })),
-        state: z.enum(['failed', 'held']),
-        attempts: count(),
-        time: time(),
-      }),
-    ),
-  }),
-)
-
-const parkedOutcome = schemaOf<ParkedOutcome>()(
-  'ParkedOutcome',
-  z.object({
-    dropped: count(),
-    handled: count(),
-    failed: z.array(z.object(parkedEntry)).describe('The first 100 entries that failed again.'),
-    counts: parkedCounts,
-  }),
-)
+import { count, named } from './request-schemas.ts'
 
 const parkedSelection = named(
   'ParkedSelection',
@@ -57,19 +20,7 @@ const parkedSelection = named(
   ]),
 )
 
-const sqlAnswer = schemaOf<SqlAnswer>()(
-  'SqlAnswer',
-  z.object({
-    columns: z.array(z.string()),
-    rows: z.array(
-      z.record(z.string(), z.union([z.string(), z.number(), z.null(), z.object({ base64: z.string() })])),
-    ),
-    truncated: z.boolean().describe('True if there are more rows than the limit.'),
-  }),
-)
-
 const parameters = named('QuestionParameters', z.record(z.string(), z.unknown()))
-const answer = named('QueryAnswer', z.unknown().describe('The answer to the question.'))
 
 const errorsOfQueries = ['UNKNOWN_QUERY', 'QUERY_FAILED', 'OVERLOADED', 'TIMEOUT'] as const
 
@@ -78,7 +29,7 @@ const change = (action: 'rebuild' | 'pause' | 'resume', summary: string): Operat
   group: 'queries',
   right: 'operate',
   summary,
-  answers: { 200: { json: queryStatus } },
+  answers: { 200: { json: 'QueryStatus' } },
   errors: ['UNKNOWN_QUERY', 'QUERY_FAILED'],
   call: { method: `queries.${action}` },
 })
@@ -86,7 +37,7 @@ const change = (action: 'rebuild' | 'pause' | 'resume', summary: string): Operat
 const handleParked = handlingDeadLetters({
   group: 'queries',
   selection: parkedSelection,
-  outcome: parkedOutcome,
+  outcome: 'ParkedOutcome',
   errors: [...errorsOfQueries, 'ENTITY_NOT_FOUND'],
 })
 
@@ -96,7 +47,7 @@ export const queryOperations = {
     group: 'queries',
     right: 'status',
     summary: 'Lists the queries of this node with their state, lag, rate, build progress and last error',
-    answers: { 200: { json: named('QueryStatuses', z.array(queryStatus)) } },
+    answers: { 200: { json: 'QueryStatuses' } },
     call: { method: 'queries.list' },
   },
   'GET /v1/queries/:name/:question': {
@@ -117,7 +68,7 @@ export const queryOperations = {
       partial,
       failover,
     ],
-    answers: { 200: { json: answer } },
+    answers: { 200: { json: 'QueryAnswer' } },
     errors: [...errorsOfQueries, 'UNKNOWN_QUESTION', 'QUERY_LAGGING'],
   },
   'POST /v1/queries/:name/:question': {
@@ -129,7 +80,7 @@ export const queryOperations = {
     ...everydayCalls['POST /v1/queries/:name/:question'],
     body: { json: parameters },
     isBodyOptional: true,
-    answers: { 200: { json: answer } },
+    answers: { 200: { json: 'QueryAnswer' } },
     errors: [...errorsOfQueries, 'UNKNOWN_QUESTION', 'QUERY_LAGGING'],
   },
   'POST /v1/queries/:name/-/rebuild': change(
@@ -157,7 +108,7 @@ export const queryOperations = {
         }),
       ),
     },
-    answers: { 200: { json: sqlAnswer } },
+    answers: { 200: { json: 'SqlAnswer' } },
     errors: [...errorsOfQueries, 'QUERY_LAGGING'],
     call: { method: 'queries.sql', bodyArguments: ['sql', 'parameters'] },
   },
@@ -167,7 +118,7 @@ export const queryOperations = {
     right: 'status',
     summary: 'Lists the parked entries of a query, and the entries held back behind them',
     parameters: [limit('The maximum number of entries. Defaults to 100.'), timeoutMs],
-    answers: { 200: { json: parkedList } },
+    answers: { 200: { json: 'ParkedList' } },
     errors: errorsOfQueries,
     call: { method: 'queries.parked' },
   },

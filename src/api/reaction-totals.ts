@@ -3,6 +3,7 @@ import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts
 
 /** Partitions that a total does not cover. */
 export interface MissingPartitions {
+  /** @count */
   readonly partitions: readonly number[]
   /** The name of their leader, or null if they have none. */
   readonly node: string | null
@@ -29,6 +30,6 @@ export interface ReactionTotal
   readonly lastErrorNode: string | null
   /** False if the figures lack some partitions, so that the real ones may be higher. */
   readonly isComplete: boolean
-  /** Empty if the figures are complete. */
+  /** The partitions that the figures lack. Empty if the figures are complete. */
   readonly missing: readonly MissingPartitions[]
 }

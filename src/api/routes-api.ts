@@ -56,11 +56,13 @@ export interface RouteStatus {
   readonly path: string
   readonly access: 'anyone' | 'users'
   readonly state: 'running' | 'restarting'
+  /** @count */
   readonly inProgress: number
+  /** @count */
   readonly requests: number
-  /** The requests that were over a limit, or lacked a user or a permission. */
+  /** The requests that were over a limit, or lacked a user or a permission. @count */
   readonly refused: number
-  /** The requests in which the route threw, ran out of time or lost its thread. */
+  /** The requests in which the route threw, ran out of time or lost its thread. @count */
   readonly failed: number
   readonly lastError: LastError | null
 }

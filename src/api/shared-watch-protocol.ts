@@ -18,12 +18,14 @@ export interface RequestedWatch {
 }
 
 export interface SharedWatchMessage extends WatchHistory {
-  /** The index of the watch in the request. */
+  /** The index of the watch in the request. @count */
   readonly watch: number
   /** The watch has ended with this error. All other fields are then absent. */
   readonly error?: ErrorBody | undefined
+  /** The position token of the answer. */
   readonly token?: string | undefined
-  /** Present together with `answer`. Both are absent if the answer is unchanged. */
+  /** Identifies `answer`. Both are absent if the answer is unchanged. */
   readonly digest?: string | undefined
+  /** The whole answer. It is absent if the client already has it. */
   readonly answer?: unknown
 }

@@ -10,7 +10,7 @@ export interface StoryLane {
   readonly kind: 'aggregate' | 'process'
   /** `order/o-300`, or the name of the process. */
   readonly name: string
-  /** The aggregate, or the process and its instance. */
+  /** The aggregate, or the process manager and its instance. */
   readonly aggregate: AggregateKey
 }
 
@@ -28,7 +28,7 @@ export interface StoryCommand {
 /** A timer that a step has set, with the commands that it sends. */
 export interface StoryTimer {
   readonly name: string
-  /** ISO 8601. */
+  /** ISO 8601. @format date-time */
   readonly due: string
   readonly state: 'waits' | 'fired' | 'cancelled'
   readonly commands: readonly Pick<StoryCommand, 'aggregate' | 'command'>[]
@@ -38,9 +38,9 @@ export interface StoryTimer {
 export interface StoryBox {
   /** The id of the event or process step. */
   readonly id: string
-  /** An index into `lanes`. */
+  /** An index into `lanes`. @count */
   readonly lane: number
-  /** ISO 8601. */
+  /** ISO 8601. @format date-time */
   readonly time: string
   /**
    * `event`: an aggregate emitted an event. `step`: a process received an input. `refusal`: an aggregate refused a
@@ -51,13 +51,15 @@ export interface StoryBox {
   readonly title: string
   /** The event's data. */
   readonly data: unknown
-  /** The id of the event that the process received. That event's box may be absent. */
+  /** The id of the event that the process manager received. The box of that event may be absent. */
   readonly told: string | null
-  /** The box that led to it: a step that sent the command, or an event that a handler reacted to. */
+  /** The id of the box that caused this one: a step that sent the command, or an event that a handler reacted to. */
   readonly because: string | null
   /** Why a command was refused, or a step failed. */
   readonly reason: string | null
+  /** The commands that the process manager decided in this step. */
   readonly commands: readonly StoryCommand[]
+  /** The timers that this step set, with their commands. */
   readonly timers: readonly StoryTimer[]
   /** True if the process instance has ended. */
   readonly isEnd: boolean
@@ -83,12 +85,18 @@ export interface Story {
 export type Found =
   | { readonly kind: 'aggregate'; readonly aggregate: AggregateKey }
   /** An event and its aggregate. */
-  | { readonly kind: 'event'; readonly aggregate: AggregateKey; readonly event: string }
+  | {
+      readonly kind: 'event'
+      readonly aggregate: AggregateKey
+      /** The id of the event. */
+      readonly event: string
+    }
   /** An event type. */
   | {
       readonly kind: 'type'
       readonly aggregateType: string
       readonly eventType: string
+      /** @count */
       readonly events: number
     }
 
@@ -97,7 +105,9 @@ export interface FoundList {
   readonly found: readonly Found[]
   /** Aggregates that may exist, but whose partition has no reachable leader. */
   readonly notAsked: readonly AggregateKey[]
-  /** ISO 8601: how far back command and correlation ids were searched. Null if the whole history was. */
+  /**
+   * ISO 8601: how far back command and correlation ids were searched. Null if the whole history was. @format date-time
+   */
   readonly lookedBackTo: string | null
 }
 

@@ -34,9 +34,10 @@ export const toSent = ({ filter, ...options }: NodeOptions): SentOptions =>
  * Release 0.1.0 supports these options, or the client emulates them. A node ignores options newer than itself, at least
  * over the mesh, so it must confirm all others. `history` is optional for a node: an older one trusts the token.
  */
-const firstNames = ['from', 'until', 'aggregateTypes', 'eventTypes', 'aggregateId', 'fromSequence']
+const firstNames = ['from', 'until', 'aggregateTypes', 'eventTypes', 'aggregateId', 'fromSequence'] as const
+export type ConfirmedName = Exclude<SentName, (typeof firstNames)[number] | 'history'>
 export const confirmedNames = Object.keys(parameterNames).filter(
-  name => !firstNames.includes(name) && name !== 'history',
+  name => !(firstNames as readonly string[]).includes(name) && name !== 'history',
 )
 
 /** Returns the confirmation that a node sends before the events of a stream. */

@@ -14,7 +14,7 @@ export type TicketScope =
 export interface Ticket {
   /** The credential to give to the page. */
   readonly ticket: string
-  /** ISO 8601. */
+  /** ISO 8601. @format date-time */
   readonly expiresAt: string
 }
 

@@ -2,8 +2,8 @@
 // would ignore a restriction there and issue a ticket with all the permissions of the access token.
 import { z } from 'zod'
 import type { Operation } from './operation.ts'
-import { named, schemaOf, time } from './schema-of.ts'
-import { type Ticket, ticketMsDefault, ticketMsMax } from './ticket-api.ts'
+import { named } from './request-schemas.ts'
+import { ticketMsDefault, ticketMsMax } from './ticket-api.ts'
 
 const validForMs = z
   .int()
@@ -12,8 +12,6 @@ const validForMs = z
   .describe(
     `How long the ticket is valid. The default is ${ticketMsDefault}, and the maximum ${ticketMsMax}.`,
   )
-
-const ticket = schemaOf<Ticket>()('RestrictedTicket', z.object({ ticket: z.string(), expiresAt: time() }))
 
 const usage = 'A page sends it as `authorization: Bearer <ticket>`, or as the parameter `ticket` of a stream.'
 
@@ -37,7 +35,7 @@ export const ticketOperations = {
       ),
     },
     isBodyOptional: true,
-    answers: { 200: { json: ticket } },
+    answers: { 200: { json: 'RestrictedTicket' } },
   },
   'POST /v1/tickets/aggregates/:type/:id': {
     id: 'createEventsTicket',
@@ -47,6 +45,6 @@ export const ticketOperations = {
     description: usage,
     body: { json: named('NewEventsTicket', z.strictObject({ validForMs })) },
     isBodyOptional: true,
-    answers: { 200: { json: ticket } },
+    answers: { 200: { json: 'RestrictedTicket' } },
   },
 } satisfies Readonly<Record<string, Operation>>

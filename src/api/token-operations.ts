@@ -1,9 +1,7 @@
 // The HTTP routes of named access tokens.
 import { z } from 'zod'
-import { type Verb, verbs } from '../core/rights.ts'
 import type { Operation } from './operation.ts'
-import { named, schemaOf, time } from './schema-of.ts'
-import type { OwnAccess, TokenStatus } from './tokens-api.ts'
+import { named, time } from './request-schemas.ts'
 
 const may = z
   .array(z.string())
@@ -11,24 +9,7 @@ const may = z
     'Permissions, such as `execute bank_account/* DepositMoney`, `query balance` or `metrics`. `*` allows everything.',
   )
 
-const fields = { name: z.string(), may, created: time(), expires: time().nullable() }
-const status = schemaOf<TokenStatus>()('Token', z.object(fields))
-
 const timeoutMs = z.int().min(1).optional()
-
-const ownAccess = schemaOf<OwnAccess>()(
-  'OwnAccess',
-  z.object({
-    name: z
-      .string()
-      .nullable()
-      .describe('The name of the access token. Null for an unnamed caller, which has every permission.'),
-    may,
-    verbs: z
-      .array(z.enum(Object.keys(verbs) as [Verb, ...Verb[]]))
-      .describe('The verbs for which the caller has any permission, including implied ones.'),
-  }),
-)
 
 export const tokenOperations = {
   'GET /v1/access': {
@@ -36,14 +17,14 @@ export const tokenOperations = {
     group: 'tokens',
     right: 'any',
     summary: 'Returns the permissions of the caller',
-    answers: { 200: { json: ownAccess } },
+    answers: { 200: { json: 'OwnAccess' } },
   },
   'GET /v1/tokens': {
     id: 'getTokens',
     group: 'tokens',
     right: '*',
     summary: 'Lists the access tokens with their permissions',
-    answers: { 200: { json: named('Tokens', z.array(status)) } },
+    answers: { 200: { json: 'Tokens' } },
     call: { method: 'tokens.list' },
   },
   'POST /v1/tokens': {
@@ -66,7 +47,7 @@ export const tokenOperations = {
         }),
       ),
     },
-    answers: { 200: { json: named('CreatedToken', z.object({ ...fields, token: z.string() })) } },
+    answers: { 200: { json: 'CreatedToken' } },
     call: { method: 'tokens.create', bodyArguments: ['name'], isOnce: true },
   },
   'POST /v1/tokens/:name/rights': {
@@ -76,7 +57,7 @@ export const tokenOperations = {
     audited: ['may'],
     summary: 'Adds permissions to an access token',
     body: { json: named('MoreRights', z.strictObject({ may, timeoutMs })) },
-    answers: { 200: { json: status } },
+    answers: { 200: { json: 'Token' } },
     errors: ['ENTITY_NOT_FOUND'],
     call: { method: 'tokens.allow', bodyArguments: ['may'] },
   },
@@ -86,7 +67,7 @@ export const tokenOperations = {
     right: '*',
     audited: [],
     summary: 'Revokes an access token on every node',
-    answers: { 200: { json: named('RevokedToken', z.object({ revoked: z.string() })) } },
+    answers: { 200: { json: 'RevokedToken' } },
     errors: ['ENTITY_NOT_FOUND'],
     call: {
       method: 'tokens.revoke',

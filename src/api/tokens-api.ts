@@ -11,7 +11,7 @@ export const hashOfToken = (token: string): string => hash('sha256', token)
 
 /** A named access token, without its secret. */
 export type TokenStatus = Pick<AccessToken, 'name' | 'may' | 'created'> & {
-  /** The expiry time in ISO 8601, or null if the token is valid until it is revoked. */
+  /** The expiry time in ISO 8601, or null if the token is valid until it is revoked. @format date-time */
   readonly expires: string | null
 }
 
@@ -40,8 +40,12 @@ export interface TokensApi {
 
 /** The caller's permissions, as the server reports them. */
 export interface OwnAccess {
+  /** The name of the access token. Null for an unnamed caller, which has every permission. */
   readonly name: string | null
+  /**
+   * Permissions, such as `execute bank_account/* DepositMoney`, `query balance` or `metrics`. `*` allows everything.
+   */
   readonly may: readonly string[]
-  /** The verbs for which the caller has any permission. */
+  /** The verbs for which the caller has any permission, including implied ones. */
   readonly verbs: readonly Verb[]
 }

@@ -1,8 +1,7 @@
 // The HTTP route that signs users in during development.
 import { z } from 'zod'
 import type { Operation } from './operation.ts'
-import { named, schemaOf, time } from './schema-of.ts'
-import type { SignedJwt } from './users-api.ts'
+import { named } from './request-schemas.ts'
 
 export const signInRoute = '/v1/dev/sign-in'
 
@@ -24,7 +23,7 @@ export const userOperations = {
       ),
     },
     answers: {
-      200: { json: schemaOf<SignedJwt>()('SignedJwt', z.object({ jwt: z.string(), expiresAt: time() })) },
+      200: { json: 'SignedJwt' },
     },
   },
 } satisfies Readonly<Record<string, Operation>>

@@ -75,6 +75,7 @@ export interface DevelopmentSignIn {
 
 export interface SignedJwt {
   readonly jwt: string
+  /** @format date-time */
   readonly expiresAt: string
 }
 

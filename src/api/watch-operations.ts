@@ -1,24 +1,10 @@
 // The HTTP route of live queries. It is separate from the routes of questions, where every name in the query string
 // belongs to the user.
 import { z } from 'zod'
-import { failure } from './event-schemas.ts'
 import { failover, type Operation, timeoutMs } from './operation.ts'
-import { count, named } from './schema-of.ts'
+import { named } from './request-schemas.ts'
 
 export const watchRoute = '/v1/watch/:name/:question'
-
-const history = named(
-  'WatchedHistory',
-  z.object({
-    history: z.string().optional().describe('Identifies the history of the ids in this stream.'),
-    isReset: z
-      .boolean()
-      .optional()
-      .describe(
-        'True if a restore or a recovery has lost entries before `after`, so the watch starts afresh.',
-      ),
-  }),
-)
 
 const watchesMax = 1000
 
@@ -52,18 +38,6 @@ export const watchList = named(
       )
       .min(1)
       .max(watchesMax),
-  }),
-)
-
-const sharedMessage = named(
-  'WatchListUpdate',
-  z.object({
-    watch: count().describe('The index of the watch in the request.'),
-    token: z.string().optional().describe('The position token of the answer.'),
-    answer: z.unknown().optional().describe('The whole answer. It is absent if the client already has it.'),
-    digest: z.string().optional().describe('Identifies `answer`.'),
-    ...history.shape,
-    error: failure.shape.error.optional().describe('The error that has ended this watch.'),
   }),
 )
 
@@ -109,8 +83,8 @@ export const watchOperations = {
     ],
     answers: {
       200: {
-        messages: named('WatchedAnswer', z.unknown().describe('The whole answer to the question.')),
-        named: { token: named('WatchedToken', z.object({})), history, failure },
+        messages: 'WatchedAnswer',
+        named: { token: 'WatchedToken', history: 'WatchedHistory', failure: 'Error' },
       },
       204: { isEmpty: true, description: 'An `EventSource` has reconnected after a permanent failure.' },
     },
@@ -126,7 +100,7 @@ export const watchOperations = {
     description:
       'Each watch is authorised and fails separately. `event: failure` ends all of them, for example when the JWT expires. To change the list, close the stream and send the new list to any node, with the last `token`, `history` and `digest` of each watch.',
     body: { json: watchList },
-    answers: { 200: { messages: sharedMessage, named: { failure } } },
+    answers: { 200: { messages: 'WatchListUpdate', named: { failure: 'Error' } } },
     errors: ['UNKNOWN_QUERY', 'UNKNOWN_QUESTION', 'QUERY_FAILED', 'QUERY_LAGGING', 'OVERLOADED', 'TIMEOUT'],
   },
 } satisfies Readonly<Record<string, Operation>>

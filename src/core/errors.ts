@@ -65,8 +65,11 @@ export type ErrorCode = keyof typeof errorTable
 
 /** The serialized form of a {@link GlynError}, used by `--json`, HTTP and the peer protocol. */
 export interface ErrorBody {
+  /** A stable error code. */
   readonly code: string
+  /** A description for people. Its wording may change between releases. */
   readonly message: string
+  /** True if the same request, with the same command id, may succeed later. */
   readonly retryable: boolean
   readonly details?: unknown
 }

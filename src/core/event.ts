@@ -18,15 +18,19 @@ export interface EventEnvelope<Event extends DomainEvent = DomainEvent> {
    */
   readonly id: string
   readonly aggregate: AggregateKey
-  /** The event's number within its aggregate, from 1 and without gaps. */
+  /** The event's number within its aggregate, from 1 and without gaps. @count @minimum 1 */
   readonly sequence: number
   readonly position: Position
   readonly type: Event['type']
+  /** The schema version of the data. @count @minimum 1 */
   readonly version: number
   readonly data: Event['data']
   readonly metadata: Metadata
   readonly commandId: string
-  /** The time of the leader's decision, as ISO 8601 in UTC. Order events by position or sequence, never by time. */
+  /**
+   * The time of the leader's decision, as ISO 8601 in UTC. Order events by position or sequence, never by time.
+   * @format date-time
+   */
   readonly time: string
   /** The id of the key that encrypts the stored data. It is absent if the data is not encrypted. */
   readonly key?: string

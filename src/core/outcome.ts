@@ -10,13 +10,13 @@ export interface Accepted<Event extends DomainEvent = DomainEvent> {
   readonly aggregate: AggregateKey
   /** Empty if the command produced no events. */
   readonly events: readonly EnvelopeOf<Event>[]
-  /** The sequence of the aggregate after this command. */
+  /** The sequence of the aggregate after this command. @count */
   readonly sequence: number
   /** The position of the events, or the current position of the partition if there are none. */
   readonly position: Position
-  /** A position token. Pass it as `--after` to read your writes on any node. */
+  /** A position token, for `after` and `from`. Pass it as `after` to read your writes on any node. */
   readonly token: string
-  /** The number of replicas known to have fsynced the events at the time of the reply. */
+  /** The number of replicas known to have fsynced the events at the time of the reply. @count */
   readonly replicas: number
   /** True if this command id was already decided. The events are then those of the first outcome. */
   readonly replayed: boolean
@@ -26,6 +26,7 @@ export interface Accepted<Event extends DomainEvent = DomainEvent> {
 export interface Rejected<Code extends string = string> {
   readonly type: 'rejected'
   readonly commandId: string
+  /** The rejection code, as the aggregate defines it. */
   readonly code: Code
   readonly message: string
   readonly details?: unknown

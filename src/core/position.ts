@@ -2,7 +2,9 @@
 
 /** A position in the log of one partition. Indexes start at 1. */
 export interface Position {
+  /** @count */
   readonly partition: number
+  /** @count */
   readonly index: number
 }
 

@@ -59,8 +59,11 @@ export interface AccessToken {
   readonly name: string
   /** SHA-256 of the token, in hex. */
   readonly hash: string
+  /**
+   * Permissions, such as `execute bank_account/* DepositMoney`, `query balance` or `metrics`. `*` allows everything.
+   */
   readonly may: readonly string[]
-  /** The creation time. Like `expires`, it is ISO 8601 in UTC. */
+  /** The creation time. Like `expires`, it is ISO 8601 in UTC. @format date-time */
   readonly created: string
   /** If omitted, the token is valid until it is revoked. */
   readonly expires?: string

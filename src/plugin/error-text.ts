@@ -8,6 +8,7 @@ import { plainStack } from './plugin-files.ts'
 export interface LastError {
   readonly message: string
   readonly stack: string | null
+  /** @format date-time */
   readonly time: string
 }
 

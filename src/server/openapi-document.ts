@@ -1,12 +1,14 @@
 // Generates the OpenAPI document from the server's routes, their operations and the node's definitions.
 import { z } from 'zod'
 import { command } from '../api/aggregate-operations.ts'
-import { failure } from '../api/event-schemas.ts'
 import { eventStream, ndjson } from '../api/media-types.ts'
 import type { LoadedDefinitions } from '../api/node-api.ts'
-import type { Body, Operation, Parameter } from '../api/operation.ts'
+import type { Answer, Body, Operation, Parameter } from '../api/operation.ts'
 import { operations } from '../api/operations.ts'
-import { schemas } from '../api/schema-of.ts'
+import { schemas } from '../api/request-schemas.ts'
+import generated from '../api/response-schemas.json' with { type: 'json' }
+import { statusOfError } from '../api/status-of-error.ts'
+import { errorSummaries } from '../core/error-summaries.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import { toJsonSchema } from '../core/json-schema.ts'
 import { packageVersion } from '../platform/version.ts'
@@ -100,10 +102,10 @@ export function createDocument(
       responses: {
         Error: {
           description: 'The request failed. The error code gives the reason and determines the HTTP status.',
-          ...contentOf({ json: failure }),
+          ...contentOf({ json: 'Error' }),
         },
       },
-      schemas: { ...schemasByName(), ...data },
+      schemas: { ...requestSchemas(), ...responseSchemas(), ...data },
     },
   }
 }
@@ -233,7 +235,7 @@ const describeParameter = ({ name, in: location, description, schema }: Paramete
   schema,
 })
 
-function contentOf(body: Body): { readonly content: object } {
+function contentOf(body: Body | Answer): { readonly content: object } {
   if ('json' in body) return { content: { 'application/json': { schema: referTo(body.json) } } }
   if ('text' in body) return { content: { [body.text]: {} } }
   const schema = { type: 'string' }
@@ -247,8 +249,8 @@ function contentOf(body: Body): { readonly content: object } {
   }
 }
 
-function referTo(schema: z.ZodType): { readonly $ref: string } {
-  const id = schemas.get(schema)?.id
+function referTo(schema: z.ZodType | string): { readonly $ref: string } {
+  const id = typeof schema === 'string' ? schema : schemas.get(schema)?.id
   if (id === undefined) throw new GlynError('INTERNAL', 'a schema of src/api has no name')
   return { $ref: refOf(id) }
 }
@@ -259,9 +261,20 @@ const nameOfSchema = (owner: string, name: string): string =>
 
 const refOf = (id: string): string => `#/components/schemas/${id}`
 
-function schemasByName(): object {
+/** Adds the list of error codes, which no docstring has, to the generated schemas. */
+function responseSchemas(): object {
+  const codes = Object.entries(errorSummaries).map(
+    ([code, { meaning, action }]) =>
+      `- \`${code}\` (${statusOfError[code as ErrorCode]}): ${meaning} ${action}`,
+  )
+  const ErrorBody = structuredClone(generated.ErrorBody)
+  ErrorBody.properties.code.description += ` The codes, with their HTTP statuses:\n\n${codes.join('\n')}`
+  return { ...generated, ErrorBody }
+}
+
+function requestSchemas(): object {
   const made = z.toJSONSchema(schemas, {
-    // Responses may gain fields, so only objects that refuse unknown fields are closed.
+    // Only objects that refuse unknown fields are closed.
     io: 'input',
     uri: refOf,
     override({ jsonSchema }) {

@@ -18,19 +18,20 @@ const blockedAfterMs = 3000
 
 /** The progress of a node that is leaving the cluster. */
 export interface LeaveProgress {
-  /** The number of data partitions that still have a replica on this node, according to their leaders. */
+  /** The number of data partitions that still have a replica on this node, according to their leaders. @count */
   readonly replicas: number
-  /** The number of partitions that this node still leads. */
+  /** The number of partitions that this node still leads. @count */
   readonly leads: number
-  /** The number of replicas when this call started to watch. */
+  /** The number of replicas when this call started to watch. @count */
   readonly total: number
   /** Descriptions of what blocks the departure. Empty while replicas are moving. */
   readonly waitsFor: readonly string[]
   /**
    * The number of voters per partition after the node has left. `copiesWanted` is the desired number. Nodes before
-   * 0.4.0 omit both, and so do nodes whose log is in a database.
+   * 0.4.0 omit both, and so do nodes whose log is in a database. @count
    */
   readonly copiesLeft?: number | undefined
+  /** The number of voters that each partition should have. @count */
   readonly copiesWanted?: number | undefined
 }
 

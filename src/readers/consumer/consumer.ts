@@ -20,9 +20,9 @@ export interface ConsumerDefinition {
    * ordered per partition.
    */
   readonly order?: 'cluster'
-  /** An event is parked after this many failures. */
+  /** An event is parked after this many failures. @count */
   readonly maxAttempts: number
-  /** When the consumer was created, in ISO 8601. */
+  /** When the consumer was created, in ISO 8601. @format date-time */
   readonly created: string
   /** Present if `project` created the consumer. Its position then mirrors a checkpoint in another database, and it cannot be pulled. */
   readonly projection?: ProjectionSettings
@@ -33,8 +33,8 @@ export interface ProjectionSettings {
   /** Whether it blocks the removal of events by `ends` and `carry`. */
   readonly needsEnded: boolean
   /**
-   * When it last started without a checkpoint although it had handled events, in ISO 8601. Its read model may then count
-   * events twice. `confirmRebuild` removes this field.
+   * When it last started without a checkpoint although it had handled events, in ISO 8601. Its read model may then
+   * count events twice. `confirmRebuild` removes this field. @format date-time
    */
   readonly rebuiltAt?: string
 }

@@ -27,11 +27,13 @@ export interface ParkedEvent {
   /** The event's id. */
   readonly event: string
   readonly type: string
+  /** @count */
   readonly sequence: number
+  /** @count */
   readonly attempts: number
   /** The last error message that the client reported. */
   readonly message: string
-  /** When the event was parked, in ISO 8601. */
+  /** When the event was parked, in ISO 8601. @format date-time */
   readonly time: string
   /**
    * `retrying` means that the event and those held back behind it are being redelivered. For an activity or a

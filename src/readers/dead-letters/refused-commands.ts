@@ -14,16 +14,19 @@ export interface RefusedCommand {
   readonly aggregate: AggregateKey
   /** The command's type. Its data is stored with the step that decided it. */
   readonly command: string
-  /** Set if the entry is an event at which the process failed. `command` and `aggregate` then describe that event. */
+  /**
+   * Set if the entry is not a command, but an event that the process manager failed to handle. `command` and
+   * `aggregate` then describe that event.
+   */
   readonly event?: string
   /** A domain rejection code, or an error code from docs/reference/errors.md. */
   readonly code: string
   readonly message: string
-  /** The time of the last refusal, in ISO 8601. */
+  /** The time of the last refusal, in ISO 8601. @format date-time */
   readonly time: string
   /**
    * The attempt number in the command's next id. A rejection is the permanent outcome of its id, so a retry needs a new
-   * one. A command without an outcome keeps its id, because it may have been accepted.
+   * one. A command without an outcome keeps its id, because it may have been accepted. @count
    */
   readonly attempt: number
 }

@@ -13,7 +13,7 @@ import type { Reacted } from './instance-state.ts'
 /** An instance of a process manager that keeps reacting to the events of its own commands. */
 export interface OwnChain {
   readonly instance: string
-  /** How often in a row it has answered such an event with a command, as far as this node has seen. */
+  /** How often in a row it has answered such an event with a command, as far as this node has seen. @count */
   readonly rounds: number
   /** The type of the most recent of those events. */
   readonly eventType: string

@@ -10,17 +10,20 @@ import { abbreviationText } from './time-zone.ts'
 
 /** The timers that a process manager dropped because their date had passed, and that had no `late` or `skipAfter`. */
 export interface DroppedTimers {
-  /** Their number. It is reset when none has been dropped for a day, and when the node restarts. */
+  /** Their number. It is reset when none has been dropped for a day, and when the node restarts. @count */
   readonly count: number
   /** The instance that dropped the most recent one. */
   readonly instance: string
-  /** The date for which that timer was meant, in ISO 8601. */
+  /** The date for which that timer was meant, in ISO 8601. @format date-time */
   readonly dueAt: string
 }
 
 /** The part of a process manager's status that warns about its timers. Empty fields are omitted. */
 export interface TimerWarnings {
-  /** Set if this node has seen the process drop a timer in the last day. */
+  /**
+   * Timers that a process dropped on this node because their date had passed, with the instance and date of the last
+   * one. Reported for a day.
+   */
   readonly droppedTimers?: DroppedTimers
   /** The time zone abbreviations, such as `BST`, in the timers that the process has set since this node started. */
   readonly ambiguousTimeZones?: readonly string[]

@@ -173,12 +173,15 @@ export type QueryState = 'loading' | 'running' | 'catching-up' | 'retrying' | 'p
 
 /** The progress of a build, counted in entries across all partitions. */
 export interface BuildProgress {
+  /** @count */
   readonly done: number
+  /** @count */
   readonly total: number
 }
 
 /** The next version of a query, while it is being built alongside the serving version. */
 export interface QueryBuild {
+  /** @count */
   readonly version: number
   /** The hex SHA-256 hash of its code. Null until it is loaded. */
   readonly contentHash: string | null
@@ -189,8 +192,8 @@ export interface QueryBuild {
   readonly progress: BuildProgress
   readonly lastError: QueryStatus['lastError']
   /**
-   * Present if it has parked more entries than the serving version. It takes over only when they have been retried or
-   * dropped. Until then, the query's `parked`, `held` and dead letters are those of this version.
+   * Present if the new version has parked more entries than the serving version. It takes over only when an operator
+   * has retried or dropped them. Until then, the query's `parked`, `held` and dead letters are those of this version.
    */
   readonly hasTooManyParked?: true
 }
@@ -200,15 +203,17 @@ export interface IncompleteReadModel {
   readonly progress: BuildProgress
   /** Why it is not complete yet. */
   readonly reason: string
-  /** How long it has been building since the node started. */
+  /** How long it has been building since the node started. @count */
   readonly forMs: number
 }
 
 /** Counts of `onMessage` deliveries since the node started. */
 export interface MessageCounts {
+  /** @count */
   readonly handled: number
+  /** @count */
   readonly failed: number
-  /** Messages that were not delivered, because the query was not running or its queue was full. */
+  /** Messages that were not delivered, because the query was not running or its queue was full. @count */
   readonly dropped: number
 }
 
@@ -221,22 +226,22 @@ export interface FailedAnswer {
    * - `recovered`: it has not failed for 15 minutes, or since the query's code was replaced.
    */
   readonly state: 'failing' | 'occasional' | 'recovered'
-  /** The number of failed calls since the node started. */
+  /** The number of failed calls since the node started. @count */
   readonly failures: number
   readonly lastError: NonNullable<QueryStatus['lastError']>
 }
 
 /** Where a query with `copies` runs. Nodes are listed by name. */
 export interface QueryCopiesStatus {
-  /** The value of `copies`. */
+  /** The value of `copies` in the definition. @count */
   readonly wanted: number
   /** The nodes that the query is placed on. While it is empty, the query runs on every node. */
   readonly nodes: readonly string[]
   /** The nodes that keep their copy until those have caught up. */
   readonly retiring: readonly string[]
   /**
-   * Present if the node that was asked has no copy. The status then describes the copy on this node. Null if no copy
-   * could be reached.
+   * Present if the node that was asked has no copy. It names the node whose copy the status describes, and is null if
+   * no copy could be reached.
    */
   readonly answeredBy?: string | null
 }
@@ -249,37 +254,48 @@ export interface QueryStatus extends Partial<ReaderCost> {
   readonly name: string
   /** The original name, if the query was renamed. */
   readonly formerly?: string
+  /** @count */
   readonly version: number
   readonly state: QueryState
   /** The error that blocks the query in the states `retrying`, `failed` and `stopped`. Omitted otherwise. */
   readonly reason?: string
-  /** The number of committed entries that the query has not processed yet, across all partitions. */
+  /** The number of committed entries that the query has not processed yet, across all partitions. @count */
   readonly lag: number
   /** The approximate age of the oldest unprocessed event, or 0 if there is none. */
   readonly lagSeconds: number
   /** Events handled per second, over the last few seconds. */
   readonly ratePerSecond: number
-  /** The number of entries (one per command) that are parked as dead letters because the handler failed on them. */
+  /**
+   * The number of entries (one per command) that are parked as dead letters because the handler failed on them. @count
+   */
   readonly parked: number
-  /** The number of entries that are queued behind a parked entry of the same aggregate. */
+  /** The number of entries that are queued behind a parked entry of the same aggregate. @count */
   readonly held: number
-  /** The progress of the first catch-up since the query started. Null at other times. */
+  /**
+   * The progress of the first catch-up since the query started, in log entries summed over all partitions. Null at
+   * other times.
+   */
   readonly progress: BuildProgress | null
   readonly building: QueryBuild | null
   /** Present while the query has no complete read model to answer from. */
   readonly incomplete?: IncompleteReadModel
+  /** The last processed index, by partition. @count */
   readonly positions: Readonly<Record<string, number>>
   readonly file: string | null
   readonly lastError: {
     readonly message: string
     readonly stack: string | null
+    /** @format date-time */
     readonly time: string
   } | null
-  /** Present in `queries.list` for a query with `copies`. */
+  /** Present in the list of queries for a query that runs on some nodes only, because it defines `copies`. */
   readonly copies?: QueryCopiesStatus
   /** Omitted for a query without `onMessage`. */
   readonly messages?: MessageCounts
-  /** Omitted if no answer has failed since the node started. */
+  /**
+   * The questions whose answers have thrown, hung or been too large on this node. Omitted if no answer has failed since
+   * the node started.
+   */
   readonly failedAnswers?: readonly FailedAnswer[]
 }
 

@@ -19,42 +19,49 @@ export interface ReactionStatus extends TimerWarnings, CallStatus, Partial<Reade
   /** The original name, if it was renamed. Ids and stored data keep using this name. */
   readonly formerly?: string
   /**
-   * Set for a new reaction if others of its kind have a checkpoint but no file. One of them may be its original name.
+   * Set for a new handler or process manager: the names of those of the same kind that have a checkpoint but no file.
+   * One may be its former name.
    */
   readonly leftBehind?: readonly string[]
   readonly kind: 'handler' | 'process'
   /** Set for a handler that is an activity. */
   readonly isActivity?: true
   readonly file: string | null
-  /** The version of a process manager that this node has loaded. Earlier releases omit it. */
+  /** The version of a process manager that this node has loaded. Earlier releases omit it. @count */
   readonly version?: number
-  /** The version of a process manager that the cluster runs. While it differs from `version`, this node holds the work. */
+  /**
+   * The version of a process manager that the cluster runs. While it differs from `version`, this node holds the work.
+   * @count
+   */
   readonly activeVersion?: number
   /**
    * `loading` means that its file or a checkpoint is still loading. `retrying` means that something failed; see
    * `lastError`. `stopped` means that it stopped on some partition, because of `onError` or `lost`.
    */
   readonly state: 'loading' | 'running' | 'retrying' | 'stopped' | 'failed'
-  /** The number of partitions that this node leads, and so runs it on. */
+  /**
+   * The number of partitions that the figures cover. In the status of a node, these are the partitions that it leads.
+   * @count
+   */
   readonly partitions: number
-  /** The number of entries in these partitions that it has not finished. */
+  /** The number of entries in these partitions that it has not finished. @count */
   readonly lag: number
-  /** How long the oldest of those entries has waited, as far as this node knows, or 0 if there is none. */
+  /** The age of the oldest unprocessed entry, as far as this node knows, or 0 if there is none. */
   readonly lagSeconds: number
-  /** The number of pending timers in these partitions. */
+  /** The number of pending timers in these partitions. @count */
   readonly timers: number
   /**
-   * The cluster-wide number of refused commands of a process or an activity that wait for an operator (see `processes.refused`), or
-   * null if this node cannot tell.
+   * The cluster-wide number of refused commands of a process or an activity that wait for an operator (see
+   * `processes.refused`), or null if this node cannot tell. @count
    */
   readonly refused: number | null
-  /** The number of events that a handler has parked in these partitions. Earlier releases omit it. */
+  /** The number of events that a handler has parked in these partitions. Earlier releases omit it. @count */
   readonly parked?: number
-  /** The number of events ignored because their instance had ended, since this node started. */
+  /** The number of events ignored because their instance had ended, since this node started. @count */
   readonly passedOver: number
   /**
    * The partitions in which the shared store lost events that it may have acted on. It is stopped there until
-   * `resumeReactions` is called.
+   * `resumeReactions` is called. @count
    */
   readonly lost: readonly number[]
   readonly lastError: LastError | null

@@ -6,22 +6,23 @@ import { sumWaits, type Waits } from './waits.ts'
 export interface FanOutProgress {
   /** The id of the event. */
   readonly event: string
-  /** The number of pages whose commands all have outcomes, and the number of those commands. */
+  /** The number of pages whose commands all have outcomes. @count */
   readonly pages: number
+  /** The commands of these pages. @count */
   readonly commands: number
-  /** When this node began or resumed the fan-out, in ISO 8601. */
+  /** When this node began or resumed the fan-out, in ISO 8601. @format date-time */
   readonly startedAt: string
 }
 
 /** The promises of a handler file that were rejected while nobody awaited them. They fail no call. */
 export interface UnhandledRejections {
-  /** Their number. It starts again after 15 minutes without one. */
+  /** Their number. It starts again after 15 minutes without one. @count */
   readonly count: number
   /** The id of the event whose call created the last such promise, or null if that is not known. */
   readonly event: string | null
   /** The reason of the last rejection. */
   readonly message: string
-  /** The time of the last rejection, in ISO 8601. */
+  /** The time of the last rejection, in ISO 8601. @format date-time */
   readonly time: string
 }
 
@@ -33,11 +34,14 @@ export interface CallStatus {
   readonly waitsForServer?: true
   /** The events of an activity, or of a handler with `concurrency`, that are in progress. */
   readonly calls?: {
-    /** The events whose call is running, or whose result is being recorded or sent. */
+    /** The number of events whose call is running, or whose result is being recorded or sent. @count */
     readonly running: number
-    /** The events that wait for a free slot or for the rate limit. */
+    /** The number of events that wait for a free slot or for the rate limit. @count */
     readonly waiting: number
-    /** The slow and failing events on the list of waiting retries. They may also count as running or waiting. */
+    /**
+     * The number of slow or failing events on the list of waiting retries. They may also count as running or waiting.
+     * @count
+     */
     readonly deferred: number
   }
   /**
@@ -45,9 +49,16 @@ export interface CallStatus {
    * retries is full, so no further events are read. `refused-list`: the list of refused commands is full.
    */
   readonly waitsFor?: 'level' | 'retry-list' | 'refused-list'
-  /** Why its unfinished events wait. It is omitted if nothing waits. */
+  /**
+   * The number of events that wait for each reason, without the events behind them. A reason that stops the whole
+   * reaction, such as `paused`, is present even if its number is 0. Later releases may add reasons. The field is
+   * omitted if nothing waits. @count @record
+   */
   readonly waits?: Waits
-  /** The highest number of failed attempts at an event that is being retried. It is omitted if there is no such event. */
+  /**
+   * The highest number of failed attempts at an event that is being retried. It is omitted if there is no such event.
+   * @count
+   */
   readonly failedAttempts?: number
   /** The oldest fan-outs in progress, at most 20. It is omitted if there are none. */
   readonly fanOuts?: readonly FanOutProgress[]

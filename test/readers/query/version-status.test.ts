@@ -1,7 +1,7 @@
 // Why a query does not go on: the first thing that is in its way, and not something that failed earlier.
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { queryState } from '../../../src/api/query-schemas.ts'
+import schemas from '../../../src/api/response-schemas.json' with { type: 'json' }
 import {
   describeQueryStall,
   describeQueryState,
@@ -67,7 +67,7 @@ t.test('the first thing that is in its way is the answer', async t => {
     t.equal(describeQueryStall(status) !== null, isQueryStalled(status), 'who stands still is a problem')
     t.equal(describeQueryStall(status)?.because, reason)
   }
-  t.same(new Set(states), new Set(queryState.options), 'there are no other states')
+  t.same(new Set(states), new Set(schemas.QueryStatus.properties.state.enum), 'there are no other states')
 })
 
 t.test('a version that is built beside it is told of when it fails', async t => {

@@ -11,7 +11,9 @@ import { type Forgotten, forgottenEventType } from '../../../core/system-types.t
  * earlier entry of their aggregate.
  */
 export interface ParkedCounts {
+  /** @count */
   readonly failed: number
+  /** @count */
   readonly held: number
 }
 
@@ -27,9 +29,9 @@ export interface ParkedEntry extends Position {
   /** The message of the handler's error, or null for a held entry. */
   readonly message: string | null
   readonly stack: string | null
-  /** The number of failed handler calls for this entry. */
+  /** The number of failed handler calls for this entry. @count */
   readonly attempts: number
-  /** When the entry was parked or last failed, in ISO 8601. */
+  /** When the entry was parked or last failed, in ISO 8601. @format date-time */
   readonly time: string
 }
 

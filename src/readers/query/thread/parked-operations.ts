@@ -27,7 +27,7 @@ export type ParkedSelection = { readonly all: true } | { readonly of: string }
 
 /** A parked entry as lists show it, with only the ids and types of its events. */
 export interface ParkedSummary extends Omit<ParkedEntry, 'partition' | 'index' | 'events'> {
-  /** `<partition>:<index>`. */
+  /** The position of the entry: `<partition>:<index>`. */
   readonly entry: string
   readonly events: readonly { readonly id: string; readonly type: string }[]
 }
@@ -41,9 +41,9 @@ export interface ParkedList {
 
 /** The result of retrying or dropping parked entries. */
 export interface ParkedOutcome {
-  /** The number of discarded entries. */
+  /** The number of discarded entries. @count */
   readonly dropped: number
-  /** The number of entries that were handled and are no longer parked. */
+  /** The number of entries that were handled and are no longer parked. @count */
   readonly handled: number
   /** The first 100 entries on which the handler failed again. */
   readonly failed: readonly Pick<ParkedSummary, 'entry' | 'aggregate' | 'message' | 'stack'>[]

@@ -1,0 +1,42 @@
+// Generates src/api/response-schemas.json from the types in src/api/responses.ts. With `--check` it writes nothing, and
+// fails if the file is outdated. It is in this folder because it needs typedoc's compiler.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import ts from 'typescript'
+import { createConverter } from './schema-of-type.ts'
+
+const root = join(import.meta.dirname, '../..')
+
+/** Returns the text of the generated file, with one line for each entry of `Responses` in `source`. */
+export function generateSchemas(source: string): string {
+  const { config } = ts.readConfigFile(join(root, 'tsconfig.json'), ts.sys.readFile)
+  const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, root)
+  const program = ts.createProgram([source], { ...options, types: [] })
+  const checker = program.getTypeChecker()
+  const entriesOf = (name: string): ts.Symbol[] => {
+    const { statements = [] } = program.getSourceFile(source) ?? {}
+    const found = statements.find(node => ts.isInterfaceDeclaration(node) && node.name.text === name)
+    if (found === undefined) throw new Error(`${source} has no interface ${name}`)
+    return checker.getTypeAtLocation(found).getProperties()
+  }
+  const responses = entriesOf('Responses')
+  const names = new Map(
+    [...responses, ...entriesOf('RequestParts')]
+      .map(entry => [checker.getTypeOfSymbol(entry), entry.name] as const)
+      // Lists, records and `unknown` have no identity: other fields have the same type by coincidence.
+      .filter(([type]) => type.isUnion() || (type.getProperties().length > 0 && !checker.isArrayType(type))),
+  )
+  const convert = createConverter(checker, names)
+  return `{\n${responses.map(entry => `"${entry.name}":${JSON.stringify(convert(entry))}`).join(',\n')}\n}\n`
+}
+
+// Node.js 23 and 24.0 have no `import.meta.main`.
+if (import.meta.main ?? process.argv[1] === import.meta.filename) {
+  const file = 'src/api/response-schemas.json'
+  const text = generateSchemas(join(root, 'src/api/responses.ts'))
+  if (!process.argv.includes('--check')) writeFileSync(join(root, file), text)
+  else if (readFileSync(join(root, file), 'utf8') !== text) {
+    process.stderr.write(`${file} is outdated. Run \`npm run schemas\`, and commit the result.\n`)
+    process.exitCode = 1
+  }
+}
