@@ -1,6 +1,6 @@
 // Starts nodes for the bench, either embedded in this process or as OS processes of the executable.
 import { type ChildProcess, spawn } from 'node:child_process'
-import { cpSync, mkdirSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -30,6 +30,9 @@ export function createConfig(folder: string): string {
   const config = join(folder, 'config')
   mkdirSync(config, { recursive: true })
   cpSync(aggregates, join(config, 'aggregates'), { recursive: true })
+  // This field affects only types, and the older release of `--against` would report it as a problem.
+  const account = join(config, 'aggregates/bank-account.ts')
+  writeFileSync(account, readFileSync(account, 'utf8').replace('typesFromSchemas: true,', ''))
   return config
 }
 
