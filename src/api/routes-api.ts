@@ -44,6 +44,8 @@ export interface MatchedRoute {
 export interface NodeRoutes {
   /** `path` is still percent-encoded, and has no query. A route of this path that lacks the method serves a 405. */
   match(method: string, path: string): MatchedRoute | undefined
+  /** Whether the file of some route is not served. Its path is then unknown. */
+  hasMissing(): boolean
   /** The durations of the requests that reached the code of a route, by its path. */
   timings(): ReadonlyMap<string, Timing>
 }

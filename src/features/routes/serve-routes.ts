@@ -52,7 +52,7 @@ interface RouteRecord {
   minute: { readonly startedMs: number; lines: number }
 }
 
-export interface ServedRoutes extends NodeRoutes {
+export interface ServedRoutes extends Omit<NodeRoutes, 'hasMissing'> {
   status(): readonly RouteStatus[]
 }
 

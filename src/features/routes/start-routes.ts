@@ -46,7 +46,7 @@ export async function startRoutes({ from, ...needs }: RoutesNeeds): Promise<Runn
   return {
     attach(called) {
       attached = called
-      return { match, timings }
+      return { match, timings, hasMissing: () => source.problems().some(({ isServed }) => !isServed) }
     },
     health: () => ({ routes: status(), problems: source.problems() }),
     code: () => Object.fromEntries(source.served().map(({ host, hash }) => [host.name, hash])),

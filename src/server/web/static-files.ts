@@ -6,6 +6,7 @@ import { extname, isAbsolute, join, relative, resolve, sep } from 'node:path'
 import send from '@fastify/send'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { NodeApi } from '../../api/node-api.ts'
+import { routesOf } from '../../api/routes-api.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { createCallSignal } from '../call-signal.ts'
@@ -87,7 +88,7 @@ export async function createStaticFiles(options: StaticFolder) {
         await reply.redirect(`${path}/${request.url.slice(path.length)}`)
         return true
       }
-      if (found === undefined && asksForPage(request, name)) found = await findFile(folder, index)
+      if (found === undefined && asksForPage(request, name, node)) found = await findFile(folder, index)
       if (found !== undefined) await sendFile(reply, found, node)
       return found !== undefined
     } finally {
@@ -125,12 +126,16 @@ async function findFile(folder: string, wanted: string): Promise<Found | undefin
   }
 }
 
-/** A script, an image or a `fetch` must get 404 instead of HTML. Clients such as curl do not say what they want. */
-const asksForPage = ({ headers }: FastifyRequest, name: string): boolean =>
+/**
+ * A script, an image or a `fetch` must get 404 instead of HTML. Clients such as curl do not say what they want, and may
+ * mean a route whose file has not loaded.
+ */
+const asksForPage = ({ headers }: FastifyRequest, name: string, node: NodeApi): boolean =>
   headers.accept?.includes('text/html') === true ||
   (extname(name) === '' &&
     (headers.accept ?? '*/*') === '*/*' &&
-    (headers['sec-fetch-dest'] ?? headers.authorization) === undefined)
+    (headers['sec-fetch-dest'] ?? headers.authorization) === undefined &&
+    routesOf(node)?.hasMissing() !== true)
 
 /** Recognises `main.3f2a1b9c.js`, and Vite's `assets/index-BxK3a9_f.js`, but not `assets/Inter-SemiBold.woff2`. */
 function hasHash(name: string): boolean {

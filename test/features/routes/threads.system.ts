@@ -243,3 +243,14 @@ t.test('anonymous requests at ten times their bound fail no user, page or other 
   t.equal(await last.end(), 'accepted', 'a stopping node finishes a request')
   await closed
 })
+
+t.test('while a route has not loaded, only a browser gets the page in its place', async t => {
+  const { ask, save, until } = await start(t, { 'a.js': 'broken {' })
+  const get = (path, accept) => ask(path, { headers: { accept } })
+  t.equal(await get('/a', '*/*'), 404)
+  t.equal(await get('/', '*/*'), 'page')
+  t.equal(await get('/tickets', 'text/html'), 'page')
+  save('a.js', says('/a', 'a'))
+  await until('it has loaded', async () => (await get('/a', '*/*')) === 'a')
+  t.equal(await get('/tickets', '*/*'), 'page')
+})
