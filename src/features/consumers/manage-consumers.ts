@@ -24,6 +24,8 @@ import { type ConsumerStatusNeeds, listStatuses } from './consumer-status.ts'
 
 const callTimeoutMs = 10_000
 
+const isToken = (from: string): boolean => from !== 'start' && from !== 'now' && !isTime(from)
+
 export interface ManageConsumersNeeds extends ConsumerStatusNeeds, Pick<NodeApi, 'heads'> {
   readonly clock: Clock
   readonly partitions: number
@@ -79,13 +81,26 @@ export function createManagementApi(
     checkTokenOrder(from, await needs.order.name())
   }
 
+  /** A consumer that starts beyond the end of the log would silently skip the events up to its start. */
+  async function checkWithinLog(name: string, from: string, options: ReadOptions): Promise<void> {
+    if (!isToken(from)) return
+    const heads = parseToken(await needs.heads(options))
+    for (const [partition, index] of parseToken(from)) {
+      const head = heads.get(partition) ?? 0
+      if (index > head)
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          `consumer ${name}: from has the position ${partition}:${index}, but that partition ends at ${partition}:${head}. The token may be from another cluster, or from before a restore. Use start, now or a time`,
+        )
+    }
+  }
+
   async function store(
     name: string,
     { from, filter, maxAttempts, order, ...before }: WantedConsumer & ReadHistory,
     { replaces, ...options }: ReadOptions & { readonly replaces: boolean },
   ): Promise<void> {
-    const isToken = from !== 'start' && from !== 'now' && !isTime(from)
-    const start = from === 'now' ? await needs.heads(options) : isToken ? from : ''
+    const start = from === 'now' ? await needs.heads(options) : isToken(from) ? from : ''
     const created = new Date(clock.wallTime()).toISOString()
     const inOrder = order === undefined ? {} : { order }
     const consumer = { name, from, start, filter, ...inOrder, maxAttempts, created, ...before }
@@ -103,6 +118,7 @@ export function createManagementApi(
       // Clients create their consumer at every start, even after a restore has ended the order of its start position.
       if (!Object.hasOwn(known, name)) {
         await checkOrder(wanted)
+        await checkWithinLog(name, wanted.from, options)
         await store(name, wanted, { ...options, replaces: false })
       }
       // Another client may have created the consumer first.
@@ -140,6 +156,7 @@ export function createManagementApi(
       const wanted = { from: begin, filter: filter ?? known.filter, ...inOrder, maxAttempts }
       const checked = checkNew(wanted, { partitions, nowMs: clock.wallTime() })
       await checkOrder(checked)
+      if (from !== undefined) await checkWithinLog(name, checked.from, options)
       const before: ReadHistory = {
         ...(from === undefined ? { readings: readingsThrough(known, position) } : {}),
         ...(backfill === undefined ? {} : { backfill }),

@@ -59,6 +59,21 @@ t.test('creating a consumer is idempotent, and invalid names and options are ref
   }),
 )
 
+t.test('a consumer cannot start beyond the end of the log, where it would skip new events', t =>
+  onVirtualTime(t, async world => {
+    const { consumers } = await start(world)
+    const refusal = {
+      code: 'INVALID_ARGUMENT',
+      message: /from has the position 2:5000, but .* ends at 2:\d+/,
+    }
+    await t.rejects(consumers.create('ahead', { from: '1:1,2:5000' }), refusal)
+    await consumers.create('mail')
+    await t.rejects(consumers.reset('mail', { from: '2:5000' }), refusal)
+    const { token } = (await consumers.list()).find(({ name }) => name === 'mail')
+    t.match(await consumers.create('renamed', { from: token }), { from: token })
+  }),
+)
+
 t.test('a consumer cannot be reset in place while a leader does not know its position', async t => {
   const consumer = { name: 'mail', from: 'start', start: '', filter: {}, maxAttempts: 1, generation: 1 }
   const changes: unknown[] = []
