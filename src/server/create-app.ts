@@ -11,7 +11,7 @@ import { limits } from '../core/limits.ts'
 import { type Access, checkRight, isProbe } from './access.ts'
 import { addAggregateRoutes } from './aggregate-routes.ts'
 import { addBatchRoute } from './batch-route.ts'
-import { applyCors } from './browsers/cors.ts'
+import { applyCors, exposeRefusal } from './browsers/cors.ts'
 import { checkTicketScope } from './browsers/ticket-routes.ts'
 import { fieldsOf, logCalls, requestIdOf } from './call-log.ts'
 import {
@@ -79,6 +79,7 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
     routerOptions: { maxParamLength: parameterCharactersMax },
     // Handles errors that occur before routing.
     frameworkErrors(error, _request, reply) {
+      if (exposeRefusal(reply as FastifyReply, options)) return
       const isTooLong = error.code === 'FST_ERR_MAX_PARAM_LENGTH'
       const text = isTooLong
         ? `a name in the URL is too long; allowed: ${limits.nameBytesMax} bytes for each name`
@@ -101,6 +102,7 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
     const status = isOtherType(known) ? 415 : statusOfError[known.code]
     if (status === 503 || status === 429) reply.header('retry-after', retryAfterOf(known))
     if (status === 401) reply.header('www-authenticate', 'Bearer realm="glyn-node"')
+    if (status === 401 && request.method !== 'OPTIONS') exposeRefusal(reply, options)
     return reply.code(status).send({ error: context.errorBodyFor(request, known) })
   })
   app.setNotFoundHandler(answerNoRoute)

@@ -1,5 +1,5 @@
-// Lets pages of other origins call the node (CORS). Only the response to a request with a restricted ticket or a JWT gets
-// CORS headers, so those pages can read nothing else, even from a node that needs no token.
+// Lets pages of other origins call the node (CORS). Only refusals, and responses to requests with a restricted ticket or a
+// JWT, get CORS headers, so those pages can read nothing else, even from a node that needs no token.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { operations } from '../../api/operations.ts'
 import { signInRoute } from '../../api/user-operations.ts'
@@ -15,6 +15,11 @@ import {
   ticketRoutes,
   unlistedOrigin,
 } from './ticket-requests.ts'
+
+interface ListedOrigins {
+  readonly ticketOrigins: readonly string[]
+  readonly users: ServerUsers | undefined
+}
 
 const preflightHeaders = {
   'access-control-allow-methods': 'GET, POST',
@@ -42,10 +47,7 @@ export const unlistedUserOrigin = (origin: string | undefined): GlynError =>
 export function applyCors(
   request: FastifyRequest,
   reply: FastifyReply,
-  {
-    ticketOrigins,
-    users,
-  }: { readonly ticketOrigins: readonly string[]; readonly users: ServerUsers | undefined },
+  { ticketOrigins, users }: ListedOrigins,
 ): boolean {
   const { origin, 'access-control-request-method': method } = request.headers
   if (origin === undefined) return false
@@ -72,16 +74,35 @@ export function applyCors(
     if (preflight !== undefined && isForTicket) throw unlistedOrigin(origin)
     return false
   }
+  return allowOrigin(reply, origin, { isPreflight: preflight !== undefined, isListed })
+}
+
+/**
+ * Lets a listed page read that its URL or its credentials are invalid. It would otherwise see only a network error.
+ * Returns true if it has answered a preflight request.
+ */
+export function exposeRefusal(reply: FastifyReply, { ticketOrigins, users }: ListedOrigins): boolean {
+  const { origin } = reply.request.headers
+  if (origin === undefined || reply.hasHeader('access-control-allow-origin')) return false
+  const isListed = ticketOrigins.includes(origin) || users?.allowsOrigin(origin) === true
+  return isListed && allowOrigin(reply, origin, { isPreflight: reply.request.method === 'OPTIONS', isListed })
+}
+
+function allowOrigin(
+  reply: FastifyReply,
+  origin: string,
+  { isPreflight, isListed }: { readonly isPreflight: boolean; readonly isListed: boolean },
+): boolean {
   reply.header('access-control-allow-origin', origin)
   reply.header(
     'access-control-expose-headers',
     'etag, glyn-cluster, preference-applied, retry-after, x-request-id',
   )
   reply.header('vary', 'origin')
-  if (preflight !== undefined)
+  if (isPreflight)
     void reply
       .code(204)
       .headers({ ...preflightHeaders, 'access-control-max-age': isListed ? 600 : 0 })
       .send()
-  return preflight !== undefined
+  return isPreflight
 }

@@ -103,6 +103,17 @@ t.test('pages of the listed origins may send JWTs, and nothing else', async t =>
   t.same(await corsOf(question, other, { as: asAnn }), [403, null])
   t.same(await corsOf('OPTIONS /v1/tokens', listed, { method: 'POST' }), [401, null])
   t.same(await corsOf(question, listed, { as: 'master' }), [200, null])
+
+  for (const sent of [{}, { as: 'undefined' }]) {
+    t.same(await corsOf(question, listed, sent), [401, listed], 'a page can read that it has sent no JWT')
+    t.same(await corsOf(question, other, sent), [401, null])
+  }
+  for (const id of ['100%', 'x'.repeat(5000)]) {
+    const path = `/v1/aggregates/ticket/${id}`
+    t.same(await corsOf(`OPTIONS ${path}`, listed, { method: 'GET' }), [204, listed])
+    t.same(await corsOf(`GET ${path}`, listed, { as: asAnn }), [400, listed], 'and that its URL is invalid')
+    t.same(await corsOf(`GET ${path}`, other, { as: asAnn }), [400, null])
+  }
 })
 
 t.test('only local pages can use the development sign-in', async t => {
