@@ -1,5 +1,6 @@
 // Builds the Commander program from the list of commands, and configures its help and its output.
-import { Command, Help, Option } from 'commander'
+import { Command, type CommanderError, Help, Option } from 'commander'
+import { GlynError } from '../core/errors.ts'
 import { packageVersion } from '../platform/version.ts'
 import { asCalled } from './as-called.ts'
 import { commandGroups, helpHeading } from './command-groups.ts'
@@ -54,7 +55,9 @@ export async function createProgram(
 /** Configures Commander so that it neither exits nor writes to the process's streams directly. */
 function configureCommand(command: Command, io: Io): void {
   command
-    .exitOverride()
+    .exitOverride(error => {
+      throw misplacedOption(command, error) ?? error
+    })
     .addHelpOption(new Option('-h, --help', 'show this help').helpGroup('Options:'))
     .showSuggestionAfterError()
     .configureHelp({
@@ -77,4 +80,19 @@ function configureCommand(command: Command, io: Io): void {
       getOutHasColors: () => io.stdout.isTTY === true && (io.env['NO_COLOR'] ?? '') === '',
     })
   for (const child of command.commands) configureCommand(child, io)
+}
+
+/** Commander calls an option unknown if it comes before its command, or if that command is mistyped. */
+function misplacedOption(command: Command, { code, message }: CommanderError): GlynError | undefined {
+  const [, flag] = /'(--[\w-]+)/.exec(message) ?? []
+  if (code !== 'commander.unknownOption' || flag === undefined) return undefined
+  const ownersBelow = ({ commands }: Command): readonly string[] =>
+    commands.flatMap(child =>
+      child.options.some(({ long }) => long === flag)
+        ? child.name()
+        : ownersBelow(child).map(name => `${child.name()} ${name}`),
+    )
+  const owners = ownersBelow(command).map(name => `\`${name}\``)
+  if (owners.length === 0) return undefined
+  return new GlynError('INVALID_ARGUMENT', `option '${flag}' must come after ${owners.join(' or ')}`)
 }
