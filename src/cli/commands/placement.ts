@@ -1,6 +1,7 @@
 // `placement` draws a chart of which node holds which partition.
 import { Command } from 'commander'
 import type { PlacementStatus } from '../../api/node-api.ts'
+import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
@@ -25,8 +26,10 @@ export function createPlacementCommand({ io }: CommandContext): Command {
     async (flags: TargetFlags & { readonly json?: boolean }) => {
       await withMemberClient(io, flags, async client => {
         const placement = await client.placement()
-        if (flags.json === true) await writeJson(io.stdout, placement)
-        else await write(io.stdout, formatPlacement(io, placement))
+        if (flags.json === true) return await writeJson(io.stdout, placement)
+        const { members } = await client.status()
+        const unreachable = members.filter(({ state, reachable }) => state !== 'removed' && !reachable)
+        await write(io.stdout, formatPlacement(io, placement) + formatMoves(io, placement, unreachable))
       })
     },
   )
@@ -56,7 +59,7 @@ function formatPlacement(io: Io, placement: PlacementStatus): string {
     )
   }
   const legend = paint('dim', 'L leader, v voter, l learner, · no replica, ? voter without a known leader')
-  return `${blocks.join('\n\n')}\n\n${legend}\n\n${formatSpread(io, placement)}\n${formatMoves(io, placement)}`
+  return `${blocks.join('\n\n')}\n\n${legend}\n\n${formatSpread(io, placement)}\n`
 
   function markOf(peerId: string, partition: PlacementStatus['partitions'][number]): string {
     if (partition.leader === peerId) return paint('green', 'L')
@@ -84,8 +87,16 @@ function formatSpread(io: Io, { nodes }: PlacementStatus): string {
     .join('')
 }
 
-function formatMoves(io: Io, { moves, asWanted }: PlacementStatus): string {
+function formatMoves(
+  io: Io,
+  { moves, asWanted }: PlacementStatus,
+  unreachable: readonly { readonly name: string }[],
+): string {
   const paint = createPaint(io, io.stdout)
+  const names = unreachable.map(({ name }) => name).join(', ')
+  const warning =
+    names === '' ? '' : asCalled(io, `${names} cannot be reached. Check \`glyn-node status\`.\n`)
+  if (warning !== '' && moves.length === 0) return warning
   if (asWanted) return `${paint('green', 'All replicas and leaders are placed as planned.')}\n`
   if (moves.length === 0)
     return 'No replicas are moving. Leaderships are being transferred, or the placement is being planned.\n'
@@ -93,5 +104,5 @@ function formatMoves(io: Io, { moves, asWanted }: PlacementStatus): string {
     .slice(0, movesShownMax)
     .map(({ partition, name, from, to }) => `  partition ${partition} on ${name}: ${from} → ${to}\n`)
   const more = moves.length > movesShownMax ? `  and ${moves.length - movesShownMax} more\n` : ''
-  return `replicas that are moving:\n${lines.join('')}${more}`
+  return `replicas that are moving:\n${lines.join('')}${more}${warning}`
 }
