@@ -2,7 +2,6 @@
 import type { LoadEventsOptions } from '../api/glyn-node.ts'
 import { endMark } from '../api/media-types.ts'
 import type { ExecuteOptions } from '../api/node-api.ts'
-import { statusOfRejection } from '../api/status-of-error.ts'
 import { callTimeoutMs, graceMs } from '../api/timeouts.ts'
 import { type Command, toJsonCommand } from '../core/command.ts'
 import { type ErrorBody, fromErrorBody, GlynError, hasCode } from '../core/errors.ts'
@@ -26,10 +25,14 @@ export async function sendCommand(
 ): Promise<Outcome> {
   const body = { command: command.type, data: toJsonCommand(command).data, ...others, timeoutMs }
   const send = async (sent: object): Promise<Outcome> =>
-    (await calls.call(
-      { method: 'POST', path: `${path}/commands`, body: sent, timeoutMs: timeoutMs + graceMs, signal },
-      [statusOfRejection],
-    )) as Outcome
+    (await calls.call({
+      method: 'POST',
+      path: `${path}/commands`,
+      body: sent,
+      timeoutMs: timeoutMs + graceMs,
+      signal,
+      isCommand: true,
+    })) as Outcome
   if (retry === undefined || retry === false) return await send(body)
   try {
     return await send({ ...body, retry })

@@ -21,10 +21,12 @@ export const explainProbe = (refusal: unknown, name: string): string | undefined
 /** The part of `HttpTransport` that the guard uses. */
 interface Guarded {
   readonly name: string
-  call(
-    call: { method: string; path: string; timeoutMs: number; signal?: AbortSignal | undefined },
-    alsoFine?: readonly number[],
-  ): Promise<unknown>
+  call(call: {
+    method: string
+    path: string
+    timeoutMs: number
+    signal?: AbortSignal | undefined
+  }): Promise<unknown>
   stream(call: {
     path: string
     silenceMsMax: number
@@ -51,10 +53,8 @@ export function guardPaths<Transport extends Guarded>(transport: Transport, inta
     // Another call may have failed over meanwhile.
     await probe(timeoutMs, signal)
   }
-  transport.call = (one, alsoFine) =>
-    isAmbiguousPath(one.path)
-      ? probe(one.timeoutMs, one.signal).then(() => call(one, alsoFine))
-      : call(one, alsoFine)
+  transport.call = one =>
+    isAmbiguousPath(one.path) ? probe(one.timeoutMs, one.signal).then(() => call(one)) : call(one)
   transport.stream = one =>
     isAmbiguousPath(one.path)
       ? probe(one.beginMsMax ?? one.silenceMsMax, one.signal).then(() => stream(one))

@@ -15,6 +15,7 @@ import {
   parseUrl,
   preferencesOf,
   toCallError,
+  toCallResult,
 } from './http-protocol.ts'
 
 export const connectMsMax = 3000
@@ -67,6 +68,8 @@ export interface HttpCall {
   readonly signal?: AbortSignal | undefined
   /** Returns the response as unparsed UTF-8 JSON. */
   readonly isRaw?: true | undefined
+  /** The result must be an outcome, which includes a rejection. */
+  readonly isCommand?: true
 }
 
 export interface HttpStream {
@@ -99,8 +102,8 @@ export interface HttpAttempt {
 export interface HttpCalls {
   /** The socket path or URL, for messages. */
   readonly name: string
-  /** Returns the JSON response. Statuses in `alsoFine` count as success. Otherwise throws the server's GlynError. */
-  call(call: HttpCall, alsoFine?: readonly number[]): Promise<unknown>
+  /** Returns the JSON response, or throws the server's GlynError. */
+  call(call: HttpCall): Promise<unknown>
   /** The body as it comes in. Throws as `call` when the server refuses. */
   stream(call: HttpStream): Promise<HttpBody>
   beginAttempt(): HttpAttempt
@@ -252,7 +255,7 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
     explain,
     beginAttempt,
     onSilence: target.socketPath === undefined ? onSilence : undefined,
-    call(call, alsoFine = []) {
+    call(call) {
       const attempt = beginAttempt()
       const endpoint = current()
       const { name } = endpoint
@@ -268,10 +271,12 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
           signal,
         })
         const isJson = String(response.headers['content-type']).startsWith('application/json')
-        if (call.isRaw === true && isJson && response.statusCode < 300) return await response.body.bytes()
+        if (call.isRaw === true && isJson && response.statusCode < 300) {
+          const bytes = await response.body.bytes()
+          return toCallResult(call, bytes.length > 0 ? bytes : undefined, response.statusCode, name)
+        }
         const answer = parseAnswer(await response.body.text(), response.statusCode, name)
-        if (response.statusCode < 300 || alsoFine.includes(response.statusCode)) return answer
-        throw toCallError(answer, response.statusCode, name)
+        return toCallResult(call, answer, response.statusCode, name)
       }
       const late = (): GlynError => attempt.late(call.timeoutMs)
       return withHardDeadline(systemClock, call.timeoutMs, send, { late, outer: call.signal }).catch(

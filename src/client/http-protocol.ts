@@ -16,9 +16,10 @@ export function parseUrl(url: string): Endpoint {
   throw new GlynError('INVALID_ARGUMENT', `the URL is ${JSON.stringify(url)}; allowed: http://host:port`)
 }
 
+/** Returns undefined for an empty body, which no node sends. */
 export function parseAnswer(text: string, status: number, name: string): unknown {
   try {
-    return text === '' ? null : (JSON.parse(text) as unknown)
+    return text === '' ? undefined : (JSON.parse(text) as unknown)
   } catch (cause) {
     if (status === 413)
       throw new GlynError(
@@ -32,12 +33,28 @@ export function parseAnswer(text: string, status: number, name: string): unknown
   }
 }
 
+/**
+ * Returns the result of a call, or throws its error. The status alone proves nothing, because a proxy without a matching
+ * rule may answer 200 itself.
+ */
+export function toCallResult(
+  { isCommand }: { readonly isCommand?: true },
+  answer: unknown,
+  status: number,
+  name: string,
+): unknown {
+  const type = (answer as { type?: unknown } | null)?.type
+  if (isCommand ? type === 'accepted' || type === 'rejected' : status < 300 && answer !== undefined)
+    return answer
+  throw toCallError(answer, status, name)
+}
+
 export function toCallError(answer: unknown, status: number, name: string): GlynError {
   const error = (answer as { error?: ErrorBody } | null)?.error
   if (typeof error?.code === 'string' && typeof error.message === 'string') return fromErrorBody(error)
   return new GlynError(
     'UNAVAILABLE',
-    `${name} answered with HTTP ${status} and no error body; check that it is a glyn-node`,
+    `${name} answered with HTTP ${status} and no ${status < 300 ? 'result' : 'error body'}; check that it is a glyn-node`,
   )
 }
 

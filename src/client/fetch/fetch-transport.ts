@@ -13,6 +13,7 @@ import {
   parseUrl,
   preferencesOf,
   toCallError,
+  toCallResult,
 } from '../http-protocol.ts'
 import type { Credential } from './credentials.ts'
 import type { UserCredential } from './user-session.ts'
@@ -167,13 +168,11 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
     },
     explain: error => error,
     isClosed: () => false,
-    call(call, alsoFine = []) {
+    call(call) {
       const endpoint = current()
       return step(endpoint, call, async signal => {
         const response = await send(endpoint, credential, call, signal)
-        const answer = await readAnswer(endpoint, response)
-        if (response.ok || alsoFine.includes(response.status)) return answer
-        throw toCallError(answer, response.status, endpoint.name)
+        return toCallResult(call, await readAnswer(endpoint, response), response.status, endpoint.name)
       })
     },
     stream(call) {
