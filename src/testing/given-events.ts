@@ -251,7 +251,7 @@ export function toEnvelopes(events: readonly QueryEvent[]): readonly EventEnvelo
   let index = 0
   let before: QueryEvent | undefined
   return events.map((event, eventIndex) => {
-    const { aggregate, type, data, version = 1, metadata = {} } = event
+    const { aggregate, type, data = {}, version = 1, metadata = {} } = event
     const key = aggregateName(aggregate)
     const sequence = (sequences.get(key) ?? 0) + 1
     sequences.set(key, sequence)
@@ -269,7 +269,7 @@ export function toEnvelopes(events: readonly QueryEvent[]): readonly EventEnvelo
       position: { partition, index },
       type,
       version,
-      data: throughJson(data ?? {}),
+      data: throughJson(data),
       metadata,
       commandId: event.commandId ?? `command-${index}`,
       time: event.time ?? new Date(Date.UTC(2026, 0, 1, 0, 0, eventIndex)).toISOString(),

@@ -21,6 +21,7 @@ import { type ErrorCode, GlynError, isGlynError } from '../core/errors.ts'
 import type { DomainEvent } from '../core/event.ts'
 import { eventFields } from '../core/event-fields.ts'
 import { NotJson, toJson } from '../core/json.ts'
+import { limits } from '../core/limits.ts'
 import { copyState } from '../core/own-state.ts'
 import type { RecordedEvent } from '../core/record.ts'
 import { carriedIn } from '../core/retention.ts'
@@ -328,7 +329,18 @@ function runCommand(
     what: `handle is not pure: the second outcome of ${command.type} with the same state`,
     from: runCommand,
   })
-  return first
+  return refuseOversized(definition, command, first)
+}
+
+/** A node also counts the names and the metadata, so it refuses slightly smaller commands too. */
+function refuseOversized({ type }: AnyAggregate, command: Command, result: CommandResult): CommandResult {
+  if (result.type !== 'accepted') return result
+  const bytes = [result, ...(result.others ?? [])]
+    .flatMap(({ events }) => events)
+    .reduce((sum, { data }) => sum + Buffer.byteLength(data), 0)
+  if (bytes <= limits.entryBytesMax) return result
+  const text = `${type}: ${command.type} yields ${bytes} bytes; allowed: ${limits.entryBytesMax}`
+  return { type: 'failed', error: new GlynError('MESSAGE_TOO_LARGE', text) }
 }
 
 /** Throws AGGREGATE_FAILED if neither the test nor the aggregate's code has supplied the type's definition. */
@@ -403,7 +415,7 @@ const eventOf = (
 /** Returns the data in its stored form. Throws INVALID_ARGUMENT for values that JSON would alter. */
 function dataOf({ type, data }: DomainEvent): unknown {
   try {
-    return toJson(data ?? {}, 'data')
+    return toJson(data === undefined ? {} : data, 'data')
   } catch (cause) {
     if (!(cause instanceof NotJson)) throw cause
     throw new GlynError('INVALID_ARGUMENT', `event ${type}: ${cause.message}`, { cause })
