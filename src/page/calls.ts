@@ -38,6 +38,7 @@ export async function send(path: string, options: CallOptions = {}): Promise<Res
   if (isAmbiguousPath(`/${path}`) && `/${path}` !== probePath) await refuseDecodingProxy(signal)
   const known = token.get()
   const signals = [signal, timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs)]
+  const { pathname } = location
   const response = await fetch(path, {
     method,
     headers: {
@@ -54,6 +55,11 @@ export async function send(path: string, options: CallOptions = {}): Promise<Res
   if (response.ok || alsoFine.includes(response.status)) return response
   const { error } = (await response.json().catch(() => ({}))) as {
     readonly error?: { readonly code: string; readonly message: string }
+  }
+  // A proxy may serve this page at its path prefix without the final slash. Relative URLs then leave the prefix.
+  if (error === undefined && response.status === 404 && !pathname.endsWith('/')) {
+    history.replaceState(history.state, '', `${pathname}/${location.search}${location.hash}`)
+    return await send(path, options)
   }
   if (error === undefined) throw new CallError(null, `a proxy responded with HTTP ${response.status}`)
   if (error.code === 'UNAUTHORIZED') dispatchEvent(new Event('locked'))
