@@ -2,7 +2,8 @@
 // validates the settings, and most commands must not load the archive.
 import { fileURLToPath } from 'node:url'
 
-export const archiveLocations = 'an existing folder, such as file:///mnt/archive, or s3://bucket/prefix'
+export const archiveLocations =
+  'an existing folder, such as file:///mnt/archive, or s3://bucket/prefix, optionally with ?endpoint=https://host and &region=name'
 
 export function isFolder(url: URL): boolean {
   const { protocol, host, pathname, search, hash } = url

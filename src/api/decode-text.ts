@@ -31,6 +31,8 @@ const otherKinds = [
     advice: 'write it as PEM, with `openssl`',
   },
   { begin: '\x28\xb5\x2f\xfd', name: 'a Zstandard file', advice: 'unpack it first, with `unzstd`' },
+  { begin: 'glyn-node backup 1', name: 'a glyn-node backup', advice: 'load it with `glyn-node restore`' },
+  { begin: 'SQLite format 3\0', name: 'an SQLite database', advice: 'export its contents as JSON lines' },
 ] as const
 
 /** Returns a diagnosis and advice if the bytes start like a known binary format, and otherwise undefined. */

@@ -48,9 +48,13 @@ export function startAdministration(
       const { nodes } = state()
       if (!nodes.has(peerId)) {
         const allowed = [...nodes.keys()]
-        throw new GlynError('ENTITY_NOT_FOUND', `no member ${peerId}; members: ${allowed.join(', ')}`, {
-          details: { allowed },
-        })
+        throw new GlynError(
+          'ENTITY_NOT_FOUND',
+          `no member has the peer id ${peerId}; peer ids: ${allowed.join(', ')}`,
+          {
+            details: { allowed },
+          },
+        )
       }
       await controller.submit({ type: 'remove-node', peerId }, { timeoutMs: changeTimeoutMs })
     },

@@ -256,7 +256,8 @@ class BackupParser {
 }
 
 const reasons: Readonly<Record<FramingError['type'], string>> = {
-  magic: 'it does not have the header of a glyn-node backup',
+  magic:
+    'it does not have the header of a glyn-node backup. Unpack a compressed file first, and load an export with `glyn-node import`',
   cut: 'the backup is truncated here',
   length: 'the length of the frame is damaged',
 }
