@@ -1,5 +1,6 @@
 // Runs an aggregate's code: decides a command against a state, and applies a recorded event to a state.
 
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { AnyAggregate, Rejection } from './aggregate.ts'
 import { isPromise } from './check-definition.ts'
 import type { AggregateKey, Command, CommandContext } from './command.ts'
@@ -189,11 +190,36 @@ export function checkCommand(aggregate: AnyAggregate, command: Command): Command
   let result = validate(command.data)
   // Omitted data defaults to `{}`, as over HTTP, unless the schema accepts undefined.
   if (result.issues !== undefined && command.data === undefined) result = validate({})
+  if (result.issues !== undefined && isEmptyObject(command.data)) result = validateAbsent(validate) ?? result
   if (result.issues === undefined) return { type: command.type, data: result.value }
   const { issues, text } = schemaIssues(result.issues)
   throw new GlynError('INVALID_COMMAND', `${aggregate.type}: ${command.type} has invalid data: ${text}`, {
     details: { issues },
   })
+}
+
+const isEmptyObject = (data: unknown): boolean =>
+  data?.constructor === Object && Object.keys(data).length === 0
+
+/**
+ * Omitted data and null both travel as `{}`, which schemas such as `z.void()` refuse. Returns the schema's result for
+ * absent data, or undefined if it has none, or if the result depends on which of the two the caller meant.
+ */
+function validateAbsent(
+  validate: (data: unknown) => StandardSchemaV1.Result<unknown>,
+): StandardSchemaV1.SuccessResult<unknown> | undefined {
+  const [omitted, nulled] = [undefined, null].map(data => {
+    try {
+      const result = validate(data)
+      return result.issues === undefined ? result : undefined
+    } catch {
+      // A schema that throws does not accept absent data. The caller reports the issues of `{}`.
+      return undefined
+    }
+  })
+  // A schema that coerces null, for example to 0, does not expect it.
+  if (nulled?.value !== null) return omitted
+  return (omitted?.value ?? null) === null ? nulled : undefined
 }
 
 function callHandle(
