@@ -69,6 +69,7 @@ function delayMsOf(when: unknown, wallTimeMs: number): number {
   if (when instanceof Date) return when.getTime() - wallTimeMs
   if (typeof when !== 'string' && typeof when !== 'number') return Number.NaN
   const text = String(when).trim()
-  if (/^\d+$/.test(text)) return Number(text) * 1000
-  return text.endsWith('GMT') ? Date.parse(text) - wallTimeMs : durationMs(text)
+  // Some providers send fractions or an ISO 8601 time, although HTTP allows neither.
+  if (/^\d+(\.\d+)?$/.test(text)) return Math.ceil(Number(text) * 1000)
+  return /(GMT|UTC|\dZ|[+-]\d\d:?\d\d)$/.test(text) ? Date.parse(text) - wallTimeMs : durationMs(text)
 }

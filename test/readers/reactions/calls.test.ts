@@ -23,7 +23,9 @@ t.test('a time to retry is a delay, seconds or a date, and anything else leaves 
   const adviceFor = when => adviceOf(resolveRetryAfter(new RetryAfterError(when), 1000))
   for (const when of ['30s', ' 30', 30, new Date(31_000), new Date(31_000).toUTCString()])
     t.same(adviceFor(when), { afterMs: 30_000 })
-  for (const when of [null, 'soon', '0', new Date(0), Object.create(null)])
+  for (const when of ['2.5', 2.5, '1970-01-01T00:00:03.500Z', '1970-01-01T01:00:03.500+01:00'])
+    t.same(adviceFor(when), { afterMs: 2500 })
+  for (const when of [null, '2030-01-01T00:00:00', 'soon', '0', new Date(0), Object.create(null)])
     t.equal(adviceFor(when), undefined)
 })
 
