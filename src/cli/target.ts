@@ -13,7 +13,7 @@ import { GlynError, isGlynError } from '../core/errors.ts'
 import { withoutLogin } from '../core/without-secrets.ts'
 import { connectionValues } from '../options/text-values.ts'
 import { findPath } from './clean-value.ts'
-import type { Io } from './io.ts'
+import { type Io, writeLine } from './io.ts'
 import { readSettings } from './read-settings.ts'
 import { readClientTls, readSecret, readToken } from './secret-files.ts'
 import { sourcesOf } from './sources-of.ts'
@@ -28,6 +28,7 @@ export interface TargetFlags {
   readonly clientKey?: string
   readonly scope?: string
   readonly secretFile?: string
+  readonly json?: boolean
 }
 
 const collect = (value: string, before: readonly string[] | undefined): string[] => [...(before ?? []), value]
@@ -74,6 +75,12 @@ export const addPeerOptions = (command: Command): Command =>
 /** Returns each node that the flags name, and at least one. Throws INVALID_ARGUMENT for conflicting flags. */
 async function findNodes(io: Io, flags: TargetFlags): Promise<HttpTarget[]> {
   const { urls, dataDirectories, tokenFile, cert, key } = findTargets(io, flags)
+  const isNamed = urls.length > 0 || flags.dataDir !== undefined || Boolean(io.env['GLYN_DATA_DIR'])
+  // The local node may belong to another cluster than the peer. With --json, stderr holds only JSON.
+  if (io.env['GLYN_PEER'] && !isNamed && flags.json !== true) {
+    const text = `warning: this command needs a specific node, so it ignores GLYN_PEER and uses ${dataDirectories.join()}. Name another node with --data-dir or --url`
+    await writeLine(io.stderr, text)
+  }
   const token = await readToken(io, tokenFile)
   const tls = urls.length === 0 ? undefined : await readClientTls(io, { cert, key })
   const cluster = chooseAmong(urls)
