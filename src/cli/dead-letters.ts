@@ -159,7 +159,8 @@ async function writeLetters(
   if ('counts' in list)
     for (const [state, count] of Object.entries(list.counts)) counts[state] = (counts[state] ?? 0) + count
   const more = Object.values(counts).reduce((sum, count) => sum + count, 0) - letters.length
-  const shown = more > 0 ? `; ${more} more, raise --limit to see them` : ''
+  const remedy = letters.length < listedMax ? 'raise --limit' : 'retry or drop these'
+  const shown = more > 0 ? `; ${more} more, ${remedy} to see them` : ''
   const states = Object.entries(counts).map(([state, count]) => `${count} ${state}`)
   await writeLine(io.stdout, paint('bold', `${name}: ${states.join(', ')}${shown}`))
   // Show the nodes only if several are involved.

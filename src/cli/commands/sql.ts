@@ -171,7 +171,9 @@ function explainTruncated({ rows }: SqlAnswer, limit: number): string {
   const why =
     rows.length < limit
       ? `a result is limited to ${sqlLimits.bytesMax / 1024 / 1024} MiB`
-      : 'raise --limit to see more'
+      : limit < sqlLimits.rowsMax
+        ? 'raise --limit to see more'
+        : 'that is the highest --limit, so select the rest with `where` or `offset`'
   return `only the first ${rows.length} rows are shown; ${why}`
 }
 

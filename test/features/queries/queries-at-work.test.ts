@@ -164,6 +164,9 @@ t.test('queries at work', { timeout: 180_000 }, async t => {
     const some = await cli(['sql', 'sums', 'select id from sums', '--limit', '2'])
     t.equal(some.out, 'id\na\nb\n')
     t.match(some.err, /only the first 2 rows are shown; raise --limit to see more/)
+    const endless = 'with recursive ones(n) as (select 1 union all select n from ones) select n from ones'
+    const most = await cli(['sql', 'sums', endless, '--limit', '100000', '--csv', '--timeout', '1m'])
+    t.match(most.err, /that is the highest --limit/)
     t.match(await post('/v1/queries/sums/sql', { sql: 'select :n as n', parameters: { n: 4 } }), {
       status: 200,
       body: { columns: ['n'], rows: [{ n: 4 }], truncated: false },
