@@ -102,7 +102,7 @@ export async function fillHistory(
 }
 
 /** Returns the entries that a new node has written, by partition, and moves them out of the tail table. */
-async function readBeginnings(path: string): Promise<ReadonlyMap<number, readonly Entry[]>> {
+export async function readBeginnings(path: string): Promise<ReadonlyMap<number, readonly Entry[]>> {
   const writer = openSqliteWriter(path)
   while (writer.foldStep(1));
   writer.close()
@@ -141,8 +141,8 @@ function* deposits(
   }
 }
 
-/** Called for one partition after the other. */
-interface Target {
+/** Called for one partition after the other. With rows, the partitions may also take turns. */
+export interface Target {
   /** `beginning` holds the entries that the partition already has. */
   begin(partition: number, beginning: readonly Entry[]): void
   add(entries: readonly Entry[]): void
@@ -188,14 +188,14 @@ function prepareEnd(database: Database): (partition: number, entries: readonly E
   )
   const writeKind = database.prepare(
     `insert into event_kinds (partition, aggregate_type, event_type, event_version, events, aggregates, first_idx)
-     values (?, '${accountType}', '${eventType}', 1, ?, ?, ?)
+     values (?, ?, ?, 1, ?, ?, ?)
      on conflict do update set events = events + excluded.events, aggregates = aggregates + excluded.aggregates`,
   )
   return (partition, entries) => {
-    const [first, last] = [entries[0]?.index ?? 0, entries.at(-1)?.index ?? 0]
-    const opened = storedEvents(partition, entries).filter(({ sequence }) => sequence === 1).length
+    const last = entries.at(-1)?.index ?? 0
     writeEnd.run(last, last, entries.length, partition)
-    writeKind.run(partition, entries.length, opened, first)
+    for (const { aggregateType, type, sequence, index } of storedEvents(partition, entries))
+      writeKind.run(partition, aggregateType, type, 1, sequence === 1 ? 1 : 0, index)
   }
 }
 
@@ -204,7 +204,7 @@ const storedEvents = (partition: number, entries: readonly Entry[]) =>
     kind === 'command' ? toStoredEvents(decodeRecord(payload), { partition, index }) : [],
   )
 
-function fillRows(path: string): Target {
+export function fillRows(path: string): Target {
   const database = open(path)
   const indexes = database
     .prepare<[], { readonly name: string; readonly sql: string }>(

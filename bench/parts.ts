@@ -38,6 +38,13 @@ export const parts: readonly Part[] = [
     obstacle: () => natsIsMissing() ?? straceIsMissing(),
     summary: 'glyn-node and NATS JetStream with 2 ms added to every sync',
   },
+  {
+    name: 'cpu-time',
+    page: 'manual',
+    isPeer: true,
+    obstacle: () => natsIsMissing() ?? linuxIsMissing(),
+    summary: 'CPU time per command and node, beside NATS JetStream',
+  },
   { name: 'on-postgres', page: 'manual', obstacle: postgresIsMissing, summary: 'one node on PostgreSQL' },
   { name: 'mesh-client', page: 'manual', summary: 'three nodes through the libp2p client' },
   { name: 'in-process', page: 'manual', summary: 'one embedded node' },
@@ -113,6 +120,13 @@ export const parts: readonly Part[] = [
     isOptIn: true,
     obstacle: linuxIsMissing,
     summary: 'a shop with up to 1.5 million events, also --against (an hour; keep its data with --history)',
+  },
+  {
+    name: 'large-build',
+    page: 'manual',
+    isOptIn: true,
+    obstacle: linuxIsMissing,
+    summary: 'a new query at 10 million events, also --against (15 minutes and 15 GB; takes --history)',
   },
   { name: 'history', isOptIn: true, summary: 'a long history, with and without compression (20 minutes)' },
 ]

@@ -26,8 +26,8 @@ const usage = `  npm run bench                       runs all parts except the p
   npm run bench -- --from <file>      continues a saved report, and measures only the parts that it lacks
   npm run bench -- --write            with --manual: updates the tables of the README and the manual
   npm run bench -- --dir <folder>     measures on the disk of this folder (default: bench/results)
-  npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB), and one size for aged
-  npm run bench -- --history <folder> keeps the data of aged, history and sql-events there for later runs
+  npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB), and one size for aged and large-build
+  npm run bench -- --history <folder> keeps the data of aged, large-build, history and sql-events there for later runs
   npm run bench -- --case <name>      limits aged to one row of its tables, such as join; can be repeated
   npm run bench -- --against <folder> compares this checkout with another one, in the part paired or that of --only
 
@@ -126,6 +126,7 @@ async function measureParts(): Promise<Report> {
     const settings: BenchSettings = {
       ...sizes,
       aged: flags.events === undefined ? sizes.aged : { ...sizes.aged, events: [historyEvents] },
+      largeBuildEvents: flags.events === undefined ? sizes.largeBuildEvents : [historyEvents],
       agedCases: flags.case,
       folder,
       historyEvents,

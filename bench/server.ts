@@ -7,7 +7,7 @@ import type { CleanUp } from './settings.ts'
 const readyTimeoutMs = 60_000
 const outputCharactersMax = 2000
 
-/** Calls `probe` until it resolves. Throws with the server's output if the server exits or the deadline passes. */
+/** Calls `probe` until it resolves, and returns the process id. Throws with the server's output if the server exits or the deadline passes. */
 export async function startServer(
   command: string,
   options: {
@@ -16,7 +16,7 @@ export async function startServer(
     readonly probe: () => Promise<unknown>
     readonly cleanUp: CleanUp
   },
-): Promise<void> {
+): Promise<number | undefined> {
   const { args, environment, probe, cleanUp } = options
   const server = spawn(command, args, {
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -40,7 +40,7 @@ export async function startServer(
   for (;;) {
     try {
       await probe()
-      return
+      return server.pid
     } catch (error) {
       if (exit !== undefined) throw new Error(`${command} ${exit}\n${output}`)
       if (performance.now() > deadline)

@@ -43,6 +43,7 @@ export const fullSizes = {
   cliRuns: 5,
   /** The sizes of the shop's history, and the number of commands in a load. */
   aged: { events: [0, 150_000, 1_500_000], commands: 24_000 },
+  largeBuildEvents: [1_500_000, 10_000_000],
 }
 
 type Sizes = typeof fullSizes
@@ -76,6 +77,7 @@ export const quickSizes: Sizes = {
   activities: { calls: 400, limitMs: 11_000, fanOut: 2000 },
   cliRuns: 1,
   aged: { events: [3000], commands: 480 },
+  largeBuildEvents: [3000],
 }
 
 export interface BenchSettings extends Readonly<Sizes> {

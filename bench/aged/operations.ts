@@ -52,7 +52,7 @@ async function besideBystander(
   return { result, seconds, latencies, failed: failures.length }
 }
 
-async function observe(node: ShopNode, shop: Shop, operation: Operation): Promise<Row['figures']> {
+export async function observe(node: ShopNode, shop: Shop, operation: Operation): Promise<Row['figures']> {
   const bytesBefore = writtenBytes(node.pid())
   const { result, seconds, latencies, failed } = await besideBystander(node, () => operation(node, shop))
   const written = inMegabytes(writtenBytes(node.pid()) - bytesBefore)

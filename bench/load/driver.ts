@@ -1,4 +1,5 @@
 // The workload that every system gets: deposits to bank accounts in a closed loop, and a check that all were stored.
+import { readFileSync } from 'node:fs'
 import { type Measurement, measure } from '../measure.ts'
 import {
   inFlightColumn,
@@ -21,11 +22,15 @@ export interface Bank {
   storedBalance(id: string): Promise<number>
   /** Waits until the read model has processed all deposits, and resolves with the total balance of each copy of it. */
   readModelTotals?(): Promise<readonly number[]>
+  /** The OS processes of the system's nodes. */
+  readonly pids?: readonly (number | undefined)[]
 }
 
 export interface Sample extends Measurement {
   /** The CPU time of this process per request. */
   readonly generatorMicros: number
+  /** The mean CPU time of a node per request, with its read model. It is NaN without `pids`, and outside Linux. */
+  readonly nodeMicros: number
 }
 
 export interface Driver {
@@ -53,6 +58,17 @@ async function forEach(ids: Iterable<string>, work: (id: string) => Promise<unkn
   await Promise.all(Array.from({ length: setUpInFlight }, worker))
 }
 
+/** The mean user and system time of the processes. The kernel reports it in steps of 10 ms. */
+function meanCpuMicros(pids: Bank['pids']): number {
+  if (pids === undefined || process.platform !== 'linux') return Number.NaN
+  let steps = 0
+  for (const pid of pids) {
+    const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').at(-1)?.split(' ') ?? []
+    steps += Number(fields[11]) + Number(fields[12])
+  }
+  return (10_000 * steps) / pids.length
+}
+
 export function createDriver(bank: Bank, workload: Workload): Driver {
   const acknowledged = new Map<string, number>()
 
@@ -75,6 +91,7 @@ export function createDriver(bank: Bank, workload: Workload): Driver {
       acknowledged.set(id, (acknowledged.get(id) ?? 0) + 1)
       free.push(id)
     }
+    const nodeMicrosBefore = meanCpuMicros(bank.pids)
     const cpuBefore = process.cpuUsage()
     const found = await measure({ inFlight, warmUpMs: 0, durationMs, send })
     const { user, system } = process.cpuUsage(cpuBefore)
@@ -86,6 +103,7 @@ export function createDriver(bank: Bank, workload: Workload): Driver {
       seconds,
       perSecond: found.count / seconds,
       generatorMicros: (user + system) / found.count,
+      nodeMicros: (meanCpuMicros(bank.pids) - nodeMicrosBefore) / found.count,
     }
   }
 

@@ -22,14 +22,21 @@ const clusters = [
 ]
 const timeout = 30_000
 
-/** Resolves with the client address of each server, by its name. */
-async function startServers(folder: string, count: number, cleanUp: CleanUp): Promise<Map<string, string>> {
+interface Server {
+  readonly name: string
+  /** The address for clients. */
+  readonly listen: string
+  readonly pid: number | undefined
+}
+
+async function startServers(folder: string, count: number, cleanUp: CleanUp): Promise<Server[]> {
   const address = async (): Promise<string> => `127.0.0.1:${await freePort()}`
   const servers = []
   for (let number = 1; number <= count; number += 1)
     servers.push({ name: `node-${number}`, listen: await address(), http: await address(), route: await address() })
   const routes = servers.map(({ route }) => `nats://${route}`)
   mkdirSync(folder)
+  const started: Server[] = []
   for (const { name, listen, http, route } of servers) {
     const file = join(folder, `${name}.json`)
     const config = {
@@ -48,16 +55,16 @@ async function startServers(folder: string, count: number, cleanUp: CleanUp): Pr
       await (await connect({ servers: listen, reconnect: false })).close()
       noteSoftware(`NATS ${facts.version}`)
     }
-    await startServer('nats-server', { args: ['--config', file], probe, cleanUp })
+    started.push({ name, listen, pid: await startServer('nats-server', { args: ['--config', file], probe, cleanUp }) })
   }
-  return new Map(servers.map(({ name, listen }) => [name, listen]))
+  return started
 }
 
 async function startBank(folder: string, replicas: number, streams: number, cleanUp: CleanUp): Promise<Bank> {
-  const addresses = await startServers(folder, replicas, cleanUp)
+  const servers = await startServers(folder, replicas, cleanUp)
   const connections = new Map<string | undefined, NatsConnection>()
-  for (const [name, servers] of addresses) {
-    const connection = await connect({ servers, reconnect: false })
+  for (const { name, listen } of servers) {
+    const connection = await connect({ servers: listen, reconnect: false })
     cleanUp(() => connection.close())
     connections.set(name, connection)
   }
@@ -92,6 +99,7 @@ async function startBank(folder: string, replicas: number, streams: number, clea
     account.lastSequence = seq
   }
   return {
+    pids: servers.map(({ pid }) => pid),
     open(id) {
       accounts.set(id, { stream: accounts.size % streams, lastSequence: 0, balance: 0 })
       return append(id, 'AccountOpened', 0)

@@ -5,6 +5,8 @@ export const tableHeadings = {
   throughput: 'commands per second',
   latency: 'latency of a command',
   'slow-syncs': 'commands per second with slow syncs',
+  'cpu-time': 'CPU time per command and node',
+  'cpu-time-rates': 'commands per second',
   paired: 'three nodes',
   variants: 'commands per second',
   'hot-aggregate': 'commands per second',
@@ -57,6 +59,7 @@ export const tableHeadings = {
   'aged-loads': 'commands to an aged shop',
   'aged-operations': 'operation beside a bystander',
   'aged-copies': 'copy of an aged shop',
+  'large-build': 'a new query',
   ratios: 'ratio',
 } as const
 

@@ -1,0 +1,52 @@
+// Takes one measurement on a copy of a seeded shop, with this checkout and with that of `--against`.
+import { execFileSync } from 'node:child_process'
+import { chmodSync, cpSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { executable } from '../../test/support/executable.ts'
+import { formatCount, plain, type Row, row, type TableName } from '../report/figures.ts'
+import { createScope } from '../run-part.ts'
+import type { Cases, Shop } from './shop-node.ts'
+import { perStep } from './workload.ts'
+
+const divide = (ours: Row['figures'], theirs: Row['figures']): Row['figures'] =>
+  Object.fromEntries(
+    Object.entries(ours).flatMap(([column, { value }]) => {
+      const ratio = value / (theirs[column]?.value ?? 0)
+      return Number.isFinite(ratio) ? [[column, plain(ratio)]] : []
+    }),
+  )
+
+/** The copies are made in `folder`. `other` is the executable of the other checkout. */
+export async function measureCase(
+  {
+    table,
+    name,
+    measure,
+  }: { readonly table: TableName; readonly name: string; readonly measure: Cases[string] },
+  seeded: Shop,
+  { folder, other }: { readonly folder: string; readonly other: string | null },
+): Promise<Row[]> {
+  async function onCopy(program: string): Promise<Row['figures']> {
+    const scope = createScope(seeded.cleanUp)
+    const copy = join(folder, 'copy')
+    scope.cleanUp(() => rmSync(copy, { recursive: true }))
+    cpSync(join(seeded.folder, 'data'), join(copy, 'data'), { recursive: true })
+    chmodSync(join(copy, 'data'), 0o700)
+    // Otherwise the first fsync of the node would write the whole copy.
+    execFileSync('sync', ['-f', copy])
+    return await measure({ ...seeded, folder: copy, executable: program, cleanUp: scope.cleanUp }).finally(
+      scope.end,
+    )
+  }
+
+  const label = `${name}, ${formatCount(seeded.steps * perStep.events)} events`
+  process.stderr.write(`${label} …\n`)
+  const ours = await onCopy(executable)
+  if (other === null) return [row(table, label, ours)]
+  const theirs = await onCopy(other)
+  return [
+    row(table, label, ours),
+    row(table, `${label}, other checkout`, theirs),
+    row(table, `${label}, this ÷ other`, divide(ours, theirs)),
+  ]
+}
