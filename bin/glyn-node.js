@@ -26,16 +26,29 @@ function isNewEnough(version) {
 
 function run() {
   keepCompiledCode()
-  var source = path.join(root, 'src', 'cli', 'main.ts')
-  // Node strips types from the source in a checkout, but refuses to do so under node_modules.
-  var isCheckout = root.split(path.sep).indexOf('node_modules') === -1 && fs.existsSync(source)
-  var main = isCheckout ? source : path.join(root, 'dist', 'cli', 'main.js')
-  import(url.pathToFileURL(main).href)
+  Promise.resolve()
+    .then(load)
     .then(module => module.main())
     .catch(error => {
       process.stderr.write('glyn-node could not start: ' + ((error && error.stack) || error) + '\n')
       process.exit(1)
     })
+}
+
+function load() {
+  var source = path.join(root, 'src', 'cli', 'main.ts')
+  // Node strips types from the source in a checkout, but refuses to do so under node_modules.
+  var isCheckout = root.split(path.sep).indexOf('node_modules') === -1 && fs.existsSync(source)
+  if (isCheckout) return import(url.pathToFileURL(source).href)
+  var built = path.join(root, 'dist', 'cli')
+  if (isEveryday()) return require(path.join(built, 'everyday.cjs'))
+  return import(url.pathToFileURL(path.join(built, 'main.js')).href)
+}
+
+/** Everyday commands have a build that starts faster. It has no libp2p client. */
+function isEveryday() {
+  var hasPeer = 'GLYN_PEER' in process.env || process.argv.some(word => /^--peer(=|$)/.test(word))
+  return !hasPeer && require('./everyday-commands.json').indexOf(process.argv[2]) !== -1
 }
 
 /**

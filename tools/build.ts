@@ -5,32 +5,38 @@ import { dirname, join, resolve } from 'node:path'
 import { type BuildOptions, build } from 'esbuild'
 import { clientEntryPoint, entryPoints, reactEntryPoint } from '../src/core/entry-points.ts'
 import { buildClient, buildReact } from './build-client.ts'
+import { buildEveryday } from './build-everyday.ts'
 
 const root = join(import.meta.dirname, '..')
+
+const common: BuildOptions = {
+  absWorkingDir: root,
+  bundle: true,
+  packages: 'external',
+  platform: 'node',
+  target: 'node22.18',
+  sourcemap: true,
+  sourcesContent: false,
+  logLevel: 'warning',
+}
 
 /** Writes `<folder>/dist`. The test runner passes `changes` to build a variant that starts faster. */
 export async function buildDist(folder: string, changes: BuildOptions = {}): Promise<void> {
   const outdir = resolve(folder, 'dist')
   rmSync(outdir, { recursive: true, force: true })
   await build({
-    absWorkingDir: root,
+    ...common,
     entryPoints: entryPoints.map(name => `src/${name}.ts`),
     outbase: 'src',
     outdir,
-    bundle: true,
-    packages: 'external',
     // Splitting puts each module in exactly one file, so a plugin that imports `glyn-node` gets the same classes as its
     // node.
     splitting: true,
     chunkNames: 'chunks/[name]-[hash]',
-    platform: 'node',
     format: 'esm',
-    target: 'node22.18',
-    sourcemap: true,
-    sourcesContent: false,
-    logLevel: 'warning',
     ...changes,
   })
+  await buildEveryday(outdir, common)
   const forPages = { [clientEntryPoint]: await buildClient(), [reactEntryPoint]: await buildReact() }
   for (const [name, { code }] of Object.entries(forPages)) {
     const path = join(outdir, `${name}.js`)

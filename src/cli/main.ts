@@ -21,7 +21,9 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     },
   }
   try {
-    const program = await createProgram(context, name => argv.includes(name))
+    // A later word may equal the name of another command, which the build of everyday commands does not contain.
+    const names = /^(help$|-)/.test(argv[0] ?? '') ? argv : argv.slice(0, 1)
+    const program = await createProgram(context, name => names.includes(name))
     refuseLongDashes(argv, program)
     await program.parseAsync(argv, { from: 'user' })
     // A command that writes to stdout without waiting does not notice that the output is incomplete.

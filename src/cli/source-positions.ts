@@ -2,12 +2,16 @@
 // file, which is read only when a stack trace is shown.
 import { readFileSync } from 'node:fs'
 import { SourceMap, type SourceMapPayload } from 'node:module'
+import { fileURLToPath } from 'node:url'
 import { ownFileUrl } from '../core/entry-points.ts'
 
 /** The same stack trace with `src/core/errors.ts:103:5` in place of `file:///…/dist/chunks/chunk-4RV6B6BN.js:21:9`. */
 export function withSourcePositions(stack: string): string {
   const maps = new Map<string, SourceMap | null>()
-  return stack.replace(/(file:\/\/\S+?\.js):(\d+):(\d+)/g, (position, url: string, line, column) => {
+  // The frames of a CommonJS file have a path instead of a URL.
+  const everyday = ownFileUrl('cli/everyday.cjs')
+  const withUrls = stack.replaceAll(fileURLToPath(everyday), () => everyday.href)
+  return withUrls.replace(/(file:\/\/\S+?\.c?js):(\d+):(\d+)/g, (position, url: string, line, column) => {
     // Only the package's own bundles are mapped. A checkout has none.
     if (!url.startsWith(ownFileUrl('').href)) return position
     if (!maps.has(url)) maps.set(url, readMap(url))
@@ -15,7 +19,7 @@ export function withSourcePositions(stack: string): string {
     if (!map) return position
     const origin = map.findOrigin(Number(line), Number(column))
     if (!('fileName' in origin)) return position
-    const source = new URL(origin.fileName, url).href.slice(ownFileUrl('../').href.length)
+    const source = origin.fileName.replace(/^.*\/(?=src\/)/, '')
     return `${source}:${origin.lineNumber}:${origin.columnNumber}`
   })
 }

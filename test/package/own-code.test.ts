@@ -11,7 +11,7 @@ const folder = t.testdir()
 await buildDist(folder)
 const dist = join(folder, 'dist')
 const files = readdirSync(dist, { recursive: true, encoding: 'utf8' }).map(name => join(dist, name))
-const scripts = files.filter(file => file.endsWith('.js'))
+const scripts = files.filter(file => /\.c?js$/.test(file))
 const forPages = ['client/fetch/index.js', 'client/react/index.js'].map(name => join(dist, name))
 
 t.test('every script is built from src alone', async t => {

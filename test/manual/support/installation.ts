@@ -43,6 +43,7 @@ const sources = [
   'tsconfig.build.json',
   'tools/build.ts',
   'tools/build-client.ts',
+  'tools/build-everyday.ts',
   'tools/doc-pointers.ts',
   'tools/hide-prepare.ts',
   'tools/api-docs/package.json',
