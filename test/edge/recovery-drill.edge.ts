@@ -5,18 +5,20 @@ import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Pool } from 'pg'
 import t, { type Test } from 'tap'
+import { timeoutMsMax } from '../../src/api/timeouts.ts'
 import { connect } from '../../src/client/connect.ts'
 import { postgresCheckpoints } from '../../src/client/projection/postgres-checkpoints.ts'
 import {
   ask,
   askInWords,
   createWorkplace,
-  eventually,
+  eventually as eventuallyWithin,
   type RealNode,
   runHere,
   settled,
 } from '../e2e/real-node.ts'
 import { gather } from '../support/gather.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { freePort, startPostgres } from '../support/postgres-server.ts'
 
 const files = {
@@ -50,7 +52,9 @@ export default defineQuery({
 })`,
 }
 
-t.setTimeout(900_000)
+t.setTimeout(hangDeadlineMs)
+// No step has a deadline that a busy machine could miss. A step that hangs still fails with its name.
+const eventually = (claim, what) => eventuallyWithin(claim, what, timeoutMsMax)
 const workplace = createWorkplace()
 const path = (name: string): string => join(workplace.folder, name)
 for (const [name, text] of Object.entries(files)) {
@@ -104,7 +108,7 @@ async function lose(nodes: readonly RealNode[]): Promise<void> {
 
 /** Each deposit has another amount, so an amount identifies its event across histories. */
 let lastAmount = 0
-async function deposit(timeoutMs = 60_000): Promise<number> {
+async function deposit(timeoutMs = timeoutMsMax): Promise<number> {
   lastAmount += 1
   const amount = lastAmount
   await client.execute('wallet', `w-${amount % 16}`, { type: 'Deposit', data: { amount } }, { timeoutMs })
@@ -181,7 +185,7 @@ const watch = inBackground({ total: 0, resets: 0, regressions: 0 }, async state 
     'deposits',
     'total',
     {},
-    { timeoutMs: 60_000, signal },
+    { timeoutMs: timeoutMsMax, signal },
   )) {
     if (isReset) state.resets += 1
     else if (answer < state.total) state.regressions += 1
@@ -200,7 +204,7 @@ async function depositAndDeliver(): Promise<number> {
       (await projected(derived.name)).includes(amount),
     'every reader has the deposit',
   )
-  const total = await client.query('deposits', 'total', {}, { after: 'now', timeoutMs: 60_000 })
+  const total = await client.query('deposits', 'total', {}, { after: 'now', timeoutMs: timeoutMsMax })
   await eventually(async () => watch.total >= total, 'the watch has the deposit')
   return amount
 }
@@ -235,7 +239,7 @@ async function checkReaders(t: Test, { lost, name, resets }): Promise<void> {
 }
 
 const isReadable = async (id: string): Promise<boolean> =>
-  JSON.stringify(await client.loadEvents('person', id, { timeoutMs: 60_000 })).includes(`name of ${id}`)
+  JSON.stringify(await client.loadEvents('person', id, { timeoutMs: timeoutMsMax })).includes(`name of ${id}`)
 
 for (const id of ['ann', 'bob', 'eve'])
   await client.execute('person', id, { type: 'Name', data: { name: `name of ${id}` } })
@@ -246,7 +250,7 @@ await t.test('all disks are lost, and the cluster is restored', async t => {
     await depositAndDeliver()
     // The archive may or may not receive what follows, so the drill restores this moment.
     const at = (await ask(['archive', 'sync', ...target])).restorePoint
-    await askInWords(['forget', 'ann', '--yes', '--timeout', '60s', ...target])
+    await askInWords(['forget', 'ann', '--yes', '--timeout', '10m', ...target])
     const lost = await depositAndDeliver()
     await lose(nodes)
     return { lost, at }

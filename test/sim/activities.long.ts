@@ -1,14 +1,18 @@
-// Twenty seeds of the world of activities. Together they must reach the situations that the checks are about.
+// Seeds of the world of activities. Together they must reach the situations that the checks are about.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
+import { seedCount } from './test-seeds.ts'
 import { worlds } from './worlds.ts'
 
-const seeds = 20
-t.setTimeout(600_000)
+const seedsMax = 20
+const seeds = seedCount(4, seedsMax)
+t.setTimeout(hangDeadlineMs)
 
-t.test(`${seeds} seeds of the world activities`, async t => {
+t.test(`${seeds} or more seeds of the world activities`, async t => {
   const totals = new Map<string, number>()
-  for (let seed = 1; seed <= seeds; seed += 1) {
+  const isIncomplete = () => [...totals.values()].includes(0)
+  for (let seed = 1; seed <= seeds || (seed <= seedsMax && isIncomplete()); seed += 1) {
     const { violation, story, activities, restored, plan } = await simulate(worlds.activities(seed))
     t.equal(violation, null, `seed ${seed}`, { story })
     for (const [name, count] of Object.entries({ ...activities, restored, upgrades: Number(plan.upgrades) }))

@@ -1,17 +1,21 @@
 // The simulator with an archive, a key copy and `--keep-local`. The world is in `archive-world.ts`.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { archiveWorld } from './archive-world.ts'
 import { plantedArchiveBugs } from './planted-archive-bugs.ts'
+import { seedCount } from './test-seeds.ts'
 import './port-rules.ts'
 
-t.setTimeout(600_000)
+t.setTimeout(hangDeadlineMs)
 
-const seeds = 15
+const seedsMax = 15
+const seeds = seedCount(4, seedsMax)
 
-t.test(`the archive keeps its promises in ${seeds} seeds`, async t => {
+t.test(`the archive keeps its promises in ${seeds} or more seeds`, async t => {
   const totals = new Map<string, number>()
-  for (let seed = 1; seed <= seeds; seed += 1) {
+  const isIncomplete = () => [...totals.values()].includes(0)
+  for (let seed = 1; seed <= seeds || (seed <= seedsMax && isIncomplete()); seed += 1) {
     const { violation, story, archive, restored } = await simulate(archiveWorld(seed))
     t.equal(violation, null, `seed ${seed}`, { story })
     for (const [name, count] of Object.entries({ ...archive, restored }))

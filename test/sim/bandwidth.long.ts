@@ -1,9 +1,10 @@
 // Large events on slow links, with and without other faults.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('the guarantees hold on slow links', async t => {
   for (const seed of [1, 2]) {

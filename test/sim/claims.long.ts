@@ -1,7 +1,10 @@
 // What only one aggregate may have, in clusters that break: never two holders, and nobody is refused without a reason.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import './port-rules.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 t.test('names have one holder, while members take them from each other', async t => {
   let taken = 0

@@ -1,7 +1,10 @@
 // Named consumers in a cluster with faults. More seeds are in worlds.long.ts.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 t.test(
   'a consumer gets every event in order, including its dead letters, before the event is removed',

@@ -1,9 +1,10 @@
 // Bulk copies of history through crashes, partitions and lost disks.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('replicas that copy history in bulk end with the committed log', async t => {
   for (const seed of [1, 2, 3, 4, 5]) {

@@ -1,9 +1,10 @@
 // The simulator's worlds with a database that commits the log. `npm run sim -- --engine database` runs more seeds.
 import t from 'tap'
 import { databaseFaultKinds, simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { optionsOf, raftWorlds, type WorldName, worlds } from './worlds.ts'
 
-t.setTimeout(900_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('every world that applies passes its first seed', async t => {
   let accepted = 0

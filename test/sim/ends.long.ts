@@ -1,9 +1,10 @@
 // Ends under all that could disturb them, see `worlds.ts`.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 
-t.setTimeout(600_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('they hold through an upgrade and a restore, with clocks that jump', async t => {
   for (const seed of [2, 3, 4]) {

@@ -1,7 +1,10 @@
 // Encryption and `forget` in a cluster with faults. More seeds are in worlds.long.ts.
 import t from 'tap'
 import { type SimulateOptions, simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 const world: SimulateOptions = { ...worlds.erasure(1), restores: true, faults: ['crash', 'slow-disk'] }
 

@@ -2,8 +2,11 @@
 import t from 'tap'
 import { type Command, defineAggregate, defineProcess, send } from '../../src/index.ts'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { purses } from './purses.ts'
 import './port-rules.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 // In 16, the first node dies while it forms the cluster.
 for (const seed of [16, 4]) {

@@ -2,9 +2,10 @@
 import t from 'tap'
 import { isGlynError } from '../../src/core/errors.ts'
 import { simulate } from '../../src/testing/simulate.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import './port-rules.ts'
 
-t.setTimeout(600_000)
+t.setTimeout(hangDeadlineMs)
 
 /** While a link is silent, an attempt may end before anybody can know that it is lost. */
 const unansweredShareMax = 0.01

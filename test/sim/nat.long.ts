@@ -1,9 +1,10 @@
 // Clusters behind NAT, whose relay fails like any other node.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('the guarantees hold behind NAT, and commands continue through one public member', async t => {
   for (const seed of [1, 2]) {

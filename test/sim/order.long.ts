@@ -1,9 +1,10 @@
 // The one order of all events under all that could disturb it, see `worlds.ts`; and wrong clocks change nothing of it.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 
-t.setTimeout(600_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('it holds through an upgrade, a partition that stands still, and a restore', async t => {
   for (const seed of [1, 2, 3, 4]) {

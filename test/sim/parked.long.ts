@@ -5,10 +5,11 @@ import { defineQuery } from '../../src/readers/query/define-query.ts'
 import { counter, totals } from '../../src/testing/default-setup.ts'
 import { simulate } from '../../src/testing/simulate.ts'
 import type { SimulatedClient } from '../../src/testing/simulator/client.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import './port-rules.ts'
 
 const seeds = [2, 1, 3, 4, 5, 6]
-t.setTimeout(300_000)
+t.setTimeout(hangDeadlineMs)
 
 /** Answers are not asked for: what is parked is missing in them. */
 async function add({ dice, execute }: SimulatedClient): Promise<void> {

@@ -32,7 +32,7 @@ const post = defineAggregate({
 })
 const filter = { aggregateTypes: ['shop'], eventTypes: ['Paid', 'Shipped'] }
 
-t.test('a part is neither lost nor handled twice, whatever crashes', { timeout: 300_000 }, async t => {
+t.test('a part is neither lost nor handled twice, whatever crashes', async t => {
   for (const [seed, onError] of seedsToRun([
     [1, 'park'],
     [2, 'retry'],

@@ -1,9 +1,10 @@
 // Placed queries under faults.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('copies move without losing the last read model, and every node answers', async t => {
   let drops = 0

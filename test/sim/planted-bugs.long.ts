@@ -3,8 +3,9 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 
-t.setTimeout(600_000)
+t.setTimeout(hangDeadlineMs)
 
 for (const name of [
   'loads-twice',

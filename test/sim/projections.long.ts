@@ -1,10 +1,11 @@
 // A projection into another database, in clusters with faults.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 
 const seeds = 8
-t.setTimeout(900_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('the database gets every event once and in whole commands, before the event is removed', async t => {
   let total = 0

@@ -12,7 +12,10 @@ import {
   send,
 } from '../../src/index.ts'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import './port-rules.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 t.test('every event is told once, every command has one outcome, every timer fires once', async t => {
   let reacted = 0

@@ -1,7 +1,10 @@
 // A cluster that is restored from a backup that was made while things broke goes on as the old one would have.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import './port-rules.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 for (const [name, world] of Object.entries({
   'no command of a process is lost or done twice': { reacts: true, claims: false },

@@ -1,10 +1,11 @@
 // Handlers and process managers that most commits do not wake miss no event, and do not block its removal.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { backlogWorld, reactionWorld } from './reaction-world.ts'
 import './port-rules.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('filtered reactions survive crashes, erasures and removals', async t => {
   const totals = { reacted: 0, forgotten: 0, removed: 0 }

@@ -1,9 +1,10 @@
 // Filtered queries through crashes, reloads, erasures and removals.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 
-t.setTimeout(300_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('no query misses an event, or counts one as done too early', async t => {
   const total = { removed: 0, forgotten: 0 }

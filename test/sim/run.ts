@@ -1,17 +1,12 @@
 // The command line of the simulator. It runs one seed with a live trace, or many seeds in parallel.
 import { Worker } from 'node:worker_threads'
 import { planOf, simulate } from '../../src/testing/simulate.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
 import { rememberFailedSeed } from './failed-seeds.ts'
 import type { SeedDone } from './seed-worker.ts'
 import { isWorldName, optionsOf, raftWorlds, worlds } from './worlds.ts'
 
-/** A seed of the default size takes a few seconds of CPU time. One that exceeds this limit is in an endless loop. */
-const seedCpuMsMax = 120_000
-/** A seed that takes this much real time is stalled, even on a busy machine. */
-const seedMsMax = 900_000
-/** The interval at which the watchdog checks a seed. */
-const watchdogIntervalMs = 10_000
 const progressMs = 5000
 /** A thread retains a few megabytes per seed, so it is replaced after this many. */
 const seedsPerThread = 150
@@ -123,23 +118,15 @@ async function runMany(init: {
         watchdog = watch(seed)
         worker.postMessage(seed)
       }
-      /** Terminates a seed that exceeds its time limits. */
-      const watch = (seed: number): NodeJS.Timeout => {
-        const startedMs = performance.now()
-        let before: NodeJS.CpuUsage | undefined
-        return setInterval(async () => {
-          const used = await worker.cpuUsage(before)
-          const tookMs = performance.now() - startedMs
-          const isOver = before !== undefined && (used.user + used.system) / 1000 > seedCpuMsMax
-          before ??= used
-          if (current !== seed || !(isOver || tookMs > seedMsMax)) return
-          const violation = `it did not end within ${Math.round(tookMs / 1000)} s`
+      /** Terminates a seed that hangs. */
+      const watch = (seed: number): NodeJS.Timeout =>
+        setTimeout(() => {
+          const violation = `it did not end within ${hangDeadlineMs / 1000} s`
           recordResult({ seed, ok: false, violation, story: [], accepted: 0 })
           void worker.terminate().then(() => job().then(resolve, reject))
-        }, watchdogIntervalMs)
-      }
+        }, hangDeadlineMs)
       const recordResult = (result: SeedDone): void => {
-        clearInterval(watchdog)
+        clearTimeout(watchdog)
         done += 1
         accepted += result.accepted
         if (result.ok) return

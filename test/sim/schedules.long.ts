@@ -3,7 +3,10 @@ import t from 'tap'
 import { after, again, at, cancel, defineProcess, every, send } from '../../src/index.ts'
 import { addLoadAndQuery, counter, tally, totals } from '../../src/testing/default-setup.ts'
 import { simulate } from '../../src/testing/simulate.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import './port-rules.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 const occurrences = 3
 const count = (id: string) => send('tally', id, { type: 'Count', data: { by: 1 } })

@@ -1,13 +1,15 @@
 // More seeds than `npm test` has time for, see seeds.test.ts, and every seed that ever failed.
 import t from 'tap'
 import { simulate } from '../../src/testing/simulate.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { readFailedSeeds } from './failed-seeds.ts'
+import { seedCount } from './test-seeds.ts'
 import { optionsOf, worlds } from './worlds.ts'
 
-const more = Array.from({ length: 18 }, (_, place) => worlds.any(5 + place))
+const more = Array.from({ length: seedCount(3, 18) }, (_, place) => worlds.any(5 + place))
 const failed = readFailedSeeds().map(({ seed, world = 'any', engine }) => optionsOf(world, seed, engine))
 
-t.setTimeout(1_200_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('every seed passes', async t => {
   let accepted = 0

@@ -1,7 +1,10 @@
 // A disk that dies takes seconds for a commit: others lead instead of its node, and it gets nothing back before its disk is good.
 import t from 'tap'
 import { simulate } from '../../src/testing/simulate.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import './port-rules.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 t.test('leaderships leave a node whose disk is slow, stay away, and come back', async t => {
   for (const seed of [3, 4, 5]) {

@@ -7,3 +7,7 @@ export function useAllSeeds(): void {
 
 export const seedsToRun = <Seed>(seeds: readonly Seed[]): readonly Seed[] =>
   usesAll ? seeds : seeds.slice(0, 1)
+
+/** `ALL_SEEDS=1 npm run test:system -- long` runs the larger number of seeds, for which CI has no time. */
+export const seedCount = (inCi: number, all: number): number =>
+  process.env['ALL_SEEDS'] === '1' ? all : inCi

@@ -1,10 +1,11 @@
 // Under faults, no kind of timer overtakes an event that was stored before it was due.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { kindsOfTimers } from './timer-world.ts'
 import { optionsOf } from './worlds.ts'
 
-t.setTimeout(600_000)
+t.setTimeout(hangDeadlineMs)
 
 /** The faults that depose a leader or delay its answers. */
 const faults = ['crash', 'power-failure', 'pause', 'partition', 'one-way', 'slow-link'] as const

@@ -1,6 +1,9 @@
 // The claims of docs/operate/large-clusters.md about what a larger cluster costs each node.
 import t from 'tap'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { countTraffic } from './count-traffic.ts'
+
+t.setTimeout(hangDeadlineMs)
 
 t.test('more nodes share replication and placed queries, but each of them receives more gossip', async t => {
   const plan = { partitions: 32, queries: 3, copies: 2, perSecond: 500, seconds: 1 }

@@ -1,10 +1,11 @@
 // Live queries in clusters with faults.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { worlds } from './worlds.ts'
 
 const seeds = 8
-t.setTimeout(900_000)
+t.setTimeout(hangDeadlineMs)
 
 t.test('connected readers notice a recovery and a restore, and an earlier one continues', async t => {
   const lines: string[] = []

@@ -1,11 +1,12 @@
 // More seeds of the worlds that other test files run with one seed.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
-import { useAllSeeds } from './test-seeds.ts'
+import { hangDeadlineMs } from '../support/hang-deadline.ts'
+import { seedCount, useAllSeeds } from './test-seeds.ts'
 import { worlds } from './worlds.ts'
 
-const seeds = 20
-t.setTimeout(900_000)
+const seeds = seedCount(6, 20)
+t.setTimeout(hangDeadlineMs)
 
 for (const [world, count] of [
   ['consumers', 'consumed'],

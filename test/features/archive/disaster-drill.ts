@@ -3,6 +3,7 @@
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import type { GlynNode } from '../../../src/api/glyn-node.ts'
+import { timeoutMsMax } from '../../../src/api/timeouts.ts'
 import { isGlynError } from '../../../src/core/errors.ts'
 import { createNode } from '../../../src/node/create-node.ts'
 import { referenceOf } from '../../../src/store/event-cipher.ts'
@@ -87,12 +88,13 @@ export async function runDrill(t: Test, seed: number, durationMsMax = 120_000): 
     )
     const lost: string[] = []
     for (const { id, sequence, text } of promised)
-      if ((await textOf(node, id, sequence)) !== text) lost.push(`${id}/${sequence}`)
+      if ((await textOf(node, id, sequence, timeoutMsMax)) !== text) lost.push(`${id}/${sequence}`)
     t.same(lost, [], `all ${promised.length} events up to completeUntil are readable`)
 
+    // A read whose key is missing waits for it. That deadline may be short, because its expiry cannot fail the drill.
     const readable: string[] = []
     for (const { id, sequence, text } of ledger.events)
-      if (ledger.forgotten.has(id) && (await textOf(node, id, sequence)) === text)
+      if (ledger.forgotten.has(id) && (await textOf(node, id, sequence, 1000)) === text)
         readable.push(`${id}/${sequence}`)
     t.same(readable, [], `none of ${ledger.forgotten.size} forgotten subjects can be decrypted`)
     const { forgotten, deletedCount, offloadedEntries } = ledger
@@ -107,12 +109,12 @@ export async function runDrill(t: Test, seed: number, durationMsMax = 120_000): 
   }
 }
 
-async function textOf(node: GlynNode, id: string, sequence: number): Promise<unknown> {
+async function textOf(node: GlynNode, id: string, sequence: number, timeoutMs: number): Promise<unknown> {
   try {
     const [event] = await node.loadEvents('customer', id, {
       fromSequence: sequence,
       limit: 1,
-      timeoutMs: 1000,
+      timeoutMs,
     })
     return (event?.data as { text?: string } | undefined)?.text
   } catch (error) {
