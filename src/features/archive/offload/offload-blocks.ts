@@ -14,7 +14,6 @@ import { type ScannedBlock, walkArchive } from '../verification/archive-walk.ts'
 /** Limits the size of a write, because it blocks other writes to the disk. */
 const blocksPerWrite = 8
 const writePauseMs = 20
-const anyBlock = { afterIndex: 0, throughIndex: Number.MAX_SAFE_INTEGER, limit: 1 }
 
 /**
  * The index up to which a partition may be offloaded because all readers have processed it, and what blocks the rest.
@@ -102,7 +101,12 @@ export function createOffloader(init: {
   }
 
   async function round(): Promise<void> {
-    if (init.partitions().every(partition => blocks.ends(partition, anyBlock).length === 0)) return
+    // A listing grows with the archive, so a round without work makes none.
+    const due = await findOld(clock.wallTime() - keepMs)
+    if (due.bounds.size === 0) {
+      state = { heldUpBy: due.heldUpBy, damage: null }
+      return
+    }
     const opened = await readArchive(archive, init.cluster(), closed)
     // The archive's newest time limits the cutoff, so that a clock that is ahead of the writer's cannot make events
     // look old.
