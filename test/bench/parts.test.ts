@@ -25,13 +25,15 @@ t.test('the flags select parts', async t => {
     'restate',
     'nats',
     'slow-syncs',
+    'cpu-time',
     'log-throughput',
     'log-snapshot',
     'paired',
     'aged',
+    'large-build',
     'history',
   ])
-  t.same(leftOut(selected({ peers: true })), ['log-snapshot', 'paired', 'aged', 'history'])
+  t.same(leftOut(selected({ peers: true })), ['log-snapshot', 'paired', 'aged', 'large-build', 'history'])
 })
 
 t.test('a NATS server that cannot sync every write is refused', async t => {
