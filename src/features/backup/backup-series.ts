@@ -85,7 +85,13 @@ export async function pruneBackups(
     const name = isPartial ? entry.name.slice(0, -partSuffix.length) : entry.name
     if (!entry.isFile() || path === file || !pattern.test(name)) continue
     try {
-      if (isPartial && Date.now() - (await stat(path)).mtimeMs < partMsMax) continue
+      const { mtimeMs, size } = await stat(path)
+      if (isPartial && Date.now() - mtimeMs < partMsMax) continue
+      // An empty file has no header that names its cluster, and nothing to lose.
+      if (isPartial && size === 0) {
+        partialFiles.push(path)
+        continue
+      }
       const header = await readHeader(path)
       if (header.cluster.clusterId !== newest.cluster.clusterId || header.takenAt > newest.takenAt) continue
       if (isPartial) partialFiles.push(path)

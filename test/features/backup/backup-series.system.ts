@@ -42,6 +42,9 @@ t.test('every night', { timeout: 120_000 }, async t => {
   for (const name of ['bank-000005.backup.part', 'bank-000006.backup.part'])
     writeFileSync(join(backups, name), readFileSync(made).subarray(0, -9))
   utimesSync(join(backups, 'bank-000005.backup.part'), 0, 0)
+  // Another was killed before the node had sent anything.
+  writeFileSync(join(backups, 'bank-000007.backup.part'), '')
+  utimesSync(join(backups, 'bank-000007.backup.part'), 0, 0)
   const other = await serveNode(t, join(folder, 'other'))
   t.equal((await runCli(folder, ['backup', 'backups/bank-000004.backup', '--data-dir', 'other'])).code, 0)
   await other.close()
@@ -63,7 +66,7 @@ t.test('every night', { timeout: 120_000 }, async t => {
     ].sort(),
   )
   t.match(second.err, /bank-000003.backup was kept: .*does not have the header of a glyn-node backup/)
-  t.equal(second.summary?.removed.length, 4)
+  t.equal(second.summary?.removed.length, 5)
 
   const { lastBackup } = (await served.node.status()).cluster
   t.ok(Date.now() - Date.parse(lastBackup ?? '') < 60_000, 'the cluster knows of it')
