@@ -81,7 +81,7 @@ export function createHandlerThread(init: {
   const { file } = plugin
   const deadlines = codeDeadlines(clock)
   const calls = new Map<number, Call>()
-  /** The calls that were running together when the thread was lost. Each is retried alone, until all have finished. */
+  /** The calls that were running when the thread was lost for an unclear reason. Each is retried alone, until all have finished. */
   const suspects = new Set<Call>()
   /** Interrupted calls that the thread has not answered yet. One of them may still block it. */
   const interrupted = new Map<number, Cancel>()
@@ -92,6 +92,7 @@ export function createHandlerThread(init: {
   let lastId = 0
   /** Counts the threads that have ended. Each numbers its reads from 1, so it must not get the answers for another. */
   let generation = 0
+  let callsOfThread = 0
   const name = (): string => settings?.name ?? stemOf(file)
   const label = (): string => `${settings?.activity === undefined ? 'handler' : 'activity'} ${name()}`
 
@@ -107,7 +108,8 @@ export function createHandlerThread(init: {
     clock,
     log,
     onMessage: receive,
-    onCrash: lose,
+    // A call that has returned can still crash the thread, with a timer, a socket or leaked memory.
+    onCrash: error => lose(error, callsOfThread),
     moves: {
       closeMessage: { type: 'close' },
       workload: () => (calls.size + interrupted.size === 0 ? 'idle' : 'busy'),
@@ -115,6 +117,7 @@ export function createHandlerThread(init: {
     // Unfinished calls wait for the next thread.
     onDown() {
       generation += 1
+      callsOfThread = 0
       for (const id of interrupted.keys()) forgetInterrupted(id)
       for (const call of calls.values()) {
         call.stopTimer()
@@ -229,6 +232,7 @@ export function createHandlerThread(init: {
   function dispatch(call: Call): void {
     const timeoutMs = settings?.timeoutMs ?? 0
     call.state = 'dispatched'
+    callsOfThread += 1
     thread.post(call.message)
     call.stopTimer = deadlines.after(timeoutMs + graceMs, () => {
       const message = `a call did not return within ${timeoutMs} ms, and blocks its thread`
@@ -250,11 +254,11 @@ export function createHandlerThread(init: {
     interrupted.delete(id)
   }
 
-  /** Handles a thread that has crashed or is blocked. */
-  function lose(error: ErrorText): void {
+  /** Handles a thread that has crashed or is blocked. `candidates` counts the calls that may be the cause, by default the running ones. */
+  function lose(error: ErrorText, candidates?: number): void {
     if (thread.isolate(error)) return
     const dispatched = [...calls.values()].filter(({ state }) => state === 'dispatched')
-    const isUnclear = blame(dispatched.length + interrupted.size).next === 'singly'
+    const isUnclear = blame(candidates ?? dispatched.length + interrupted.size).next === 'singly'
     if (isUnclear) for (const call of dispatched) suspects.add(call)
     lastError.remember(error)
     thread.restart(error)

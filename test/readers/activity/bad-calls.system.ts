@@ -110,3 +110,18 @@ t.test('a pause holds back the repeats after a crash', async t => {
   await untilRecorded(all)
   t.equal(calls().length, 10)
 })
+
+t.test('a crash that an earlier call has left behind does not fail the running call', async t => {
+  const body = `
+    const crash = { throws: () => { throw new Error('late') }, exits: () => process.exit(1) }[id]
+    if (crash) globalThis.timer = setInterval(() => globalThis.isBusy && crash(), 5)
+    else if (globalThis.timer) await new Promise(() => { globalThis.isBusy = true })`
+  const { node } = await startWith(t, body, { options: `onError: 'park', attempts: 1,` })
+  const parked = async () => (await reactionOf(node, 'charge')).parked
+  for (const id of ['throws', 'first', 'exits', 'second']) {
+    await pay(node, id)
+    const isRecorded = async () => (await seenBy(node, id)).includes('Record')
+    await eventually(async () => (await isRecorded()) || (await parked()) > 0, 'the call has ended', 120_000)
+    t.ok(await isRecorded(), id)
+  }
+})
