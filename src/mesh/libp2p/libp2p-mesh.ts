@@ -14,6 +14,7 @@ import type { Channel, Mesh, PeerAddress } from '../mesh.ts'
 import { createRecordRulesTable } from '../record-rules-table.ts'
 import { checkFrameSize } from '../size-checks.ts'
 import { createDhtRecords } from './dht-records.ts'
+import { explainDialFailure } from './dial-failure.ts'
 import { createGate } from './gate.ts'
 import { createGossip, createGossipWatchdog } from './gossip.ts'
 import { createLibp2pNode, type Libp2pNode, reachableAddresses } from './libp2p-node.ts'
@@ -168,7 +169,8 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       return peer
     } catch (cause) {
       if (/dial self/.test(textOf(cause))) return peerId
-      const reason = reasonOf(cause, signal, race.isAnswered() && (peer === '' || signal.aborted))
+      const isAnswered = race.isAnswered() && (peer === '' || signal.aborted)
+      const reason = explainDialFailure(address, cause, { isLate: signal.aborted, isAnswered })
       throw new GlynError('PEER_UNREACHABLE', `cannot connect to ${address}: ${reason}`, { cause })
     }
   }
@@ -304,16 +306,6 @@ async function resolveHosts(address: string): Promise<readonly string[]> {
 }
 
 const textOf = (cause: unknown): string => messageOf(cause)
-
-/** Explains a failed dial. It adds the likely cause, because a peer with another secret cannot report the mismatch. */
-function reasonOf(cause: unknown, signal: AbortSignal, isAnswered: boolean): string {
-  const text = signal.aborted ? 'no response before the deadline' : textOf(cause)
-  // This is how an HTTP response fails to parse as a mesh message.
-  if (/missing newline/i.test(text))
-    return 'the server there is not a cluster member. If this is the HTTP port of a node, start the address with http://'
-  const isHungUp = /ECONNRESET|unexpected end|closed|reset/i.test(text)
-  return isHungUp || isAnswered ? `${text}. Check that both sides use the same cluster secret` : text
-}
 
 /** Extracts the listen error from libp2p's message, which lists each address with a stack trace. */
 function listenErrorIn(cause: unknown): string {

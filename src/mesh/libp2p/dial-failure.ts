@@ -1,0 +1,19 @@
+// Explains a failed dial.
+import { messageOf } from '../../core/errors.ts'
+
+/** Adds the likely cause, because a peer with another secret cannot report the mismatch. */
+export function explainDialFailure(
+  address: string,
+  cause: unknown,
+  { isLate, isAnswered }: { readonly isLate: boolean; readonly isAnswered: boolean },
+): string {
+  const text = isLate ? 'no response before the deadline' : messageOf(cause)
+  // A listener hangs up on such a peer, because libp2p cannot parse the zone of its address.
+  if (/\/ip6\/fe80:/i.test(address))
+    return `${text}. Link-local IPv6 addresses are not supported; use another address of that node`
+  // This is how an HTTP response fails to parse as a mesh message.
+  if (/missing newline/i.test(text))
+    return 'the server there is not a cluster member. If this is the HTTP port of a node, start the address with http://'
+  const isHungUp = /ECONNRESET|unexpected end|closed|reset/i.test(text)
+  return isHungUp || isAnswered ? `${text}. Check that both sides use the same cluster secret` : text
+}
