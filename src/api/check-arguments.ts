@@ -13,7 +13,7 @@ export function checkPositive(field: string, value: number): number {
   if (Number.isInteger(value) && value > 0) return value
   throw new GlynError(
     'NON_POSITIVE_ARGUMENT',
-    `${field} is ${String(value)}; allowed: a positive whole number`,
+    `${field} is ${showValue(value)}; allowed: a positive whole number`,
   )
 }
 

@@ -22,10 +22,11 @@ export const capitalized = (text: string): string => text.charAt(0).toUpperCase(
 export function showValue(value: unknown, charactersMax = 120): string {
   // JSON would show NaN and Infinity as null.
   if (typeof value === 'number') return String(value)
+  if (typeof value === 'bigint') return `the bigint ${value}`.slice(0, charactersMax)
   try {
     return (JSON.stringify(value) ?? String(value)).slice(0, charactersMax)
   } catch {
-    // The value is a bigint or has a circular reference.
+    // The value contains a bigint or a circular reference.
     return (typeof value === 'object' ? 'an object that is not JSON' : String(value)).slice(0, charactersMax)
   }
 }
