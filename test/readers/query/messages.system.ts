@@ -68,10 +68,9 @@ t.test('what a failed onMessage wrote is taken back, it is told, and not given a
   await until(() => status('listener').messages?.handled === 2, { see: () => status('listener') })
   t.strictSame(status('listener').messages, { handled: 2, failed: 3, dropped: 0 })
   const heard = (await host.ask('listener', 'heard', {}, ask)) as QueryMessage[]
-  // A plugin that commits by itself has what it committed; the mistake is told all the same.
   t.strictSame(
     heard.map(({ id }) => id),
-    ['m-0', 'm-2', 'm-4'],
+    ['m-0', 'm-4'],
   )
   t.match(status('listener'), { state: 'running', lastError: { message: /onMessage returned a promise/ } })
   const told = lines.filter(({ message: text }) => /onMessage failed/.test(text))

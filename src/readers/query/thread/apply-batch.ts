@@ -84,7 +84,7 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
       // Some SQLite errors roll back the whole transaction automatically.
       if (!db.open || !db.inTransaction) {
         transaction.rollback()
-        return { reached: new Map(), failure: failure ?? lostTransaction(), lastPartition }
+        return afterLostTransaction(run, batches, { failure: failure ?? lostTransaction(), lastPartition })
       }
       if (met.index > start) {
         model.writeCheckpoint(partition, met.index, entryOf(batch, met.index))
@@ -99,6 +99,25 @@ export function applyInTurn(run: FullRun, batches: readonly Batch[]): AppliedInT
   }
   for (const [partition, index] of reached) model.positions.set(partition, index)
   return { reached, failure, lastPartition }
+}
+
+/**
+ * The entries before the failed one were rolled back too, and the host would blame the first of them. So half as many are
+ * applied instead, until the entry that fails is alone.
+ */
+function afterLostTransaction(
+  run: FullRun,
+  [first, ...others]: readonly Batch[],
+  lost: { readonly failure: BatchFailure; readonly lastPartition: number },
+): AppliedInTurn {
+  const failed = { reached: new Map(), ...lost }
+  if (first === undefined || lost.failure.by !== 'handler' || run.leavesOpen === true || !run.model.db.open)
+    return failed
+  if (others.length > 0) return applyInTurn(run, [first, ...others.slice(0, others.length / 2)])
+  const throughIndex = Math.floor((first.afterIndex + first.throughIndex) / 2)
+  if (throughIndex === first.afterIndex) return failed
+  const events = first.events.filter(({ position }) => position.index <= throughIndex)
+  return applyInTurn(run, [{ ...first, events, throughIndex }])
 }
 
 /** Runs in the caller's transaction. The caller must check afterwards that the transaction is still open. */
@@ -247,7 +266,9 @@ export function callHandle(
   group: Pick<EventGroup, 'aggregate' | 'events'>,
 ): void {
   const { model, query } = run
-  const result: unknown = query.definition?.handle(group.aggregate.id, group.events, { db: model.db })
+  const result = model.withinTransaction(() =>
+    query.definition?.handle(group.aggregate.id, group.events, { db: model.db }),
+  )
   if (typeof result === 'object' && result !== null && 'then' in result) {
     // Prevent an unhandled rejection. The query fails anyway for returning a promise.
     Promise.resolve(result).catch(() => undefined)

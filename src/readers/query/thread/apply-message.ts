@@ -26,7 +26,7 @@ export function applyMessage(
       return 'repeated'
     }
     forget.run(Number(lastInsertRowid) - rememberedMax)
-    const result: unknown = definition.onMessage?.(message, { db })
+    const result = model.withinTransaction(() => definition.onMessage?.(message, { db }))
     if (typeof result === 'object' && result !== null && 'then' in result) {
       // Prevent an unhandled rejection. The message fails anyway, because the handler returned a promise.
       Promise.resolve(result).catch(() => undefined)

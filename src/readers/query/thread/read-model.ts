@@ -18,6 +18,7 @@ import { cachePrepare } from './cached-prepare.ts'
 import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
 import { guardAnswers } from './read-only.ts'
 import { Scrubber } from './scrub/scrubber.ts'
+import { guardTransaction, type TransactionGuard } from './transaction-guard.ts'
 
 export interface ReadModel {
   readonly db: Database
@@ -50,6 +51,7 @@ export interface ReadModel {
     releaseGroup(): void
     rollbackGroup(): void
   }
+  readonly withinTransaction: TransactionGuard
   /** Runs an action that must not write. If it writes, also after an `await`, its changes are rolled back and it fails. */
   readOnly<Result>(action: () => Result): Result
   close(): void
@@ -264,6 +266,7 @@ function prepare(
         releaseGroup()
       },
     }
+    const withinTransaction = guardTransaction(db)
     const { readOnly, drainIterators } = guardAnswers(db)
     cachePrepare(db)
     return {
@@ -299,6 +302,7 @@ function prepare(
       },
       recordIdentity: () => recordIdentity(db, identity),
       transaction,
+      withinTransaction,
       readOnly,
       close() {
         db.close()

@@ -1,0 +1,76 @@
+// Keeps a query's writes inside the transaction that stores its checkpoint. A write that is committed without the
+// checkpoint would be repeated with every retry.
+import type { Database } from 'better-sqlite3'
+
+const quotedOrComment = /'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*.*?\*\//gs
+const trigger = /\bcreate\s+(?:temp\w*\s+)?trigger\b.*?;\s*end\b/gis
+const ending = /(?:^|;)\s*(?:commit|end|rollback(?![^;]*\bto\b))\b/i
+
+const endsTransaction = (sql: string): boolean =>
+  /commit|end|rollback/i.test(sql) && ending.test(sql.replace(quotedOrComment, ' ').replace(trigger, ''))
+
+/** Calls `handle` or `onMessage` in the node's transaction, which they cannot end. */
+export type TransactionGuard = (call: () => unknown) => unknown
+
+/** Call it before the query's code gets the connection. Statements that were prepared earlier are not affected. */
+export function guardTransaction(db: Database): TransactionGuard {
+  let isEntered = false
+  /** The error with which SQLite has rolled back. The query may catch it, so each later statement throws it again. */
+  let rolledBack: Error | undefined
+  /** An iterator that stays open would block both the commit and the rollback. */
+  const iterators: Iterator<unknown>[] = []
+
+  function guarded<Result>(isEnding: boolean, execute: () => Result): Result {
+    if (!isEntered) return execute()
+    if (rolledBack !== undefined) throw rolledBack
+    if (isEnding)
+      throw new Error(
+        'a statement would have ended the transaction; a query must not commit or roll back. Use db.transaction() or a savepoint',
+      )
+    try {
+      return execute()
+    } catch (error) {
+      if (db.inTransaction || !(error instanceof Error)) throw error
+      if ('code' in error && String(error.code).startsWith('SQLITE_CONSTRAINT'))
+        error.message +=
+          '; SQLite has rolled back the whole transaction. Use ABORT or IGNORE instead of ROLLBACK'
+      rolledBack = error
+      throw error
+    }
+  }
+
+  const exec = db.exec.bind(db)
+  db.exec = source => guarded(isEntered && endsTransaction(source), () => exec(source))
+  const prepare = db.prepare.bind(db)
+  db.prepare = ((source: string) => {
+    const statement = prepare(source)
+    const iterate = statement.iterate.bind(statement)
+    statement.iterate = (...values) => {
+      const rows = iterate(...values)
+      if (isEntered) iterators.push(rows)
+      return rows
+    }
+    if (statement.reader && statement.readonly) return statement
+    const isEnding = endsTransaction(source)
+    for (const name of ['run', 'get', 'all', 'iterate'] as const) {
+      const original: (...values: unknown[]) => unknown = statement[name].bind(statement)
+      const value = (...values: unknown[]): unknown => guarded(isEnding, () => original(...values))
+      Object.defineProperty(statement, name, { value, writable: true })
+    }
+    return statement
+  }) as Database['prepare']
+
+  return call => {
+    isEntered = true
+    try {
+      const result = call()
+      // The caller refuses a promise, and must handle its rejection.
+      if (rolledBack !== undefined && !(result instanceof Promise)) throw rolledBack
+      return result
+    } finally {
+      isEntered = false
+      rolledBack = undefined
+      while (iterators.length > 0) iterators.pop()?.return?.()
+    }
+  }
+}
