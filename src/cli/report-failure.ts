@@ -118,7 +118,7 @@ function toKnown(error: unknown): unknown {
     const text = error.code.startsWith('commander.unknown')
       ? message.replace(/(?<=').*(?=')/s, withoutSecrets)
       : message
-    const isValue = error.code === 'commander.unknownOption' && /'-[^-]/.test(text)
+    const isValue = error.code === 'commander.unknownOption' && /'-[^-]|'--[^='\s]*\s/.test(text)
     const hint = "; put a value that begins with a dash last, after '--'"
     const isPeer = error.code === 'commander.unknownOption' && text.includes("'--peer'")
     const other = '; this command needs a specific node, so name one with --data-dir or --url'

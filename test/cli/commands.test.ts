@@ -438,6 +438,7 @@ t.test('mistakes exit 2 and name the value, what is allowed, and the nearest', a
       'send-command counter -x Add',
       /unknown option '-x'; put a value that begins with a dash last, after '--'/,
     ],
+    ['sql sum --\tall\nselect', /unknown option .*; put a value that begins with a dash last/s],
     ['consumers drop', /'consumer'/],
     ['send-command counter a', /<command> is missing/],
     ['send-command counter a Add by', /"by" is not a pair/],
