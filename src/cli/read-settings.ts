@@ -3,7 +3,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { GlynError } from '../core/errors.ts'
-import { withoutSecrets } from '../core/without-secrets.ts'
+import { mayBeSecret, withoutSecrets } from '../core/without-secrets.ts'
 import type { NodeSettings } from '../options/node-settings.ts'
 import { settingNames } from '../options/option-table.ts'
 import { connectionValues, type SettingValue, type ValueOf } from '../options/text-values.ts'
@@ -66,7 +66,7 @@ export function readSettings<const Name extends SettingName>(
     const { value, source } = findValue(key, setting, { ...sources, file })
     if (value !== undefined) explicit.push(key)
     if (source === 'glyn.yaml') fromFile.push(key)
-    const doubt = typeof value === 'string' ? doubtOf(setting, value, sources) : undefined
+    const doubt = typeof value === 'string' ? doubtOf(key, setting, value, sources) : undefined
     const result = setting.schema.safeParse(value)
     if (doubt?.isRefused === true) {
       complaints.push({ key, source, value, allowed: `${setting.allowed}; ${doubt.text}` })
@@ -103,6 +103,7 @@ export function readSettings<const Name extends SettingName>(
  * is rejected, because it would be created empty.
  */
 function doubtOf(
+  key: string,
   { isPath = false, hasSecret = false }: SettingValue,
   value: string,
   sources: Sources,
@@ -110,6 +111,8 @@ function doubtOf(
   const isNew = isPath && !existsSync(resolve(sources.cwd, value))
   if (isNew && /^(-----BEGIN|\/key\/swarm\/)/.test(value))
     return { text: 'set the path of the file, not its content', isRefused: true }
+  // The attempt to read the file reports this value without showing it.
+  if (isNew && /-(file|key)$/.test(key) && mayBeSecret(value) && !/^\$\{\w+\}/.test(value)) return undefined
   const placeholder = hasSecret ? undefined : findPlaceholder(value)
   if (placeholder !== undefined)
     return { text: `the placeholder ${placeholder} was not expanded`, isRefused: isNew }

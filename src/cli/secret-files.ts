@@ -4,6 +4,7 @@ import { resolve } from 'node:path'
 import { decodeFile } from '../api/decode-text.ts'
 import type { ClientTls } from '../client/http-calls.ts'
 import { GlynError } from '../core/errors.ts'
+import { unreadableSecretFile } from '../core/without-secrets.ts'
 import { cleanValue } from './clean-value.ts'
 import type { Io } from './io.ts'
 
@@ -62,10 +63,6 @@ async function readSettingFile(io: Io, key: string, file: string): Promise<strin
   try {
     return decodeFile(await readFile(resolve(io.cwd, file)), 'its text')
   } catch (cause) {
-    throw new GlynError(
-      'INVALID_CONFIGURATION',
-      `${key} ${file} cannot be read: ${(cause as Error).message}`,
-      { cause },
-    )
+    throw unreadableSecretFile(key, file, cause)
   }
 }

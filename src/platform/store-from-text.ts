@@ -1,7 +1,7 @@
 // Parses the URL of a store on the command line.
 import { GlynError } from '../core/errors.ts'
 import { parseConnectionUrl, toPostgresOptions } from '../store/postgres/connection-url.ts'
-import type { PostgresOptions } from '../store/postgres/postgres-options.ts'
+import { checkPostgresOptions, type PostgresOptions } from '../store/postgres/postgres-options.ts'
 import { postgresStore } from '../store/postgres/postgres-store.ts'
 import type { SharedStore } from '../store/shared-store.ts'
 
@@ -34,6 +34,10 @@ export function parseStoreUrl(text: string): StoreUrl {
   }
   return { mode: modes.length === 0 ? 'shared' : 'log', options: toPostgresOptions(url) }
 }
+
+/** Call it only after a connection has succeeded. */
+export const provenLocationOf = (text: string): string =>
+  checkPostgresOptions(parseStoreUrl(text).options).provenLocation
 
 /** Creates a shared store for direct access, without a node. Throws INVALID_ARGUMENT for the URL of a log. */
 export function storeFromText(text: string): SharedStore {

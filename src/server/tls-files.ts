@@ -7,6 +7,7 @@ import { decodeFile } from '../api/decode-text.ts'
 import { toKeyPair } from '../api/key-pair.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
+import { unreadableSecretFile } from '../core/without-secrets.ts'
 import { realTimers, repeat } from '../time/waiting.ts'
 
 /** Paths of PEM files. */
@@ -38,9 +39,7 @@ export async function readTlsFiles(
     try {
       return decodeFile(await readFile(path), 'its content')
     } catch (cause) {
-      throw new GlynError('INVALID_CONFIGURATION', `${flag} ${path} cannot be read: ${messageOf(cause)}`, {
-        cause,
-      })
+      throw unreadableSecretFile(flag, path, cause)
     }
   }
   const options = {

@@ -299,10 +299,10 @@ t.test('settings reach the node; files are read', async t => {
   t.equal(Buffer.from(options.secret ?? []).toString(), 'key')
   io.signal('SIGTERM')
   t.equal(await ended, 0)
-  const missing = await start(t, ['--topic', 'bank', '--secret-file', 'none'])
+  const missing = await start(t, ['--topic', 'bank', '--secret-file', 'none.key'])
   await t.rejects(missing.ended, {
     code: 'INVALID_CONFIGURATION',
-    message: /secret-file none cannot be read/,
+    message: /secret-file none.key cannot be read/,
   })
 })
 

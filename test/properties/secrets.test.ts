@@ -14,6 +14,10 @@ import { openObjectStore } from '../../src/features/archive/locations/open-objec
 import { openKeyDatabase } from '../../src/features/erasure/index.ts'
 import { connect, postgresStore } from '../../src/index.ts'
 import { parseContactAddress } from '../../src/mesh/listen-address.ts'
+import { nodeFlags } from '../../src/options/node-settings.ts'
+import { connectionValues } from '../../src/options/text-values.ts'
+import { provenLocationOf } from '../../src/platform/store-from-text.ts'
+import { readTlsFiles } from '../../src/server/tls-files.ts'
 import { binding } from '../store/shared-appends.ts'
 import { directoryOf } from '../support/directory-of.ts'
 import { runCli } from '../support/memory-io.ts'
@@ -118,6 +122,28 @@ property(
   { runs: 2000 },
 )
 
+property(
+  t,
+  'a URL without a port and a database shows no part of its password',
+  secrets,
+  async secret => {
+    const connectionString = `postgres://bank:${secret}@db`
+    assertHidden(await Promise.try(() => postgresStore({ connectionString }).location).catch(error => error))
+  },
+  { runs: 1000, examples },
+)
+
+t.test('a password that reads like a host and a database gets the advice to escape it', async t => {
+  // The part that passes for the host is this test's server.
+  for (const use of Object.values(usesOfUrl))
+    for (const hosts of [database, `${database},${database}`]) {
+      password = 'Kq7z'
+      const output = await use(`postgres://bank:Kq7z@${hosts}/Wv3x@db?mode=log`)
+      t.match(output, 'special characters of user and password as %XX')
+      t.notMatch(output, database)
+    }
+})
+
 t.test('an @ that belongs to a name or a parameter still works', async t => {
   for (const [connectionString, location] of [
     ['postgres://bank@corp:a@b@db/bank', 'postgres://db:5432/bank'],
@@ -126,7 +152,7 @@ t.test('an @ that belongs to a name or a parameter still works', async t => {
     ['postgres://bank:a@db/bank?application_name=me@host:1', 'postgres://db:5432/bank'],
     ['postgres://bank:a@db:7/bank?owner=me@host', 'postgres://db:7/bank'],
   ])
-    t.equal(postgresStore({ connectionString }).location, location)
+    t.equal(provenLocationOf(connectionString), location)
   t.equal(withoutLogin('http://gateway:8080/me@corp'), 'http://gateway:8080/me@corp')
 })
 
@@ -139,6 +165,8 @@ const refusedSettings = (secret: string): [key: string, value: string][] => [
   ['archive', `s3://bucket?endpoint=http://${database}&secretAccessKey=${secret}`],
   ['keys-to', `s3://bucket?endpoint=http://key:${secret}@${database}`],
   ['bootstrap', `ws://bank:${secret}@${database}`],
+  ['listen', `ws://bank:${secret}@127.0.0.1:0`],
+  ['announce', `wss://bank:${secret}@${database}`],
   ['secret-file', `/key/swarm/psk/1.0.0/\n/base16/\n${secret}`],
   ['http-key', `-----BEGIN PRIVATE KEY-----\n${secret}\n-----END PRIVATE KEY-----`],
 ]
@@ -199,6 +227,63 @@ property(
   },
 )
 
+/** For each setting that names a file with a secret, a command that reads it. */
+const start = 'start --topic t --store memory --partitions 1 --listen 127.0.0.1:0'
+const fileSettings = {
+  'secret-file': start,
+  'next-secret-file': start,
+  'http-token-file': start,
+  'http-key': `${start} --http 127.0.0.1:0 --http-cert some.crt`,
+  'web-key': `${start} --web 127.0.0.1:0 --web-cert some.crt`,
+  'client-key': `status --url https://${database} --client-cert some.crt`,
+}
+
+property(
+  t,
+  'a secret that is pasted in place of the path of its file is not shown',
+  secrets,
+  async secret => {
+    writeFileSync(join(cwd, 'some.crt'), '')
+    for (const [key, command] of Object.entries(fileSettings))
+      assert.match(
+        await cli([...command.split(' '), `--${key}=${secret}`]),
+        new RegExp(`${key} .*not its content`),
+      )
+    const files = { cert: join(cwd, 'some.crt'), key: secret }
+    assert.match(await failureOf(() => readTlsFiles(files)), /not its content/)
+  },
+  { runs: 4, examples: ['Kq7z', `Kq7z$\{Wv3x}`, '/Kq7z+Wv3x=', 'Kq7z.Wv3x'.repeat(40)] },
+)
+
+property(
+  t,
+  'the secrets in the variables of PostgreSQL',
+  secrets,
+  async secret => {
+    const { env } = process
+    password = secret
+    process.env = { ...env, PGPASSWORD: secret, PGSSLKEY: secret }
+    try {
+      const open = usesOfUrl['postgresStore()']
+      assert.match(await open(`postgres://bank@${database}/bank`), loggedIn)
+      assert.match(await open(`postgres://bank@${database}/bank?sslmode=verify-full`), /SSL/)
+    } finally {
+      process.env = env
+    }
+  },
+  { runs: 3 },
+)
+
+t.test('every setting that can take a secret is tried here', async t => {
+  const tried = [...Object.keys(fileSettings), ...refusedSettings('').map(([key]) => key), 'url', 'peer']
+  const usages = [...nodeFlags.map(({ usage }) => usage.slice(2)), ...Object.keys(connectionValues)]
+  const names = usages.filter(usage => /secret|token|key|passw|store|^url|peer|location|address/.test(usage))
+  t.same(
+    names.map(usage => usage.split(' ')[0]).filter(name => !tried.includes(name)),
+    [],
+  )
+})
+
 const proxy = await listen(
   createHttpServer((_request, response) => response.writeHead(404, { connection: 'close' }).end()),
 )
@@ -222,6 +307,8 @@ property(
       await cli(['state', 'a', 'b', '--peer', proxy, '--secret-file', 'secret']),
       /not a cluster secret/,
     )
+
+    assert.match(await cli(['state', 'a', 'b', '--peer', `ws://bank:${secret}@${proxy}`]), /allowed: /)
 
     const url = `http://bank:${secret}@${proxy}`
     assert.equal(await Promise.try(() => withoutLogin(url)).catch(() => `http://${proxy}`), `http://${proxy}`)

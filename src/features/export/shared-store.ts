@@ -6,7 +6,7 @@ import { clusterDefaults } from '../../core/limits.ts'
 import { partitionOf } from '../../core/partition-of.ts'
 import { isSystemType } from '../../core/system-types.ts'
 import { parseToken } from '../../core/token.ts'
-import { storeFromText } from '../../platform/store-from-text.ts'
+import { provenLocationOf, storeFromText } from '../../platform/store-from-text.ts'
 import { toExactEnvelope } from '../../store/event-envelope.ts'
 import type { SharedStore, StoreBinding } from '../../store/shared-store.ts'
 import type { EventSource } from './event-source.ts'
@@ -17,6 +17,8 @@ const pageEvents = 1000
 export interface BoundSharedStore {
   readonly store: SharedStore
   readonly binding: StoreBinding
+  /** Identifies the store in the header of an export. */
+  readonly location: string
 }
 
 /**
@@ -56,19 +58,19 @@ async function open(url: string, binding: StoreBinding): Promise<BoundSharedStor
   const store = storeFromText(readable)
   try {
     await store.open(binding)
-    return { store, binding }
+    return { store, binding, location: provenLocationOf(url) }
   } catch (error) {
     await store.close()
     throw error
   }
 }
 
-export async function sharedSource({ store, binding }: BoundSharedStore): Promise<EventSource> {
+export async function sharedSource({ store, binding, location }: BoundSharedStore): Promise<EventSource> {
   const heads = await store.heads()
   return {
-    history: store.location,
+    history: location,
     // A store that no node has ever used has no cluster id.
-    cluster: (await store.cluster()) ?? store.location,
+    cluster: (await store.cluster()) ?? location,
     scope: binding.scope,
     partitions: binding.partitions,
     heads,

@@ -10,7 +10,12 @@ export interface ConnectionUrl {
   readonly path: string
   /** The parameters as they were written, because the driver has its own rules for escapes. */
   readonly pairs: readonly string[]
+  /** In `user:a@b/c@d`, the database may be `c@d`, or the password `a@b/c`. The first is tried, and no message shows any part. */
+  readonly isAmbiguous: boolean
 }
+
+/** Stands for the location and the hosts of an ambiguous URL. */
+export const hiddenLocation = 'postgres://…'
 
 export const escapeAdvice =
   'with special characters of user and password as %XX (/ is %2F, # is %23, ? is %3F, @ is %40, % is %25)'
@@ -31,7 +36,8 @@ export function parseConnectionUrl(text: string): ConnectionUrl | null {
   // name only if the URL already has a login, and no port or database follows it.
   const doubtful = [path, ...pairs.filter(pair => !isReadParameter(pair.split('=')[0] ?? ''))]
   if (doubtful.some(part => (login.endsWith('@') ? /@.*[:/]/s : /@/).test(part))) throw unreadableUrl()
-  return { login, servers, path, pairs }
+  const isAmbiguous = /\/\/.*:/s.test(login) && doubtful.some(part => part.includes('@'))
+  return { login, servers, path, pairs, isAmbiguous }
 }
 
 export const formatConnectionUrl = ({ login, servers, path, pairs }: ConnectionUrl): string =>

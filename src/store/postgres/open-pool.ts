@@ -56,11 +56,10 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     if (!warnings.has(message)) process.emitWarning(message)
     warnings.add(message)
   }
-  const configOf = (connectionString: string): ClientConfig =>
-    connectionConfig(connectionString, { Client, location, warn })
-  for (const { connectionString } of hosts) {
+  const configOf = ({ url }: PostgresHost): ClientConfig => connectionConfig(url, { Client, location, warn })
+  for (const host of hosts) {
     try {
-      configOf(connectionString)
+      configOf(host)
     } catch (error) {
       if (isGlynError(error)) throw error
       if (error instanceof URIError || codeOf(error) === 'ERR_INVALID_URL') throw unreadableUrl()
@@ -74,7 +73,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
   }
   const infos = new WeakMap<object, ServerInfo>()
   const hostMs = hosts.length === 1 ? connectTimeoutMs : Math.ceil(connectTimeoutMs / hostShare)
-  let primary = hosts[0]?.connectionString ?? ''
+  let primary = hosts[0] as PostgresHost
 
   /** The handshake before a connection is used. It identifies the server and applies the session settings. */
   async function handshake(client: ClientBase): Promise<ServerInfo> {
@@ -98,8 +97,8 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     }
   }
 
-  async function probe({ connectionString }: Pick<PostgresHost, 'connectionString'>): Promise<ServerInfo> {
-    const client = new Client({ ...configOf(connectionString), connectionTimeoutMillis: hostMs })
+  async function probe(host: PostgresHost): Promise<ServerInfo> {
+    const client = new Client({ ...configOf(host), connectionTimeoutMillis: hostMs })
     // Errors also reject the pending call, which reports them.
     client.on('error', () => {})
     try {
@@ -135,7 +134,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
     // If the connection is in use, its statement fails and reports the error.
     client.on('error', () => {})
   })
-  pool.once('connect', () => warnOfIgnoredParameters(primary, location))
+  pool.once('connect', () => warnOfIgnoredParameters(primary.url.pairs, location))
   pool.on('remove', client => clients.delete(client))
 
   return {
@@ -151,15 +150,15 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
           if (!(await probe(host)).isReadOnly) return host
           readable ??= host
         } catch (error) {
-          failures.set(host, toStoreError(error, host.name))
+          failures.set(host, toStoreError(error, host.url.isAmbiguous ? location : host.name))
         }
         throw new Error('it is not the one')
       })
       const host = await Promise.any(found).catch(() => readable)
       if (host === undefined) throw noPrimary(location, failures)
-      primary = host.connectionString
+      primary = host
     },
-    probe: () => probe({ connectionString: primary }),
+    probe: () => probe(primary),
     async end() {
       const timer = setTimeout(() => {
         for (const client of clients) destroyConnection(client)

@@ -1,7 +1,7 @@
 // Maps PostgreSQL and network errors to GlynErrors.
 import { InvariantError } from '../../core/assert.ts'
 import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/errors.ts'
-import { escapeAdvice } from './connection-url.ts'
+import { escapeAdvice, hiddenLocation } from './connection-url.ts'
 
 /** Returns an error's SQLSTATE or Node.js code, or ''. */
 export function codeOf(error: unknown): string {
@@ -82,6 +82,11 @@ export function toStoreError(error: unknown, location: string): Error {
     explainDeniedFunction(code, message) ??
     explanations.find(([pattern]) => pattern.test(code === '' ? message : code)) ??
     unexplained
+  // An error of the network or of the login quotes the host or the database, which may be parts of the password.
+  if (location === hiddenLocation && !isRefusal(cause)) {
+    const text = `store ${location}: ${explanation}. If the password contains an @, write the URL ${escapeAdvice}`
+    return new GlynError(ours, text, code === '' ? {} : { details: { postgres: code } })
+  }
   const shown = code === '' || message.includes(code) ? message : `${code}: ${message}`
   return new GlynError(ours, `store ${location}: ${explanation} (${shown})`, {
     cause: error,

@@ -1,18 +1,17 @@
 // Parses the hosts of a connection string. As in libpq, there may be several: `postgres://bank@db-1,db-2:5433/bank`, or
 // lists in `?host=` and `?port=`. The driver supports only one, so each host gets its own connection string.
-import { type ConnectionUrl, formatConnectionUrl } from './connection-url.ts'
+import type { ConnectionUrl } from './connection-url.ts'
 
 /** One server of a connection string. */
 export interface PostgresHost {
   /** The display name: `db-1:5432`, or the directory of a Unix socket. */
   readonly name: string
-  /** A connection string for this server alone. */
-  readonly connectionString: string
+  /** The URL of this server alone. */
+  readonly url: ConnectionUrl
 }
 
 /** A string with one host is left unchanged. Returns null if the numbers of ports and hosts do not match. */
 export function hostsOf(url: ConnectionUrl): readonly PostgresHost[] | null {
-  const connectionString = formatConnectionUrl(url)
   const query = new URLSearchParams(url.pairs.join('&'))
   const { env } = process
   const inAuthority = splitPorts(url.servers)
@@ -20,14 +19,14 @@ export function hostsOf(url: ConnectionUrl): readonly PostgresHost[] | null {
   const ports = listOf(query.get('port')) ?? inAuthority.ports ?? listOf(env['PGPORT']) ?? ['5432']
   if (ports.length !== 1 && ports.length !== hosts.length) return null
   const nameOf = (host: string, port: string): string => (host.startsWith('/') ? host : `${host}:${port}`)
-  if (hosts.length === 1) return [{ name: nameOf(hosts[0] ?? '', ports[0] || '5432'), connectionString }]
+  if (hosts.length === 1) return [{ name: nameOf(hosts[0] ?? '', ports[0] || '5432'), url }]
   return hosts.map((host, number) => {
     const port = (ports.length === 1 ? ports[0] : ports[number]) || '5432'
     // The driver prefers the host and port in the query to those in the authority.
     query.set('host', host.replace(/^\[(.+)\]$/, '$1'))
     query.set('port', port)
-    const single = `${url.login}server${url.path || '/'}?${query}`
-    return { name: nameOf(host, port), connectionString: single }
+    const single = { ...url, servers: 'server', path: url.path || '/', pairs: String(query).split('&') }
+    return { name: nameOf(host, port), url: single }
   })
 }
 

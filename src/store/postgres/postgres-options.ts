@@ -1,9 +1,15 @@
 // Validates the PostgreSQL options and derives the store's name for logs and errors.
 import { GlynError } from '../../core/errors.ts'
 import type { FieldNames } from '../../core/unknown-fields.ts'
-import { parseConnectionUrl, unreadableUrl } from './connection-url.ts'
+import {
+  type ConnectionUrl,
+  formatConnectionUrl,
+  hiddenLocation,
+  parseConnectionUrl,
+  unreadableUrl,
+} from './connection-url.ts'
 import { decoded, hostsOf, type PostgresHost } from './postgres-hosts.ts'
-import { numbersInUrl } from './url-parameters.ts'
+import { numbersInUrl, parametersOf } from './url-parameters.ts'
 
 /** The connection options of a PostgreSQL store. */
 export interface PostgresOptions {
@@ -40,6 +46,8 @@ export interface PostgresSettings {
   /** True if the store needs fresh reads and writes, which only the primary provides. */
   readonly needsPrimary: boolean
   readonly location: string
+  /** The location even of an ambiguous URL. It may be used once a connection has shown that it holds no password. */
+  readonly provenLocation: string
   readonly schema: string
   readonly poolSize: number
   readonly connectTimeoutMs: number
@@ -59,9 +67,8 @@ export function checkPostgresOptions(
   options: PostgresOptions,
   defaults: Pick<PostgresOptions, 'poolSize' | 'statementTimeoutMs'> = {},
 ): PostgresSettings {
-  const { connectionString } = options
-  const hosts = checkHosts(connectionString)
-  const inUrl = numbersInUrl(connectionString)
+  const { url, hosts } = checkUrl(options.connectionString)
+  const inUrl = numbersInUrl(parametersOf(url.pairs))
   const {
     schema = defaultSchema,
     poolSize = inUrl.poolSize ?? defaults.poolSize ?? 10,
@@ -77,9 +84,19 @@ export function checkPostgresOptions(
   checkNumber('poolSize', poolSize, 500)
   checkNumber('connectTimeoutMs', connectTimeoutMs, 600_000)
   checkNumber('statementTimeoutMs', statementTimeoutMs, 3_600_000)
-  const needsPrimary = !/[?&]target_session_attrs=any(&|$)/.test(connectionString)
-  const location = locationOf(hosts, schema)
-  return { hosts, needsPrimary, location, schema, poolSize, connectTimeoutMs, statementTimeoutMs }
+  const needsPrimary = !url.pairs.includes('target_session_attrs=any')
+  const provenLocation = locationOf(hosts, schema)
+  const location = url.isAmbiguous ? hiddenLocation : provenLocation
+  return {
+    hosts,
+    needsPrimary,
+    location,
+    provenLocation,
+    schema,
+    poolSize,
+    connectTimeoutMs,
+    statementTimeoutMs,
+  }
 }
 
 function checkNumber(name: string, value: number, max: number): void {
@@ -90,7 +107,7 @@ function checkNumber(name: string, value: number, max: number): void {
   )
 }
 
-function checkHosts(connectionString: string): readonly PostgresHost[] {
+function checkUrl(connectionString: string): { url: ConnectionUrl; hosts: readonly PostgresHost[] } {
   const url = parseConnectionUrl(connectionString)
   if (url === null) {
     throw new GlynError(
@@ -105,12 +122,13 @@ function checkHosts(connectionString: string): readonly PostgresHost[] {
       'postgres store: connectionString has different numbers of ports and hosts; allowed: one port for all hosts, or one for each',
     )
   }
-  if (hosts.every(host => parsed(host) !== null)) return hosts
+  if (hosts.every(host => parsed(host) !== null)) return { url, hosts }
   throw unreadableUrl()
 }
 
-const parsed = ({ connectionString }: PostgresHost): URL | null =>
-  URL.parse(connectionString) ?? URL.parse(connectionString.replace('@/', '@socket/'))
+/** Predicts whether the driver accepts the URL, and how it decodes the names. */
+const parsed = ({ url }: PostgresHost): URL | null =>
+  URL.parse(formatConnectionUrl(url)) ?? URL.parse(formatConnectionUrl(url).replace('@/', '@socket/'))
 
 /** Returns the location as the driver interprets it, without secrets. */
 function locationOf(hosts: readonly PostgresHost[], schema: string): string {

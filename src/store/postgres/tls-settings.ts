@@ -6,6 +6,10 @@ import { readFileSync } from 'node:fs'
 import tls, { type ConnectionOptions } from 'node:tls'
 import type { Client, ClientConfig } from 'pg'
 import { GlynError, messageOf } from '../../core/errors.ts'
+import { mayBeSecret } from '../../core/without-secrets.ts'
+import { type ConnectionUrl, formatConnectionUrl } from './connection-url.ts'
+import { codeOf } from './postgres-errors.ts'
+import { pairsOfDriver, parametersOf } from './url-parameters.ts'
 
 export interface TlsNeeds {
   /** The driver's client, which is only used to parse a connection string. */
@@ -22,9 +26,9 @@ const tlsParameters = ['ssl', 'sslmode', 'sslrootcert', 'sslcert', 'sslkey', 'ss
  * Returns the driver's settings for one connection. The files are read on each call, so a renewed certificate needs no
  * restart. Throws INVALID_CONFIGURATION, or the driver's error for a connection string that it cannot use.
  */
-export function connectionConfig(connectionString: string, needs: TlsNeeds): ClientConfig {
-  const parameters = new URLSearchParams(splitQuery(connectionString).pairs.join('&'))
-  const driverString = forDriver(connectionString, parameters)
+export function connectionConfig(url: ConnectionUrl, needs: TlsNeeds): ClientConfig {
+  const parameters = parametersOf(url.pairs)
+  const driverString = forDriver(url, parameters)
   const settings = driverTlsOf(new needs.Client({ connectionString: driverString }))
   const isSystem = parameters.get('sslrootcert') === 'system'
   if (isSystem && !verifiesFully(settings))
@@ -32,29 +36,29 @@ export function connectionConfig(connectionString: string, needs: TlsNeeds): Cli
       'INVALID_CONFIGURATION',
       `store ${needs.location}: sslrootcert=system trusts public certificate authorities, so the host name must be verified. Use sslmode=verify-full`,
     )
-  if (settings === null) return { connectionString }
+  if (settings === null) return { connectionString: formatConnectionUrl(url) }
   const ca = isSystem ? withDefaultRoots(tls.getCACertificates('system')) : rootsOfVariable(settings, needs)
   const added = { ...(ca && { ca }), ...clientCertificateOfVariables(settings, needs) }
   if (Object.keys(added).length === 0) return { connectionString: driverString }
   const sslnegotiation = parameters.get('sslnegotiation')
   return {
-    connectionString: withParameters(connectionString, { without: tlsParameters }),
+    connectionString: withParameters(url, { without: tlsParameters }),
     ssl: { ...settings, ...added },
     ...(sslnegotiation && { sslnegotiation: sslnegotiation as 'postgres' | 'direct' }),
   }
 }
 
 /** Rewrites the two forms of libpq that the driver would refuse. */
-function forDriver(connectionString: string, parameters: URLSearchParams): string {
+function forDriver(url: ConnectionUrl, parameters: URLSearchParams): string {
   if (parameters.get('sslrootcert') === 'system') {
     const added = parameters.get('sslmode') ? {} : { sslmode: 'verify-full' }
-    return withParameters(connectionString, { without: ['sslrootcert'], added })
+    return withParameters(url, { without: ['sslrootcert'], added })
   }
   // This mode does not check the host name, so it must trust only the named CA.
   const needsRoot = parameters.get('uselibpqcompat') === 'true' && parameters.get('sslmode') === 'verify-ca'
   const sslrootcert = process.env['PGSSLROOTCERT']
-  if (!needsRoot || parameters.get('sslrootcert') || !sslrootcert) return connectionString
-  return withParameters(connectionString, { without: ['sslrootcert'], added: { sslrootcert } })
+  if (!needsRoot || parameters.get('sslrootcert') || !sslrootcert) return formatConnectionUrl(url)
+  return withParameters(url, { without: ['sslrootcert'], added: { sslrootcert } })
 }
 
 /** Returns null if the connection does not use TLS. */
@@ -106,22 +110,18 @@ function readVariable(name: string, { location, warn }: TlsNeeds): string | unde
   try {
     return readFileSync(path, 'utf8')
   } catch (error) {
-    warn(`store ${location}: ${name} is ignored (${messageOf(error)}). Name a readable file, or unset it`)
+    warn(
+      `store ${location}: ${name} is ignored (${mayBeSecret(path) ? codeOf(error) : messageOf(error)}). Name a readable file, or unset it`,
+    )
     return undefined
   }
 }
 
-function splitQuery(connectionString: string): { readonly start: string; readonly pairs: readonly string[] } {
-  const [, start = '', query = ''] = /^([^?#]*)(?:\?([^#]*))?/.exec(connectionString) ?? []
-  return { start, pairs: query.split('&').filter(pair => pair !== '') }
-}
-
 /** The other parameters keep their spelling, because the driver has its own rules for escapes. */
 function withParameters(
-  connectionString: string,
+  url: ConnectionUrl,
   { without, added = {} }: { readonly without: readonly string[]; readonly added?: Record<string, string> },
 ): string {
-  const { start, pairs } = splitQuery(connectionString)
-  const kept = pairs.filter(pair => !without.includes(pair.split('=')[0] ?? ''))
-  return `${start}?${[...kept, ...(Object.keys(added).length > 0 ? [new URLSearchParams(added)] : [])].join('&')}`
+  const kept = pairsOfDriver(url.pairs).filter(pair => !without.includes(pair.split('=')[0] ?? ''))
+  return formatConnectionUrl({ ...url, pairs: [...kept, String(new URLSearchParams(added))].filter(Boolean) })
 }

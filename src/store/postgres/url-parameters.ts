@@ -22,14 +22,17 @@ const remedies: readonly (readonly [name: RegExp, remedy: string])[] = [
   [/^max$|pool|connection.?limit/i, 'Use poolSize'],
 ]
 
-const parametersOf = (connectionString: string): URLSearchParams =>
-  new URLSearchParams(/\?([^#]*)/.exec(connectionString)?.[1] ?? '')
+/** The driver ignores everything after a `#`. */
+export const pairsOfDriver = (pairs: readonly string[]): readonly string[] =>
+  pairs.join('&').replace(/#.*/s, '').split('&').filter(Boolean)
+
+export const parametersOf = (pairs: readonly string[]): URLSearchParams =>
+  new URLSearchParams(pairsOfDriver(pairs).join('&'))
 
 /** A value that is not a number becomes NaN. */
 export function numbersInUrl(
-  connectionString: string,
+  parameters: URLSearchParams,
 ): Partial<Record<(typeof numberNames)[number], number>> {
-  const parameters = parametersOf(connectionString)
   return Object.fromEntries(
     numberNames.filter(name => parameters.has(name)).map(name => [name, Number(parameters.get(name))]),
   )
@@ -39,9 +42,9 @@ export function numbersInUrl(
 const warned = new Set<string>()
 
 /** It only warns, because providers put parameters for other drivers into the URLs that they hand out. */
-export function warnOfIgnoredParameters(connectionString: string, location: string): void {
+export function warnOfIgnoredParameters(pairs: readonly string[], location: string): void {
   let followsPassword = false
-  for (const name of parametersOf(connectionString).keys()) {
+  for (const name of parametersOf(pairs).keys()) {
     followsPassword ||= name === 'password'
     if (readNames.has(name)) continue
     const remedy = remedies.find(([pattern]) => pattern.test(name))?.[1] ?? 'Correct its name, or remove it'
