@@ -1,8 +1,10 @@
 // Reports a failed command: the error, the next step and the exit code.
 import { CommanderError } from 'commander'
 import { type ErrorCode, exitCodeOf, GlynError, isGlynError, messageOf, toErrorBody } from '../core/errors.ts'
+import { machineFaultOf } from '../core/machine-faults.ts'
 import { withoutSecrets } from '../core/without-secrets.ts'
 import { isPermanentFailure } from '../features/archive/locations/object-store.ts'
+import { toMachineError } from '../platform/diagnose-file.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, isGone, writeJson, writeLine } from './io.ts'
 import { indentStack } from './show-value.ts'
@@ -64,11 +66,14 @@ export async function reportFailure(
   const known = toKnown(error)
   if (known === null) return 0
   const exitCode = exitCodeFor(known, command)
+  const next = nextStepOf(known, command)
   if (isJson) {
-    await writeJson(io.stderr, { error: toErrorBody(known) })
+    const body = toErrorBody(known)
+    // A code does not tell the faults of the machine apart, so their message needs the remedy.
+    const advice = next !== undefined && machineFaultOf(body.message) ? `. What to do: ${next}` : ''
+    await writeJson(io.stderr, { error: { ...body, message: body.message + advice } })
     return exitCode
   }
-  const next = nextStepOf(known, command)
   if (runsNode(command) && io.stderr.isTTY !== true) {
     // This is the log's last line, so it uses the log's format.
     const { createStderrLog } = await import('./stderr-log.ts')
@@ -103,6 +108,11 @@ function nextStepOf(error: unknown, command: string | undefined): string | undef
   // These messages have their own advice, and that about the data directory would be wrong.
   const isOfDatabase = /^(STORE|ALREADY)_/.test(error.code) && /^(key )?store postgres:/.test(error.message)
   if (isOfDatabase || wasSilent !== undefined) return undefined
+  const remedy = machineFaultOf(error.message)?.remedy
+  if (remedy !== undefined && runsNode(command))
+    return `${remedy}, then restart the node; acknowledged commands are safe, and the other nodes continue`
+  // A command that may have arrived needs the advice on how to retry it.
+  if (remedy !== undefined && command !== 'send-command') return remedy
   const again = typeof commandId === 'string' ? `--id ${quoted(commandId)} --retry` : 'its --id and --retry'
   return (command === 'send-command' ? nextSteps : nextStepsOfOthers)[error.code]?.replace('<again>', again)
 }
@@ -125,7 +135,7 @@ function toKnown(error: unknown): unknown {
     return new GlynError('INVALID_ARGUMENT', `${text}${isValue ? hint : isPeer ? other : ''}`)
   }
   if (isGone(error)) return null
-  return error
+  return toMachineError(error)
 }
 
 /** Quotes a string for the shell, if necessary. */

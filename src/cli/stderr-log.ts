@@ -1,6 +1,8 @@
 // The process's log. Pino writes JSON lines to stderr, or pretty-prints on a terminal.
 import { createRequire } from 'node:module'
-import { type Logger, pino, stdSerializers } from 'pino'
+import { type LogFn, type Logger, pino, stdSerializers } from 'pino'
+import { fullMessage } from '../core/errors.ts'
+import { machineFaultOf } from '../core/machine-faults.ts'
 import { asCalled } from './as-called.ts'
 import type { Io } from './io.ts'
 import { escapeControls, indentStack, showText } from './show-value.ts'
@@ -10,15 +12,26 @@ const require = createRequire(import.meta.url)
 
 /** The number of a list's items that are shown on a terminal. */
 const shownItemsMax = 3
+const warnLevel = 40
 
 export function createStderrLog(io: Io, options: { readonly level: string }): Logger {
   const isPretty = io.stderr.isTTY === true
   const colorize = isPretty && (io.env['NO_COLOR'] ?? '') === ''
   // Log synchronously, so that the last lines before an exit are not lost.
   return pino(
-    { level: options.level, base: null, serializers },
+    { level: options.level, base: null, serializers, hooks: { logMethod } },
     isPretty ? prettyOn(io, colorize) : io.stderr,
   )
+}
+
+/** A warning about a fault of the machine gets the remedy in place of a stack trace, which would point at innocent code. */
+function logMethod(this: Logger, args: Parameters<LogFn>, method: LogFn, level: number): void {
+  if (level < warnLevel) return void method.apply(this, args)
+  const [fields, text] = args as unknown as [Readonly<Record<string, unknown>>, string]
+  const { stack: _, err, error = err, ...others } = fields
+  const remedy = machineFaultOf(`${text} ${fullMessage(error)}`)?.remedy
+  if (remedy === undefined || text.includes(remedy)) method.apply(this, args)
+  else method.call(this, { ...others, error: error && fullMessage(error) }, `${text}. What to do: ${remedy}`)
 }
 
 /** Serializers for the two fields that may contain a stack trace. */

@@ -66,6 +66,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   >
   readonly reconciler: Pick<Reconciler, 'stalled'>
   readonly slowDisks: Pick<SlowDisks, 'here'>
+  readonly shortages: () => StatusSources['shortages']
   readonly failure: () => Error | undefined
   readonly isolationWarning: () => string | null
   readonly feed: Pick<Feed, 'heads'>
@@ -169,6 +170,7 @@ export function createSourceCollector(
     certificateExpiresMs: needs.certificateEnds()?.getTime() ?? null,
     users: needs.users?.(),
     web: needs.routes?.health(),
+    shortages: needs.shortages(),
     disk: disk(),
     slowDisk: slowDiskOf(needs),
     store: storeStatusOf(needs),

@@ -27,6 +27,7 @@ import { sameCodeCheck } from './health/code-versions.ts'
 import { databaseCheck, databaseSnapshotsCheck } from './health/database.ts'
 import { diskSpaceCheck, diskSpeedCheck, ownStoreCheck } from './health/disks.ts'
 import { addressesCheck, linksCheck } from './health/links.ts'
+import { resourcesCheck } from './health/machine.ts'
 import {
   answersCheck,
   certificateCheck,
@@ -46,6 +47,7 @@ import type { StatusSources } from './status-sources.ts'
 export const healthChecks: readonly HealthCheck<StatusSources>[] = [
   ownStoreCheck,
   nodeCheck,
+  resourcesCheck,
   diskSpaceCheck,
   diskSpeedCheck,
   sharedStoreCheck,

@@ -2,6 +2,7 @@
 
 import type { Finding, HealthCheck } from '../api/health-check.ts'
 import { capitalized } from '../core/format.ts'
+import { withMachineAdvice } from './health/machine.ts'
 import { healthChecks } from './health-checks.ts'
 import type { StatusSources } from './status-sources.ts'
 
@@ -40,7 +41,7 @@ export function problemsOf(sources: StatusSources, only?: number): Problem[] {
     .flatMap(promise =>
       promise
         .find(asked)
-        .map(onOneLine)
+        .map(finding => onOneLine(withMachineAdvice(finding, promise.name, sources)))
         .map(finding => ({ ...finding, promise, text: textOf(finding) })),
     )
 }

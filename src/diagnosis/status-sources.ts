@@ -23,6 +23,7 @@ import type { RetentionHealthSources } from '../features/retention/index.ts'
 import type { RoutesHealthSources } from '../features/routes/index.ts'
 import type { SharedStoreHealthSources } from '../features/shared-store/index.ts'
 import type { UsersHealthSources } from '../features/users/index.ts'
+import type { Shortage } from '../platform/watch-machine.ts'
 import type { StuckTimers } from '../readers/process/timers.ts'
 import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
@@ -87,6 +88,7 @@ export interface StatusSources
    * duration of one sync.
    */
   readonly slowDisk: { readonly sinceMs: number; readonly syncMs: number } | null
+  readonly shortages: readonly Shortage[]
   /** The error that is about to stop this node. */
   readonly failure: Error | undefined
   /** Set if the node refuses commands because its cluster was created by mistake. */

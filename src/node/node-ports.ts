@@ -13,6 +13,7 @@ import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import { type DataDirectory, openDataDirectory } from '../platform/data-directory.ts'
 import { waitForDiskSpace } from '../platform/disk-reserve.ts'
 import { systemClock } from '../platform/system-clock.ts'
+import { watchMachine } from '../platform/watch-machine.ts'
 import { type StartThread, startThread } from '../plugin/start-thread.ts'
 import type { ConnectReadModel } from '../readers/query/thread/read-model.ts'
 import { type CreateSubjectKey, createSubjectKey } from '../store/event-cipher.ts'
@@ -69,6 +70,8 @@ export interface NodePorts {
   readonly openKeyDatabase?: (url: string) => Promise<KeyDatabase>
   /** Starts the thread of a query file or a handler file. The threads of the store belong to the directory. */
   readonly startThread: StartThread
+  /** Measures the shortages of the machine. A node on virtual time has none. */
+  readonly watchMachine?: typeof watchMachine
   /** Opens the read models of queries that are given in code. By default they are files in the data directory. */
   readonly readModels?: {
     readonly directory: string
@@ -109,4 +112,5 @@ export const systemPorts: NodePorts = {
   startMesh: async request => await (await import('./start-mesh.ts')).startMesh(request),
   openObjectStore,
   startThread,
+  watchMachine,
 }

@@ -43,6 +43,7 @@ import { createTenantSource, startUsers } from '../features/users/index.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
+import type { Shortage } from '../platform/watch-machine.ts'
 import type { PluginThreads } from '../plugin/sharing/plugin-threads.ts'
 import { createReaderView, type ReaderView } from '../readers/reader-view.ts'
 import type { KeyStore } from '../store/key-store.ts'
@@ -75,6 +76,7 @@ export interface NodeContext extends NodeParts {
   /** How far every query, handler, process manager and consumer is. */
   readonly readers: ReaderView
   readonly createCommandId: () => string
+  readonly shortages: () => readonly Shortage[]
   readonly isServing: () => boolean
   readonly whenClosed: () => Promise<void>
   /** Aborted when the node closes. */

@@ -53,6 +53,7 @@ import { openPluginThreads, type PluginThreads } from '../plugin/sharing/plugin-
 import { learnHeads } from '../pubsub/learn-heads.ts'
 import { defaultTiming } from '../replication/raft-engine.ts'
 import { levelSetting } from '../store/check-write.ts'
+import { toMachineError } from '../store/diagnose-file.ts'
 import { type ApplicationCode, loadApplicationCode } from './application-code.ts'
 import { assembleNode } from './assemble-node.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -79,6 +80,7 @@ interface Start {
   readonly code: ApplicationCode
   readonly startedAt: number
   readonly unsent: UnsentBytes
+  readonly shortages: BaseContext['shortages']
   /** True if the data directory must get a new identity. */
   readonly renewsIdentity: boolean
   /** Undefined until the node belongs to a cluster. */
@@ -130,6 +132,7 @@ async function attemptStart(
   // Filling a cache leaves as much garbage as a burst of commands does.
   if (options.ownProcess === true) limitHeapGrowth()
   try {
+    const shortages = ports.watchMachine?.(options.log) ?? (() => [])
     const code = await loadApplicationCode(options, shared)
     const unsent = startUnsentBytes(ports.clock, options.log, tuning.unsentLimits)
     const start: Start = {
@@ -140,6 +143,7 @@ async function attemptStart(
       code,
       startedAt,
       unsent,
+      shortages,
       renewsIdentity,
       settings: undefined,
     }
@@ -166,7 +170,7 @@ async function attemptStart(
     // A fatal error explains the failure only if it came before the clean-up.
     try {
       shutdown.throwIfFailed()
-      throw error
+      throw toMachineError(error)
     } finally {
       await shutdown.abortStart()
     }
@@ -395,7 +399,7 @@ async function enterCluster(
 
 /** Starts the queries, which most features read, and gathers what features can ask for. */
 async function createContext(
-  { options, ports, shutdown, code, unsent, isNewMember = false }: Start,
+  { options, ports, shutdown, code, unsent, shortages, isNewMember = false }: Start,
   { directory, threads, sharing: { gate } }: Storage,
   { mesh, parts, settings }: Pick<BaseContext, 'mesh' | 'parts' | 'settings'>,
 ): Promise<BaseContext> {
@@ -440,6 +444,7 @@ async function createContext(
     partitions: settings.partitions,
     aggregates: code.aggregates,
     queries,
+    shortages,
     isServing: shutdown.isServing,
     whenClosed: shutdown.whenClosed,
     closed: abortOnClose(shutdown),

@@ -1,6 +1,6 @@
 // Opens a node's data directory: first the database, then the identity key. It checks that the two belong together.
 import { existsSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { GlynError } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { createEphemeralIdentity, type Identity, loadOrCreateIdentity } from '../mesh/libp2p/identity.ts'
@@ -78,11 +78,12 @@ export async function openDataDirectory(
   const lock = options.lock ?? lockDirectory(path)
   const keeper =
     options.onTaken === undefined ? noLockKeeper : keepLock(lock, { log, onTaken: options.onTaken })
+  let failedDatabase: string | undefined
   const closers: (() => Promise<void> | void)[] = [
     () => {
       if (options.lock === undefined) lock.release()
     },
-    keeper.close,
+    () => keeper.close(failedDatabase),
   ]
   const close = (): Promise<void> => closeInReverse(closers)
   try {
@@ -94,6 +95,10 @@ export async function openDataDirectory(
       isCache: options.isCache,
     })
     closers.push(store.close)
+    void store.whenFailed?.().then(({ message }) => {
+      // A checkpoint would retry the sync, which may then report success for data that the kernel has dropped.
+      if (message.includes('SQLITE_IOERR')) failedDatabase = resolve(databasePath)
+    })
     await Promise.all([lock.path, databasePath].map(keeper.keep))
     if (options.renewsIdentity === true) await discardIdentity(keyPath, store)
     const identity = await identityOf(path, { keyPath, hasKey, store })

@@ -10,23 +10,17 @@ import { hasCode } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
 import { type DirectoryLock, lockDirectory } from '../store/directory-lock.ts'
 import { pause } from '../time/waiting.ts'
-import { type DiskSpace, diskOf, diskUnder } from './disk-space.ts'
+import { diskOf, diskUnder, workingBytesOn } from './disk-space.ts'
 
 export const reserveName = 'disk.reserve'
-const reserveBytesMax = 8 * 1024 * 1024
-/** On a small disk, the reserve is at most this share. */
-const reserveShare = 1 / 64
-/** A start needs this many times the size of the reserve. */
-const startReserves = 4
+/** The size of the reserve, as a share of the space that a start needs. */
+const reserveShare = 1 / 4
 /** The delay before the reserve is written. Short-lived nodes, mostly in tests, write none. */
 const keepAfterMs = 10_000
 const chunkBytes = 1024 * 1024
 const pollIntervalMs = 1000
 const reportIntervalMsMin = 60_000
 const reportIntervalMsMax = 3600_000
-
-const reserveBytesOn = ({ totalBytes }: Pick<DiskSpace, 'totalBytes'>): number =>
-  Math.min(reserveBytesMax, Math.floor(totalBytes * reserveShare))
 
 const inMiB = (bytes: number): string => `${(bytes / 1024 ** 2).toFixed(bytes < 10 * 1024 ** 2 ? 1 : 0)} MiB`
 
@@ -48,7 +42,7 @@ export async function waitForDiskSpace(
   const describeShortage = (): string | null => {
     const disk = directory === null ? null : diskUnder(directory)
     if (disk === null) return null
-    const neededBytes = startReserves * reserveBytesOn(disk)
+    const neededBytes = workingBytesOn(disk)
     const freeBytes = disk.freeBytes + reservedBytes(disk.path)
     if (freeBytes >= neededBytes) return null
     return `waiting for disk space at ${disk.path}: ${inMiB(freeBytes)} are free, and a start needs ${inMiB(neededBytes)}. Free some space or enlarge the disk, and this node continues automatically`
@@ -92,7 +86,7 @@ export function keepReserve(
   if (directory === null) return () => {}
   return clock.after(keepAfterMs, () => {
     writeReserve(directory).catch((error: unknown) => {
-      rmSync(join(directory, reserveName), { force: true })
+      freeReserve(directory)
       log.warn({ error: String(error) }, 'node: could not reserve disk space for the case of a full disk')
     })
   })
@@ -101,8 +95,8 @@ export function keepReserve(
 async function writeReserve(directory: string): Promise<void> {
   const disk = diskOf(directory)
   if (disk === null) return
-  const bytes = reserveBytesOn(disk)
-  if (reservedBytes(directory) >= bytes || disk.freeBytes < startReserves * bytes) return
+  const bytes = Math.floor(reserveShare * workingBytesOn(disk))
+  if (reservedBytes(directory) >= bytes || disk.freeBytes < workingBytesOn(disk)) return
   const file = await open(join(directory, reserveName), 'w', 0o600)
   try {
     // The data is random, because a compressing file system would reserve no space for zeros.
@@ -123,7 +117,7 @@ export function freeReserve(directory: string | null): number {
     rmSync(join(directory, reserveName), { force: true })
     return bytes
   } catch {
-    // The disk has worse problems than lack of space. The node is stopping anyway, and the store's error matters more.
+    // The disk has worse problems than lack of space. The caller reports its own error, which matters more.
     return 0
   }
 }

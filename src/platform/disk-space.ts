@@ -8,6 +8,9 @@ export interface DiskSpace {
   readonly totalBytes: number
 }
 
+/** The free space that a node needs to start, and that builds leave to the log. A small disk needs less. */
+export const workingBytesOn = ({ totalBytes }: DiskSpace): number => Math.min(32 * 1024 ** 2, totalBytes / 16)
+
 /** Returns null for a node in memory, or if the system does not report the space. */
 export function diskOf(path: string | null): DiskSpace | null {
   if (path === null) return null

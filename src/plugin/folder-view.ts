@@ -1,5 +1,6 @@
 // Reads what is on disk for a plugin folder: its files, their imports, and the current hashes of the parts that were loaded.
 import { readFile } from 'node:fs/promises'
+import { isShortage } from '../core/machine-faults.ts'
 import { listPluginFiles, type PluginFiles } from './plugin-files.ts'
 import { hashBytes } from './plugin-parts.ts'
 import { type Sources, traceImports } from './trace-imports.ts'
@@ -41,4 +42,6 @@ export function createFolderReader(directory: string): (parts: readonly string[]
 
 /** An error code counts as a change, and the loader will report the cause. */
 const hashOf = (file: string): Promise<string> =>
-  readFile(file).then(hashBytes, (error: NodeJS.ErrnoException) => `${error.code}`)
+  readFile(file).then(hashBytes, (error: NodeJS.ErrnoException) =>
+    isShortage(error) ? Promise.reject(error) : `${error.code}`,
+  )

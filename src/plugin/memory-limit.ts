@@ -57,7 +57,7 @@ export function limitMemory(worker: Worker, limit: Omit<Limited, 'isAsked'>): vo
 }
 
 function poll(): void {
-  const bytes = process.memoryUsage.rss()
+  const bytes = residentBytes()
   const nowMs = performance.now()
   baselineBytes = Math.min(baselineBytes, bytes)
   if (bytes < baselineBytes + grownBytes && nowMs < measuredAtMs + measureIntervalMs) return
@@ -66,6 +66,15 @@ function poll(): void {
   for (const [worker, limited] of threads) {
     // Measuring fails if the thread has exited, and its exit is reported elsewhere.
     if (!limited.isAsked) measure(worker, limited).catch(() => undefined)
+  }
+}
+
+function residentBytes(): number {
+  try {
+    return process.memoryUsage.rss()
+  } catch {
+    // It needs a file descriptor. Without one, the threads are still measured at their interval.
+    return baselineBytes
   }
 }
 

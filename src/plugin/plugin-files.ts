@@ -2,6 +2,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, extname, join, resolve } from 'node:path'
 import { messageOf } from '../core/errors.ts'
+import { isShortage } from '../core/machine-faults.ts'
 import { withoutScope } from './module-scope.ts'
 import { hashBytes } from './plugin-parts.ts'
 
@@ -94,8 +95,9 @@ const isHelper = (name: string): boolean =>
 /** Returns `bank-account` for `/config/aggregates/bank-account.ts`. */
 export const stemOf = (file: string): string => basename(file, extname(file))
 
-/** Creates a failure with the message `<file>: <what>: <cause>`. */
+/** Creates a failure with the message `<file>: <what>: <cause>`. Rethrows a shortage, which says nothing about the file. */
 export function failureOf(file: string, what: string, error: unknown): FailedFile {
+  if (isShortage(error)) throw error
   const cause = messageOf(error)
   return { file, message: `${file}: ${what}: ${cause}`, stack: plainStack(error) }
 }

@@ -4,6 +4,7 @@
 import type { Cancel, Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import type { Log, LogFields } from '../core/log.ts'
+import { machineFaultOf } from '../core/machine-faults.ts'
 import { codeDeadlines } from '../time/code-deadlines.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { type Backoff, backoffMs, within } from '../time/waiting.ts'
@@ -33,6 +34,9 @@ export const threadLimits: ThreadLimits = {
   memoryMbMax: 512,
   closeMsMax: 2000,
 }
+
+/** No change of a file announces the end of a machine's fault, so that load is retried sooner. */
+const machineBackoffShare = 1 / 6
 
 /** Identifies the plugin in messages and logs. */
 export interface ThreadOwner {
@@ -121,8 +125,11 @@ export interface PluginThread<ToThread> {
   isolate(error: ErrorText): boolean
   /** Terminates the dead or unusable thread and starts another one, by default after the backoff. */
   restart(error: ErrorText, options?: { readonly delayMs?: number; readonly fields?: object }): void
-  /** Terminates the thread because it does not load, and retries after the long backoff. */
-  failToLoad(error: ErrorText): void
+  /**
+   * Terminates the thread because it does not load, and retries after the long backoff, or sooner if the machine is the
+   * cause. `beforeRetry` runs when the thread has exited, and the backoff begins when it has finished.
+   */
+  failToLoad(error: ErrorText, beforeRetry?: (cancelled: AbortSignal) => Promise<void>): void
   /** Retries a failed load now. */
   retryNow(): void
   /** Terminates the thread, whatever it is doing, and loads the current contents of its file. */
@@ -234,17 +241,26 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#startWhen(this.#end(), delayMs)
   }
 
-  failToLoad(error: ErrorText): void {
-    if (this.#phase === 'loading' && this.#handle?.retryAlone?.(error) === true) return
+  failToLoad(error: ErrorText, beforeRetry?: (cancelled: AbortSignal) => Promise<void>): void {
+    const isOfMachine = machineFaultOf(error.message) !== undefined
+    if (!isOfMachine && this.#phase === 'loading' && this.#handle?.retryAlone?.(error) === true) return
     const { owner, lastError, log, limits } = this.#init
     const isNewError = this.#trouble === undefined || lastError.last?.message !== error.message
     lastError.remember(error)
-    const text = `${owner.label()}: ${error.message}; retrying in ${limits.loadBackoffMs} ms`
+    const delayMs = limits.loadBackoffMs * (isOfMachine ? machineBackoffShare : 1)
+    const text = `${owner.label()}: ${error.message}${beforeRetry ? '' : `; retrying in ${delayMs} ms`}`
     log[isNewError ? 'error' : 'debug']({ ...owner.fields(), stack: error.stack }, text)
     this.#trouble = 'failed'
     this.#leave('failed', this.#failure(`${owner.label()} has failed: ${error.message}`))
     const ended = this.#end()
-    this.#startWhen(ended, limits.loadBackoffMs)
+    const waiting = new AbortController()
+    this.#cancelStart = () => waiting.abort()
+    const prepare = async (): Promise<void> => {
+      await ended
+      if (waiting.signal.aborted) return
+      await beforeRetry?.(waiting.signal).catch(cause => log.warn(owner.fields(), toErrorText(cause).message))
+    }
+    this.#startWhen(beforeRetry ? prepare() : ended, delayMs)
     void ended.then(() => {
       this.#firstLoad.resolve()
       this.#init.onChange?.()

@@ -243,6 +243,8 @@ export function createRaftEngine(init: RaftEngineInit): RaftEngine {
     guard,
     schedule,
   })
+  // An idle node would otherwise look healthy until its next write.
+  void store.whenFailed?.().then(failStore)
 
   function fail(error: unknown): void {
     if (isStopped) return

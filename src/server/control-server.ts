@@ -12,6 +12,7 @@ import { GlynError, isGlynError } from '../core/errors.ts'
 import { concealIdentity } from '../core/history-identity.ts'
 import type { Log } from '../core/log.ts'
 import { startStallDetector } from '../core/stall-detector.ts'
+import { keepDescriptorReserve } from '../platform/descriptor-reserve.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { type Access, checkAccess, toTokenHash } from './access.ts'
 import { addAppendRoute } from './append-route.ts'
@@ -159,8 +160,10 @@ export async function createControlServer(options: ControlServerOptions): Promis
   }
   const watchStanding = (): void => standingOf(node)?.onMistaken(releaseClients)
   watchStanding()
-  const track = (app: FastifyInstance, isTcp: boolean): void =>
-    void listeners.push({ app, isTcp, sockets: watchIdleSockets(app.server) })
+  const track = (app: FastifyInstance, isTcp: boolean): void => {
+    keepDescriptorReserve(app.server, isTcp ? 'http' : 'control')
+    listeners.push({ app, isTcp, sockets: watchIdleSockets(app.server) })
+  }
   const certificates: TlsWatch[] = []
   /** Listens on TCP, and returns the URL. */
   async function listen(
@@ -192,7 +195,9 @@ export async function createControlServer(options: ControlServerOptions): Promis
       const closing = listeners.map(({ app }) => app.close())
       for (const { sockets } of listeners) sockets.close()
       for (const certificate of certificates) certificate.stop()
-      await releaseSocket?.()
+      await releaseSocket?.().catch((error: unknown) =>
+        log.warn({ error: String(error) }, 'the control socket stays until the next start'),
+      )
       await Promise.all(closing)
     } finally {
       clearTimeout(cut)

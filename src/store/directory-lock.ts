@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import Database from 'better-sqlite3'
 import { GlynError, messageOf } from '../core/errors.ts'
+import { withDiagnosis } from './diagnose-file.ts'
 import { makeDirectory } from './make-directory.ts'
 
 export interface DirectoryLock {
@@ -158,7 +159,7 @@ function explain(
 ): GlynError {
   const { directory, path, holder, isThisProcess = false } = context
   const code = String((error as { code?: unknown } | null)?.code)
-  const text = messageOf(error)
+  const text = withDiagnosis(messageOf(error), path)
   if (isBusy(error)) {
     const message = isThisProcess
       ? `data directory ${directory} is in use by this same process (${holder}), which has already opened it. ` +

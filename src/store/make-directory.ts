@@ -3,6 +3,7 @@
 import { mkdirSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { GlynError } from '../core/errors.ts'
+import { describeForeignOwner } from './diagnose-file.ts'
 
 /**
  * Creates the directory and any missing parents, leaving existing ones unchanged. `what` names it in errors. Throws
@@ -44,12 +45,13 @@ function explain(
 ): GlynError {
   const { code = 'unknown error' } = cause as NodeJS.ErrnoException
   const at = resolve(names.path) === names.folder ? '' : `: ${names.folder}`
-  const text = `${names.what} ${names.path} cannot be created${at}: ${reasons[code] ?? (cause as Error).message} (${code})`
+  const foreign = code === 'EACCES' ? describeForeignOwner(names.folder) : undefined
+  const text = `${names.what} ${names.path} cannot be created${at}: ${foreign ?? reasons[code] ?? (cause as Error).message} (${code})`
   return new GlynError(code === 'ENOSPC' ? 'STORE_FULL' : 'STORE_READ_ONLY', text, { cause })
 }
 
 const reasons: Readonly<Record<string, string>> = {
-  EACCES: 'the parent folder belongs to another user',
+  EACCES: 'the parent folder is not writable',
   EPERM: 'the system does not allow it',
   EROFS: 'the disk is read-only',
   EEXIST: 'a file with this name exists',

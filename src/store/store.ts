@@ -258,6 +258,8 @@ export interface LocalStore {
   syncs?(): SyncTimes
   /** Returns obstructions by other programs, which clear automatically when they end, and damage found by reads. */
   problems(): readonly StoreProblem[]
+  /** Resolves when a store on disk has failed permanently. That can happen between writes, as when its volume vanishes. */
+  whenFailed?(): Promise<Error>
   /**
    * Returns the kinds of stored events, including uncommitted ones. The counts are maintained on writing, so the cost
    * does not grow with the history.

@@ -3,6 +3,8 @@
 // builds the rows of `expand()`, and while it reads a virtual table.
 import { getEnvironmentData, setEnvironmentData, Worker, type WorkerOptions } from 'node:worker_threads'
 import { entryPointUrl } from '../core/entry-points.ts'
+import { GlynError, messageOf } from '../core/errors.ts'
+import { machineFaults } from '../core/machine-faults.ts'
 import { inheritedOptions } from './inherited-options.ts'
 import { envelopeOf, isEnvelope } from './own-messages.ts'
 
@@ -31,7 +33,12 @@ export class GuardedWorker extends Worker {
   constructor(module: URL, { env, execArgv, ...options }: WorkerOptions & { env?: NodeJS.ProcessEnv }) {
     const guard = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
     setEnvironmentData(startKey, { guard, parentGuard: own, moduleUrl: module.href } satisfies ThreadStart)
-    super(entryPointUrl('threads/guarded-entry'), { ...options, ...inheritedOptions(env, execArgv) })
+    try {
+      super(entryPointUrl('threads/guarded-entry'), { ...options, ...inheritedOptions(env, execArgv) })
+    } catch (cause) {
+      if (!messageOf(cause).includes('EAGAIN')) throw cause
+      throw new GlynError('OVERLOADED', `${machineFaults.threads.cause} (EAGAIN)`, { cause })
+    }
     if (guards.size === 0) process.on('exit', waitAtExit)
     guards.set(this, guard)
     this.once('exit', () => {

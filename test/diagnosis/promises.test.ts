@@ -8,6 +8,7 @@ import { archiving, consumer, leads, node, nowMs, query, reaction, sources, stat
 const losses: Readonly<Record<string, Parameters<typeof sources>[0]>> = {
   'own-store': { diskProblems: ['another program holds the log'] },
   node: { failure: new Error('the disk is full') },
+  resources: { shortages: [{ of: 'memory', text: 'too little memory is left' }] },
   'disk-space': { disk: { path: '/data', freeBytes: 1, totalBytes: 1024 ** 3, daysLeft: 0 } },
   'disk-speed': { slowDisk: { sinceMs: nowMs - 60_000, syncMs: 1300 } },
   'shared-store': { store: { type: 'shared', location: 'postgres://', bytes: 1, problem: 'it is away' } },

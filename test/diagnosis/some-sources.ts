@@ -121,6 +121,7 @@ export function sources(
     diskProblems: [],
     truncations: [],
     slowDisk: null,
+    shortages: [],
     failure: undefined,
     lostLinks: [],
     slowLinks: [],

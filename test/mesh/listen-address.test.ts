@@ -116,6 +116,16 @@ t.test(
     }
     t.same(await hostsOf('/ip4/0.0.0.0/tcp/0'), ['/ip4/127.0.0.1', '/ip4/10.0.0.5', '/ip4/95.216.10.20'])
     t.same(await hostsOf('/dns4/localhost/tcp/0'), ['/dns4/localhost'])
+
+    const mesh = await startMesh(t, {
+      listen: ['/ip4/0.0.0.0/tcp/0', '/ip4/0.0.0.0/tcp/0/ws'],
+      secret: createSwarmKey(),
+    })
+    const before = mesh.addresses()
+    os.networkInterfaces = () => {
+      throw new Error('uv_interface_addresses returned Unknown system error 24')
+    }
+    t.same(mesh.addresses(), before, 'without a file descriptor, it tells the last known addresses')
   },
 )
 

@@ -322,5 +322,10 @@ t.test('a file without permission to write', async t => {
   const [said = ''] = child.lines
   if (said.startsWith('skip')) t.comment(said)
   else
-    t.match(said, new RegExp(`^STORE_READ_ONLY store ${path}: the file or its directory cannot be written`))
+    t.match(
+      said,
+      new RegExp(
+        `^STORE_READ_ONLY store ${path}: (the file or its directory cannot be written|.* is owned by another user)`,
+      ),
+    )
 })

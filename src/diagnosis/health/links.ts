@@ -41,7 +41,7 @@ function checkLostLinks(sources: StatusSources): Finding[] {
   return groupByNode(lostLinks).map(([worst, others]) => ({
     id: `${worst} without ${others.join()}`,
     what: `${nameOf(worst)} and ${others.map(nameOf).join(', ')} cannot reach each other, although they are running`,
-    todo: `check the firewalls, routes and addresses between them, in both directions. Do not remove these nodes. Meanwhile, other members relay their calls${upgrade}`,
+    todo: `check the firewalls, routes and addresses between them, in both directions, and the CPU load of their machines. Do not remove these nodes. Meanwhile, other members relay their calls${upgrade}`,
   }))
 }
 

@@ -3,6 +3,7 @@ import { type BigIntStats, createReadStream, existsSync } from 'node:fs'
 import { open, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
+import { machineFaults } from '../../core/machine-faults.ts'
 import { toFileError } from '../../platform/file-error.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import type { BackupHeader, BackupPart, BackupSummary } from './backup-contents.ts'
@@ -56,6 +57,10 @@ export async function saveBackup(
     }
   } catch (error) {
     if (created !== undefined && (await isSameFile(part, created))) await rm(part, { force: true })
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT' && !existsSync(dirname(file))) {
+      const text = `${file} cannot be written, because its folder is missing: the path is wrong, or ${machineFaults.vanished.cause}`
+      throw new GlynError('INVALID_ARGUMENT', text, { cause: error })
+    }
     throw toFileError(error, part)
   }
 }

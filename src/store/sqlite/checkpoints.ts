@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { MessageChannel, receiveMessageOnPort, type Worker } from 'node:worker_threads'
 import { entryPointUrl } from '../../core/entry-points.ts'
-import { GlynError } from '../../core/errors.ts'
+import { GlynError, hasCode } from '../../core/errors.ts'
 import { GuardedWorker } from '../../threads/guarded-worker.ts'
 import type { CheckpointInit, FromCheckpoint, ToCheckpoint } from './checkpoint-thread.ts'
 import { fromErrorMessage } from './sqlite-errors.ts'
@@ -90,7 +90,7 @@ export function createCheckpoints(components: {
 }): Checkpoints {
   const { path, wal, onCrash, onLong } = components
   const isRunning = new Int32Array(new SharedArrayBuffer(4))
-  const { port1: port, port2 } = new MessageChannel()
+  let channel = new MessageChannel()
   let worker: Worker | undefined
   let isAwaited = false
   /** The WAL's length when the checkpoint was requested, or 0 if the WAL was reset since. */
@@ -111,9 +111,10 @@ export function createCheckpoints(components: {
   let purgePasses = 0
   let purgeRetryMs = purgeRetryMsMin
 
-  const send = (message: ToCheckpoint): void => port.postMessage(message)
+  const send = (message: ToCheckpoint): void => channel.port1.postMessage(message)
 
   function start(): Worker {
+    const { port2 } = channel
     const workerData: CheckpointInit = { path, port: port2, isRunning }
     const thread = entryPointUrl('store/sqlite/checkpoint-thread')
     const started = new GuardedWorker(thread, { workerData, transferList: [port2], name: 'glyn-checkpoint' })
@@ -124,15 +125,23 @@ export function createCheckpoints(components: {
   }
 
   function requestCheckpoint(pages: number): void {
-    worker ??= start()
     pagesAtRequest = pages
+    try {
+      worker ??= start()
+    } catch (error) {
+      if (!hasCode(error, 'OVERLOADED')) throw error
+      // No thread is left, so commits wait for this checkpoint. The failed start has used up the channel.
+      channel = new MessageChannel()
+      wal.checkpoint()
+      return
+    }
     isAwaited = true
     Atomics.store(isRunning, 0, 1)
     send('checkpoint')
   }
 
   function throwFailure(): void {
-    const failure = receiveMessageOnPort(port)?.message as FromCheckpoint | undefined
+    const failure = receiveMessageOnPort(channel.port1)?.message as FromCheckpoint | undefined
     if (failure !== undefined) throw fromErrorMessage(failure)
   }
 

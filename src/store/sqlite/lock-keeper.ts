@@ -12,6 +12,7 @@ import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { helperEnvironment } from '../../threads/inherited-options.ts'
 import { startTimer } from '../../time/waiting.ts'
+import { withDiagnosis } from '../diagnose-file.ts'
 import type { StoreProblem } from '../store.ts'
 
 export interface LockKeeper {
@@ -21,8 +22,8 @@ export interface LockKeeper {
    */
   keep(path: string): Promise<void>
   problems(): readonly StoreProblem[]
-  /** Must be called after all other code in this process has closed the databases. */
-  close(): Promise<void>
+  /** Must be called after all other code in this process has closed the databases. It checkpoints all but `failed`. */
+  close(failed?: string): Promise<void>
 }
 
 /** The path of a database to lock. */
@@ -97,8 +98,8 @@ export function startLockKeeper(options: {
     for (const path of wanted.keys()) requestLock(path)
   }
 
-  /** Send errors are ignored, because the next helper receives all paths again. */
-  const requestLock = (path: ToKeeper): void => void child?.send(path, () => {})
+  /** Errors are ignored, because the next helper receives all paths again. Without file descriptors, `send` is missing. */
+  const requestLock = (path: ToKeeper): void => void child?.send?.(path, () => {})
 
   function onMessage({ type, path }: Exclude<FromKeeper, { type: 'failed' }>): void {
     if (type === 'dropped') {
@@ -150,12 +151,14 @@ export function startLockKeeper(options: {
       ...(whyAlone === null ? [] : [{ text: aloneText(directory, whyAlone), stopsWrites: false }]),
       ...(dropped.size === 0 ? [] : [{ text: droppedText([...dropped]), stopsWrites: false }]),
     ],
-    async close() {
+    async close(failed) {
       isClosed = true
       clearTimeout(restart)
       // The last connection to close checkpoints the WAL. The helper is read-only, so it must exit first.
-      const last = [...wanted.keys()].filter(path => existsSync(path)).map(openForClosing)
-      if (child !== null) {
+      const last = [...wanted.keys()]
+        .filter(path => path !== failed && existsSync(path))
+        .flatMap(path => openForClosing(path, log))
+      if (child?.pid !== undefined) {
         const gone = once(child, 'exit')
         child.ref()
         child.kill('SIGKILL')
@@ -166,10 +169,20 @@ export function startLockKeeper(options: {
   }
 }
 
-function openForClosing(path: string): Database.Database {
-  const database = new Database(path, { fileMustExist: true })
-  database.prepare('select count(*) from sqlite_schema').get()
-  return database
+function openForClosing(path: string, log: Log): readonly Database.Database[] {
+  let database: Database.Database | undefined
+  try {
+    database = new Database(path, { fileMustExist: true })
+    database.prepare('select count(*) from sqlite_schema').get()
+    return [database]
+  } catch (error) {
+    database?.close()
+    log.warn(
+      { error: withDiagnosis(messageOf(error), path) },
+      `${path} is not checkpointed until the next start`,
+    )
+    return []
+  }
 }
 
 /** For Windows, where each handle has its own locks, and for tools that run no user code. */

@@ -3,6 +3,7 @@
 import { closeSync, existsSync, fstatSync, openSync, readlinkSync, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
+import { machineFaults } from '../../core/machine-faults.ts'
 import type { Wal } from './wal.ts'
 
 /**
@@ -31,6 +32,7 @@ export function watchOpenFiles({ path, wal }: { readonly path: string; readonly 
   const inodes = new Map([path, log, index].map(file => [file, statSync(file).ino]))
   const isSame = (file: string): boolean =>
     statSync(file, { throwIfNoEntry: false })?.ino === inodes.get(file)
+  const device = statSync(dirname(path)).dev
   const name = watchName(log)
   const folder = watchFolder(dirname(path))
   const isLogKept = (): boolean => folder?.isUnchanged() === true || name?.isKept() === true || isSame(log)
@@ -47,6 +49,12 @@ export function watchOpenFiles({ path, wal }: { readonly path: string; readonly 
       othersAt = now + othersMs
       folder?.sample()
       const isWhole = isSame(log)
+      if (!isSame(path) && statSync(dirname(path), { throwIfNoEntry: false })?.dev !== device)
+        throw failure(
+          path,
+          `was deleted, moved or replaced with its folder, so ${machineFaults.vanished.cause}`,
+          replacedAdvice,
+        )
       if (!isSame(path))
         throw failure(path, 'was deleted, moved or replaced while the node was running', replacedAdvice)
       if (isWhole && isSame(index)) return null

@@ -1,6 +1,7 @@
 // Maps SQLite errors to GlynErrors.
 import { InvariantError } from '../../core/assert.ts'
 import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/errors.ts'
+import { diagnoseFile, withDiagnosis } from '../diagnose-file.ts'
 import { lockHoldersOf } from './lock-holders.ts'
 
 /** Converts an error to a GlynError or InvariantError. `location` is the path of the database. */
@@ -9,7 +10,9 @@ export function toStoreError(error: unknown, location: string): Error {
   const message = messageOf(error)
   const code = sqliteCodeOf(error)
   if (code === null) {
-    return new GlynError('EVENT_STORE_ERROR', `store ${location}: ${message}`, { cause: error })
+    return new GlynError('EVENT_STORE_ERROR', `store ${location}: ${withDiagnosis(message, location)}`, {
+      cause: error,
+    })
   }
   if (code.startsWith('SQLITE_CONSTRAINT')) {
     return new InvariantError(`store ${location}: a unique constraint was violated: ${message}`)
@@ -18,10 +21,14 @@ export function toStoreError(error: unknown, location: string): Error {
   const [, ours, explanation] = text ?? [code, 'EVENT_STORE_ERROR' as const, 'SQLite failed']
   const holders = isLocked(error) ? lockHoldersOf(location, 'write') : []
   const who = holders.length === 0 ? '' : `: ${holders.join(', ')}`
-  return new GlynError(ours, `store ${location}: ${explanation}${who} (${code}: ${message})`, {
-    cause: error,
-    details: { sqlite: code },
-  })
+  return new GlynError(
+    ours,
+    `store ${location}: ${diagnoseFile(message, location) ?? explanation}${who} (${code}: ${message})`,
+    {
+      cause: error,
+      details: { sqlite: code },
+    },
+  )
 }
 
 const explanations: readonly (readonly [prefix: string, code: ErrorCode, explanation: string])[] = [

@@ -169,6 +169,7 @@ function createStore(components: {
     settings: () => read(() => reader.settings()),
     statistics: () => read(() => ({ ...reader.statistics(), commits: writer.commits() })),
     syncs: () => writer.syncs(),
+    whenFailed: () => writer.failed,
     problems: () => [...writer.problems(), ...[...damage].map(text => ({ text, stopsWrites: false }))],
     aggregates: filter => read(() => reader.aggregates(filter)),
     eventKinds: () => read(() => reader.eventKinds()),

@@ -72,6 +72,7 @@ export interface WriterClient {
   syncs(): SyncTimes
   /** See `LocalStore.problems`. */
   problems(): readonly StoreProblem[]
+  readonly failed: Promise<Error>
   /** Waits for pending writes, or rejects with TIMEOUT. It is idempotent. */
   close(): Promise<void>
 }
@@ -102,6 +103,7 @@ export async function startWriterClient(options: {
   const begun = Promise.withResolvers<'migrating' | 'open'>()
   const opened = Promise.withResolvers<string>()
   const closed = Promise.withResolvers<void>()
+  const failed = Promise.withResolvers<Error>()
   const packer = new WritePacker()
   /** The pending batches, oldest first. */
   let waiting: Waiting[] = []
@@ -171,6 +173,7 @@ export async function startWriterClient(options: {
     tasks.clear()
     begun.resolve('open')
     opened.reject(error)
+    failed.resolve(error)
   }
 
   worker.on('message', (message: FromWriter) => {
@@ -302,6 +305,7 @@ export async function startWriterClient(options: {
         send({ type: 'repair' })
       },
       problems: problems.list,
+      failed: failed.promise,
       write(batch) {
         if (failure !== null) return Promise.reject(failure)
         if (closing !== null) {

@@ -1,7 +1,8 @@
-// Patches TCP so that each send of libp2p becomes a single socket write.
-import type { Socket } from 'node:net'
+// Patches TCP so that each send of libp2p becomes a single socket write, and so that listeners keep the descriptor reserve.
+import type { Server, Socket } from 'node:net'
 import type { MultiaddrConnection, Upgrader } from '@libp2p/interface'
 import { tcp } from '@libp2p/tcp'
+import { keepDescriptorReserve, orLastKnown } from '../../descriptor-reserve.ts'
 import { internalsOf } from './internals.ts'
 
 /** The internals of a TCP connection. */
@@ -25,8 +26,15 @@ export function tcpInWholeWrites(): ReturnType<typeof tcp> {
     const createListener = transport.createListener.bind(transport)
     transport.dial = (address, options) =>
       dial(address, { ...options, upgrader: withWholeWrites(options.upgrader) })
-    transport.createListener = options =>
-      createListener({ ...options, upgrader: withWholeWrites(options.upgrader) })
+    transport.createListener = options => {
+      const listener = createListener({ ...options, upgrader: withWholeWrites(options.upgrader) })
+      const { server } = internalsOf<{ server: Server }>('a listener of @libp2p/tcp', listener, {
+        server: 'object',
+      })
+      keepDescriptorReserve(server, 'mesh')
+      listener.getAddrs = orLastKnown(listener.getAddrs.bind(listener))
+      return listener
+    }
     return transport
   }
 }

@@ -9,6 +9,7 @@ import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import * as ws from 'ws'
 import type { Cancel } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'
+import { keepDescriptorReserve, orLastKnown } from '../../descriptor-reserve.ts'
 import { parseListenAddress, parseWebSocketAddress } from '../../listen-address.ts'
 import { socketOptions, WebSocketConnection } from './connection.ts'
 
@@ -38,6 +39,7 @@ export async function listen(
   const log = init.logger.forComponent('glyn:websocket')
   const server =
     url.protocol === 'wss:' ? https.createServer({ handshakeTimeout: handshakeMsMax }) : http.createServer()
+  keepDescriptorReserve(server, 'mesh')
   server.timeout = handshakeMsMax
   // Without a path of its own, the listener accepts whichever path a proxy passes on.
   const isOwnPath = (request: http.IncomingMessage): boolean =>
@@ -74,7 +76,9 @@ export async function listen(
   const { port: chosenPort } = server.address() as AddressInfo
   const suffix = multiaddr(address.getComponents().slice(2))
   return {
-    addresses: () => getThinWaistAddresses(address, chosenPort).map(one => one.encapsulate(suffix)),
+    addresses: orLastKnown(() =>
+      getThinWaistAddresses(address, chosenPort).map(one => one.encapsulate(suffix)),
+    ),
     async close() {
       stopRenewing?.()
       closing.abort()

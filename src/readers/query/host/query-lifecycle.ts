@@ -187,6 +187,7 @@ export class QueryLifecycle implements QueryNames {
   }
 
   rebuild(): void {
+    this.#next?.retryNow()
     if (this.#next !== undefined) return
     const { name, state, reason } = this.#serving.status()
     if (state === 'failed') {

@@ -3,13 +3,15 @@
 import { invariant } from '../../../core/assert.ts'
 import { fromErrorBody } from '../../../core/errors.ts'
 import { noOrder } from '../../../core/event-order.ts'
-import { type ErrorMemory, toErrorText } from '../../../plugin/error-text.ts'
+import { machineFaultOf, machineFaults } from '../../../core/machine-faults.ts'
+import { type ErrorMemory, type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import { Alarm } from '../../../time/alarm.ts'
 import type { ScrubState, SeedReadModel } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import type { ParkedCounts } from '../thread/parked-entries.ts'
 import type { AskQueue } from './ask-queue.ts'
+import { discardBuild } from './discard-build.ts'
 import type { MessageQueue } from './message-queue.ts'
 import type { QueryCompletion } from './query-completion.ts'
 import type { QueryFailures } from './query-failures.ts'
@@ -61,6 +63,8 @@ export class RunnerReports {
   scrub: ScrubState | undefined
   /** Limits how long questions wait for the initial catch-up. */
   readonly #firstWait: Alarm
+  /** The path of the read model when the runner opened it. */
+  #path = ':memory:'
 
   constructor(init: SupervisorInit, parts: SupervisorParts) {
     this.#init = init
@@ -85,7 +89,7 @@ export class RunnerReports {
         return
       case 'load-failed':
         if (message.code !== undefined) identity.learnParts(message.code.parts)
-        thread.failToLoad(message.error)
+        if (!this.#discardIfFull(message.error)) thread.failToLoad(message.error)
         return
       case 'opened':
         this.#onOpened(message)
@@ -135,7 +139,7 @@ export class RunnerReports {
         return
       }
       case 'failed':
-        failures.failed(message)
+        if (!this.#discardIfFull(message.error)) failures.failed(message)
         return
       case 'idle':
         thread.endTurn()
@@ -162,6 +166,16 @@ export class RunnerReports {
         asks.settle(message.id, { error: fromErrorBody(message.error) })
         return
     }
+  }
+
+  /** Only a version that does not serve yet can start over. A function query would repeat its side effects. */
+  #discardIfFull(error: ErrorText): boolean {
+    const { identity, thread } = this.#parts
+    if (identity.isServing || identity.reads?.form !== 'definition' || this.#path === ':memory:') return false
+    if (machineFaultOf(error.message) !== machineFaults.space) return false
+    const message = `${machineFaults.space.cause}, so the half-built read model was deleted; the build starts over when there is more space`
+    thread.failToLoad({ message, stack: null }, signal => discardBuild(this.#path, this.#init.clock, signal))
+    return true
   }
 
   #onLoaded(message: Extract<FromRunner, { type: 'loaded' }>): void {
@@ -226,6 +240,7 @@ export class RunnerReports {
     const { identity, thread, failures } = this.#parts
     const { limits, source, history, mayReadLog } = this.#init
     thread.expectOpen(limits.openMsMax, 'did not open its read model')
+    this.#path = paths.path
     const { localLog } = source
     return {
       type: 'open',
@@ -314,7 +329,8 @@ export class RunnerReports {
     const { identity, completion, messages, feed, holds, thread, failures } = this.#parts
     this.revision = Symbol()
     this.#firstWait.cancel()
-    if (thread.phase === 'failed') identity.forgetUntrusted()
+    const isOfMachine = machineFaultOf(this.#parts.lastError.last?.message ?? '') !== undefined
+    if (thread.phase === 'failed' && !isOfMachine) identity.forgetUntrusted()
     completion.stop()
     messages.close()
     holds.settle()

@@ -2,6 +2,7 @@
 import { InvariantError, invariant } from '../../../core/assert.ts'
 import type { EventEnvelope } from '../../../core/event.ts'
 import { type EventFilter, passesFilter, type RenamedTypes } from '../../../core/event-filter.ts'
+import { isShortage } from '../../../core/machine-faults.ts'
 import { type EntryRef, entryRefOf } from '../../../core/record.ts'
 import { isReadModelFailure } from './read-model.ts'
 
@@ -70,7 +71,7 @@ export interface Budget {
 
 export const failureOf = (error: unknown): BatchFailure => ({
   error,
-  by: isReadModelFailure(error) ? 'read-model' : 'handler',
+  by: isReadModelFailure(error) || isShortage(error) ? 'read-model' : 'handler',
 })
 
 /** The maximum number of links in a span. */

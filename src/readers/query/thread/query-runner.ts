@@ -6,6 +6,7 @@ import { messageOf } from '../../../core/errors.ts'
 import { cutsPartition, type Reach } from '../../../core/event-order.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
+import { withDiagnosis } from '../../../store/diagnose-file.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
@@ -415,7 +416,12 @@ export class QueryRunner {
   }
 
   #post(message: FromRunner): void {
-    if (!this.#isClosed) this.#init.port.post(message)
+    if (this.#isClosed) return
+    const isOfFile = message.type === 'load-failed' || (message.type === 'failed' && message.by !== 'handler')
+    if (isOfFile && this.#init.connect === undefined) {
+      const text = withDiagnosis(message.error.message, this.#settings.path)
+      this.#init.port.post({ ...message, error: { ...message.error, message: text } })
+    } else this.#init.port.post(message)
   }
 
   #nextId(): number {

@@ -4,6 +4,7 @@ import { dirname } from 'node:path'
 import Sqlite, { type Database } from 'better-sqlite3'
 import { messageOf } from '../../../core/errors.ts'
 import type { EntryRef } from '../../../core/record.ts'
+import { describeForeignOwner } from '../../../store/diagnose-file.ts'
 import { type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
 import { type BuildPlan, useBuildSettings } from './build-settings.ts'
 import {
@@ -15,6 +16,7 @@ import {
   writeMark,
 } from './building-mark.ts'
 import { cachePrepare } from './cached-prepare.ts'
+import { limitGrowth } from './limit-growth.ts'
 import { createParkedEntries, type ParkedEntries, parkedTables } from './parked-entries.ts'
 import { guardAnswers } from './read-only.ts'
 import { Scrubber } from './scrub/scrubber.ts'
@@ -149,6 +151,9 @@ export const isReadModelFailure = (error: unknown): boolean =>
 export type ConnectReadModel = (path: string) => Database
 
 function connectFile(path: string): Database {
+  // SQLite would open such a file read-only, and stay so after a chown.
+  const foreign = describeForeignOwner(path)
+  if (foreign !== undefined) throw new Error(foreign)
   mkdirSync(dirname(path), { recursive: true })
   const db = new Sqlite(path)
   try {
@@ -240,6 +245,8 @@ function prepare(
     const scrubber = new Scrubber(db)
     let mark = readMark(db)
     let tune: ReturnType<typeof useBuildSettings> | undefined
+    /** The size limit from before the build, which the query may have set. */
+    let ownPagesMax: number | undefined
     const begin = statement(db, 'begin immediate')
     const rollBack = statement(db, 'rollback')
     const rollBackToGroup = statement(db, 'rollback to glyn_group')
@@ -247,6 +254,10 @@ function prepare(
     const transaction = {
       begin() {
         drainIterators()
+        if (mark !== null) {
+          ownPagesMax ??= Number(db.pragma('max_page_count', { simple: true }))
+          limitGrowth(db, ownPagesMax)
+        }
         begin()
       },
       commit: statement(db, 'commit'),
@@ -297,6 +308,7 @@ function prepare(
       complete() {
         if (mark === null) return
         mark = null
+        if (ownPagesMax !== undefined) db.pragma(`max_page_count = ${ownPagesMax}`)
         removeMark(db)
         tune?.(null)
       },
