@@ -9,6 +9,7 @@ t.test('the error names the command that the option must follow', async t => {
     '--data-dir=a handlers parked': "option '--data-dir' must come after `handlers`",
     'handlers rety mails --all': "option '--all' must come after `retry` or `drop`",
     '--colour status': "unknown option '--colour'",
+    '-- --data-dir status': "unknown command '--data-dir'",
   }
   for (const [line, err] of Object.entries(cases)) t.match(await cli(line), { code: 2, err }, line)
 })

@@ -225,6 +225,17 @@ t.test('of an event that led to thousands, only what is told is read', async t =
     code: 'TIMEOUT',
     message: /repeat the request to continue the search/,
   })
+
+  const lookedBackTo = '2026-01-31T09:00:00.000Z'
+  const finder = {
+    effects: async () => ({ of: () => [], lookedBackTo }),
+    byId: async () => ({ ids: ['campaign/a/1'], lookedBackTo }),
+  }
+  t.match(
+    (await buildStory({ ...sources, finder }, 'cart-7', { nowMs: 0 }))?.notes,
+    [`Events before ${lookedBackTo} have not been searched`, `sent before ${lookedBackTo} may be missing`],
+    'the story reports each unfinished search',
+  )
 })
 
 t.test('where nobody leads, the rest is told, and who could not be read', async t => {

@@ -2,10 +2,12 @@
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
+import { silentLog } from '../../src/core/log.ts'
 import type { Libp2pMesh } from '../../src/mesh/libp2p/libp2p-mesh.ts'
+import { createLinks } from '../../src/mesh/libp2p/links.ts'
 import { meshNames } from '../../src/mesh/mesh.ts'
 import { scope, startMesh } from './libp2p-cluster.ts'
-import { until } from './real-clock.ts'
+import { realClock, until } from './real-clock.ts'
 
 t.setTimeout(300_000)
 
@@ -87,6 +89,35 @@ t.test('a direct connection replaces a relayed one, and no frame is lost or reor
   t.same([a.relayOf(b.peerId), b.relayOf(a.peerId)], [undefined, undefined])
   await eventually('gossip has moved too', () => a.isGossipHealthy(b.peerId) && b.isGossipHealthy(a.peerId))
   t.same(changes, [], 'the link never went down')
+})
+
+t.test('connections that open and close report no change of relay while the link stays direct', async t => {
+  const [a, b] = [await startMesh(t), await startMesh(t)]
+  const changed: string[] = []
+  // The links of a second scope use the same connections, and report to the test.
+  const ends = [a, b].map(({ libp2p }) =>
+    createLinks({
+      libp2p,
+      scope: 'observed',
+      clock: realClock,
+      log: silentLog,
+      isAllowed: () => true,
+      isLeaf: () => false,
+      deliver() {},
+      onPeerChange() {},
+      onRelayChange: peerId => changed.push(peerId),
+      onDropped() {},
+    }),
+  )
+  for (const links of ends) {
+    await links.start()
+    t.teardown(() => links.stop())
+  }
+  a.setMembers([publicly(b)])
+  await eventually('the link is up', () => ends.every(links => links.upPeers().length === 1))
+  const second = await a.libp2p.dial(b.libp2p.getMultiaddrs(), { force: true })
+  await second.close()
+  t.same(changed, [])
 })
 
 t.test('when one half closes, the relay closes the other', async t => {

@@ -44,6 +44,15 @@ t.test('delays keep the order of a channel', async t => {
   t.same(got, ['31 a x', '31 a y', '31 a z'])
 })
 
+t.test('a frame does not arrive early with the frame before it', async t => {
+  const { clock, network, a, got } = await setup()
+  const delays = [10, 30]
+  network.setFate(() => delays.shift() ?? 0)
+  for (const one of ['x', 'y']) a.send('b', 'raft', frame(one))
+  await clock.advance(100)
+  t.same(got, ['11 a x', '31 a y'])
+})
+
 t.test('what is lost or muted never arrives, and nobody notices', async t => {
   const { clock, network, a, b, got } = await setup()
   network.setFate(transfer => (transfer.kind === 'frame' && transfer.bytes === 4 ? 'lost' : 0))

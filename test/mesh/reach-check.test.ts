@@ -72,3 +72,28 @@ t.test('an outbound connection to another address proves nothing about the annou
   t.same(verdictOf('inbound'), [true, 'public'])
   t.same(verdictOf('moved'), [false, undefined])
 })
+
+t.test('the address that answers is remembered, unless the dialer already knows one', async t => {
+  const clock = createManualClock()
+  const worked = new Map([['known', 'earlier']])
+  const check = createReachCheck({
+    clock,
+    dialer: {
+      members: () => ['new', 'known', 'closed'].map(peerId => ({ peerId, addresses: ['1', '2'] })),
+      remember: (peerId, address) => worked.set(peerId, address),
+      workedAt: peerId => worked.get(peerId),
+    },
+    wiring: {
+      isUp: () => true,
+      relayOf: () => undefined,
+      dialledAt: () => [],
+      async probe(peerId, address) {
+        if (peerId === 'closed' || address === '1') throw new Error('refused')
+      },
+    },
+  })
+  t.teardown(() => check.stop())
+  check.start()
+  await clock.advance(10_000)
+  t.strictSame(Object.fromEntries(worked), { known: 'earlier', new: '2' })
+})

@@ -263,3 +263,14 @@ t.test('a stopping node finishes its requests, and only nodes with routes are co
   await cluster.advance('10s')
   t.match(await differences(), [/serve different code for route slow \(a versus b\)/])
 })
+
+t.test('a streamed response consists of strings and bytes, and any other chunk fails it', async t => {
+  const streams = chunks => () => new Response(ReadableStream.from(chunks))
+  const { text, log } = await start(t, {
+    mixed: route('/mixed', streams(['é', Uint8Array.of(33)])),
+    array: route('/array', streams([[33]])),
+  })
+  t.equal(await text('/mixed'), 'é!')
+  await t.rejects(text('/array'))
+  t.match(log(), /a chunk of the response is .*; allowed: a Uint8Array or a string/)
+})

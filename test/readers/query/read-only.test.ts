@@ -126,3 +126,17 @@ t.test('handle continues while an answer waits, also in its transaction or its l
     },
   ),
 )
+
+t.test('the synchronous part of an answer is checked and undone as a whole', t =>
+  withAnswers(
+    t,
+    () => ({
+      view: db =>
+        db.exec('create temp view nines as select n from visits').prepare('select n from nines').all(),
+    }),
+    async ({ ask }) => {
+      t.same(await ask('view'), [{ n: 9 }], 'a later statement sees the view')
+      t.same(await ask('view'), [{ n: 9 }], 'the next answer can create it again')
+    },
+  ),
+)
