@@ -13,6 +13,7 @@ for (const name of [
   'copies-before-the-write',
   'timer-outlives-its-node',
   'retries-without-a-pause',
+  'reaction-timer-does-not-wait',
 ]) {
   t.test(`the simulator finds ${name}`, async t => {
     const program = join(import.meta.dirname, 'find-planted-bugs.ts')
