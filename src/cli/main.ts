@@ -2,6 +2,7 @@
 import type { Worker } from 'node:worker_threads'
 import type { Command } from 'commander'
 import { GlynError, isGlynError } from '../core/errors.ts'
+import { realCodeDeadlines } from '../time/code-deadlines.ts'
 import { realTimers, within } from '../time/waiting.ts'
 import { findPath } from './clean-value.ts'
 import { createProgram } from './create-program.ts'
@@ -98,7 +99,7 @@ function wantsJson(argv: readonly string[]): boolean {
  */
 const stopMsMax = 9000
 
-/** Ensures that a node exits after a stop signal, even if its disk or a plugin hangs. */
+/** Ensures that a node exits after a stop signal, even if its disk or a plugin hangs. A pause does not count. */
 function boundStop(io: Io): void {
   const unsubscribe = io.onStopSignal(signal => {
     unsubscribe()
@@ -106,7 +107,7 @@ function boundStop(io: Io): void {
       const text = `the node did not stop within ${stopMsMax / 1000} s after ${signal}, and is killed; acknowledged commands are safe on disk\n`
       io.stderr.write(text, () => process.kill(process.pid, 'SIGKILL'))
     }
-    setTimeout(kill, stopMsMax).unref()
+    realCodeDeadlines.after(stopMsMax, kill)
   })
 }
 

@@ -84,7 +84,7 @@ const table: Record<string, Row> = {
     load: worksMidway,
     rebuild: worksMidway,
     backup: worksMidway,
-    stopping: works,
+    stopping: worksMidway,
     starting: worksMidway,
   },
   'too little CPU time': {
