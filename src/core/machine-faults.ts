@@ -55,7 +55,7 @@ export const machineFaults = {
     code: 'EVENT_STORE_ERROR',
   },
   owner: {
-    cause: 'is owned by another user',
+    cause: 'is owned by another OS user',
     remedy: "give glyn-node's own files and folders to the user that runs it (chown -R)",
     code: 'STORE_READ_ONLY',
   },

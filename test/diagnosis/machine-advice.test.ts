@@ -26,6 +26,7 @@ t.test('a file that the machine kept from loading needs no fix', async t => {
 t.test('similar errors with other causes are not taken for faults of the machine', async t => {
   for (const text of [
     'ENOSPC: System limit for number of file watchers reached',
+    'the document is owned by another user',
     'attempt to write a readonly database',
     'connect EAGAIN /data/control.sock',
     '53100: could not extend file: No space left on device',

@@ -136,7 +136,7 @@ const table: Record<string, Row> = {
     starting: { outcome: 'waits' },
   },
   'files that root has created': {
-    says: /is owned by another user \(uid 0.*chown/s,
+    says: /is owned by another OS user \(uid 0.*chown/s,
     impose: s => s.sh('chown -R 0 volume'),
     lift: s => s.sh(`chown -R ${ordinaryUser} volume`),
     load: 'a node has opened its files by then, and the system checks the owner only when a file is opened',
@@ -151,7 +151,7 @@ const table: Record<string, Row> = {
           await s.sh(`chown -R ${ordinaryUser} volume; chown 0 volume/data/${file}`)
           s.launch()
           await assertEnd(s, s.node, file === 'identity.key' ? 2 : 6)
-          assert.match(s.node.output, new RegExp(`${file} is owned by another user.*chown`))
+          assert.match(s.node.output, new RegExp(`${file} is owned by another OS user.*chown`))
         }
       },
     },

@@ -325,7 +325,7 @@ t.test('a file without permission to write', async t => {
     t.match(
       said,
       new RegExp(
-        `^STORE_READ_ONLY store ${path}: (the file or its directory cannot be written|.* is owned by another user)`,
+        `^STORE_READ_ONLY store ${path}: (the file or its directory cannot be written|.* is owned by another OS user)`,
       ),
     )
 })
