@@ -130,6 +130,8 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
   }
   const currency = createCurrency(context)
   const cache = createCacheWriter(context, { store, onFailed: failStore })
+  // An idle node would otherwise look healthy until its next write.
+  void store.whenFailed?.().then(failStore)
   const follower = createFollower(context, { cache })
   const committer = createCommitter(context, {
     cache,
