@@ -71,6 +71,15 @@ t.test('a page of another origin may probe, and read why its path has no route',
   }
 })
 
+t.test('any other unknown path gets an error without advice about proxies', async t => {
+  const { status, text } = await ask('GET /v1/unknown', { as: 'master' })
+  t.equal(status, 404)
+  t.has(JSON.parse(text).error, {
+    code: 'INVALID_ARGUMENT',
+    message: 'there is no GET /v1/unknown; GET /openapi.json lists the routes',
+  })
+})
+
 t.test('the holder of a ticket learns of the proxy too', async t => {
   const { ticket } = await createClient({ url, token: 'master' }).createEventsTicket('ticket', 'acme/17')
   t.match(await ask('GET /v1/aggregates/ticket/acme/17/events', { as: ticket }), {

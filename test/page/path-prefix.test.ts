@@ -1,5 +1,6 @@
 // Runs in its own process: it replaces globals with those of a browser.
 import t from 'tap'
+import { probePath } from '../../src/client/decoding-proxy.ts'
 import { send } from '../../src/page/calls.ts'
 
 /** Opens the dashboard behind a proxy that forwards only the paths below `prefix`. */
@@ -26,4 +27,21 @@ t.test('the dashboard finds its node if a path prefix lacks the final slash', as
   t.same([(await send('v1/status')).status, beside.pathname], [200, '/dashboard'])
   open('/glyn', '/other/')
   await t.rejects(send('v1/status'), /a proxy responded with HTTP 404/)
+})
+
+t.test('cancelling a call also cancels its probe for a decoding proxy', async t => {
+  open('/', '/')
+  const leaving = new AbortController()
+  const asked: string[] = []
+  globalThis.fetch = async (url, { signal }) => {
+    asked.push(`/${url}`)
+    leaving.abort(new Error('the view has closed'))
+    signal.throwIfAborted()
+    return new Response('{}')
+  }
+  await t.rejects(
+    send('v1/aggregates/ticket/acme%2Fevents', { signal: leaving.signal }),
+    /the view has closed/,
+  )
+  t.same(asked, [probePath])
 })

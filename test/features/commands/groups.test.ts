@@ -96,6 +96,29 @@ t.test('one command changes several aggregates of a group, and every node finds 
   }),
 )
 
+t.test('a command records the type of another member as grouped, or fails if it cannot be', t =>
+  onVirtualTime(t, async world => {
+    const add = { type: 'Add', data: { by: 1 } }
+    const before = await startMember(world, 'a', { partitions })
+    await before.execute('counter', 'ann/rent', add)
+    await world.stop('a')
+    const sender = defineAggregate({
+      ...counter,
+      type: 'sender',
+      grouped: true,
+      handle(_state, _command, { group, id }) {
+        group.execute(id.split('/')[1], 'ann/rent', add)
+        return { type: 'Added', data: { by: 1 } }
+      },
+    })
+    const members = ['counter', 'tally'].map(type => defineAggregate({ ...counter, type, grouped: true }))
+    const node = await startMember(world, 'a', { partitions, aggregates: [sender, ...members] })
+    t.match(await node.execute('sender', 'ann/tally', add), { type: 'accepted' })
+    t.match(await node.loadAggregate('tally', 'ann/rent'), { sequence: 1 })
+    await t.rejects(node.execute('sender', 'ann/counter', add), /already has ungrouped events/)
+  }),
+)
+
 t.test('a type that already has events cannot become grouped', t =>
   onVirtualTime(t, async world => {
     const node = await startMember(world, 'a', { partitions })

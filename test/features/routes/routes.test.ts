@@ -1,7 +1,7 @@
 // Routes in a test cluster: matching, the context and its rules, the limits, and what a visitor learns of a failure.
 import { createHash } from 'node:crypto'
 import t from 'tap'
-import { defineRoute } from '../../../src/index.ts'
+import { defineRoute, GlynError } from '../../../src/index.ts'
 import { createTestCluster } from '../../../src/testing/index.ts'
 import { ann, application, bob, desk, rules, ticket } from '../users/help-desk.ts'
 
@@ -273,4 +273,20 @@ t.test('a streamed response consists of strings and bytes, and any other chunk f
   t.equal(await text('/mixed'), 'é!')
   await t.rejects(text('/array'))
   t.match(log(), /a chunk of the response is .*; allowed: a Uint8Array or a string/)
+})
+
+t.test('the code of a failure shows only whether to sign in or to retry', async t => {
+  const { cluster } = await start(t, {
+    fails: route('/:code', (_request, { params }) => Promise.reject(new GlynError(params.code, 'the cause'))),
+  })
+  for (const [thrown, status, code, retryable] of [
+    ['UNAUTHORIZED', 401, 'UNAUTHORIZED', false],
+    ['FORBIDDEN', 403, 'FORBIDDEN', false],
+    ['TIMEOUT', 503, 'TIMEOUT', true],
+    ['OVERLOADED', 503, 'UNAVAILABLE', true],
+    ['INVALID_ARGUMENT', 500, 'INTERNAL', false],
+  ]) {
+    const response = await cluster.fetch(`/${thrown}`)
+    t.match([response.status, await response.json()], [status, { error: { code, retryable } }], thrown)
+  }
 })

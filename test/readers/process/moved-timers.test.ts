@@ -2,6 +2,7 @@
 import t from 'tap'
 import { thisRelease } from '../../../src/core/level.ts'
 import { after, again, at, cancel, defineProcess, every, send } from '../../../src/index.ts'
+import { instanceType } from '../../../src/readers/process/process-aggregate.ts'
 import { eventsOf, givenProcess } from '../../../src/testing/index.ts'
 import { counter } from '../../support/counter.ts'
 import { add, settle, startMember } from '../../support/steering.ts'
@@ -232,5 +233,21 @@ t.test('a move waits until all members understand its level, and nothing fires m
     await startMember(world, 'old', { role: 'query' })
     await world.advance(100_000)
     for (const id of [idle, busy]) t.strictSame(await remindersOf(node, id), [200], id)
+  }),
+)
+
+t.test('the step of a migration records a timer that it moves beyond its late limit', t =>
+  onVirtualTime(t, async world => {
+    const [id] = ids
+    const dueAt = '2000-01-01T00:00:00.000Z'
+    let node = await startMember(world, 'a', { partitions: 1, processes: [v1] })
+    await node.execute('counter', id, add(1))
+    await world.advance(1000)
+    const migrations = [{ to: 2, timer: () => ({ dueAt, late: '1h' }) }]
+    node = await restart(world, 'a', defineProcess({ ...v1, version: 2, migrations }))
+    await world.advance(3000)
+    await node.processes.migrateInstances('reminders')
+    const steps = await node.loadEvents(instanceType('reminders'), id)
+    t.match(steps.at(-1).data, { cancelled: ['remind'], over: [dueAt], overLimit: [dueAt] })
   }),
 )

@@ -87,3 +87,27 @@ t.test('no step runs after a stop', async t => {
   await clock.advance(60_000)
   t.same(seen.stepsAtMs, [2000])
 })
+
+t.test('each step gets its own 50 ms', async t => {
+  const clock = createManualClock()
+  let workedMs = 0
+  const workedAfterSteps = []
+  const scrubber = {
+    isDue: true,
+    unscrubbedTables: () => [],
+    *pass(isTimeUp) {
+      for (let step = 0; step < 3; step += 1) {
+        while (!isTimeUp()) workedMs += 10
+        workedAfterSteps.push(workedMs)
+        yield 'progressed'
+      }
+      scrubber.isDue = false
+    },
+  }
+  const now = () => clock.now() + workedMs
+  new ScrubSchedule({ ...clock, now, scrubber: () => scrubber, onFailed: t.error, onState() {} }).follow(
+    scrubber,
+  )
+  await clock.advance(60_000)
+  t.same(workedAfterSteps, [50, 100, 150])
+})

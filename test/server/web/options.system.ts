@@ -64,10 +64,14 @@ t.test('start serves the page on the port that it was given', { timeout: 200_000
     '1',
     '--config',
     join(folder, 'config'),
+    '--http-keep-alive',
+    '11m',
     ...web,
   ])
   t.equal(node.ready.web, `https://${address}`)
   t.equal(await (await createVisitor(t, node.ready.web, 'HTTP/2').fetch('/')).text(), 'the page')
+  const { headers } = await createVisitor(t, node.ready.web, 'HTTP/1.1').fetch('/', { method: 'HEAD' })
+  t.equal(headers.get('keep-alive'), 'timeout=660')
   t.equal(await node.kill('SIGTERM'), 0)
 })
 
