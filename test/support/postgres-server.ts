@@ -230,8 +230,9 @@ export async function startPostgres(
       await start()
     },
     async stop() {
-      // Fast shutdown: open transactions are rolled back.
-      await end('SIGINT')
+      // `pool.end()` resolves before its connections have closed. A fast shutdown would send them an error, which the
+      // pool throws. An immediate shutdown sends only a warning.
+      await end('SIGQUIT')
       process.off('exit', removeAtExit)
       rmSync(folder, { recursive: true, force: true })
     },
