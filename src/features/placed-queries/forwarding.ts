@@ -46,7 +46,7 @@ type VerifyReply<Input> = (input: Input, body: Uint8Array) => void
 export interface Forwarding {
   /** Returns the original name of the query if it has a placement, or asks for one. */
   placedAs(name: string): string | undefined
-  /** Whether requests for this query go through the forwarding, because this node's copy is not ready or lacks a question. */
+  /** Whether requests for this query go through the forwarding, because this node's copy is not ready, or some copy lacks a question. */
   isRemote(name: string): boolean
   /**
    * Serves `handle` to the other members, and returns a function that runs it wherever the query has a copy. That function
@@ -109,7 +109,8 @@ export function createForwarding(
 
   function isRemote(name: string): boolean {
     const query = placedAs(name)
-    return query !== undefined && (copies.stateOf(query) !== 'ready' || (preferredOf(query) ?? self) !== self)
+    // Even if this node's copy is the preferred one, its revision misses changes of the copy that answers other watches.
+    return query !== undefined && (copies.stateOf(query) !== 'ready' || preferredOf(query) !== undefined)
   }
 
   /** The order is stable, so that consecutive answers come from one copy. It differs between nodes, which spreads the load. */
