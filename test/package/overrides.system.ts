@@ -33,7 +33,9 @@ interface Override {
 
 /** Creates a project with the package in it. An overridden dependency is a changed copy, and the others are links. */
 function install(overrides: Readonly<Record<string, Override>>): string {
-  const project = mkdtempSync(join(folder, 'project-'))
+  // Each project replaces the last one, because the compile cache knows files by their paths.
+  const project = join(folder, 'project')
+  rmSync(project, { recursive: true, force: true })
   const installed = join(project, 'node_modules')
   cpSync(built, join(installed, 'glyn-node'), { recursive: true })
   const names = readdirSync(modules).flatMap(name => {

@@ -41,8 +41,10 @@ const wanted = plantedBugs.filter(({ name }) => flags.only.length === 0 || flags
 const queue = [...wanted]
 const results = new Map<PlantedBug, Result>()
 const worker = async (): Promise<void> => {
+  const folder = mkdtempSync(join(tmpdir(), 'glyn-bug-'))
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
   for (let bug = queue.shift(); bug !== undefined; bug = queue.shift()) {
-    const result = await plantAndSearch(bug)
+    const result = await plantAndSearch(bug, join(folder, 'copy'))
     results.set(bug, result)
     process.stderr.write(`${bug.name}: ${verdictOf(result)}, ${result.seconds.toFixed(0)} s\n`)
   }
@@ -69,8 +71,8 @@ process.stdout.write(
 )
 process.exitCode = missed === 0 ? 0 : 1
 
-async function plantAndSearch(bug: PlantedBug): Promise<Result> {
-  const folder = mkdtempSync(join(tmpdir(), 'glyn-bug-'))
+/** All copies of a worker have the same path, so the compile cache beside them misses only the changed files. */
+async function plantAndSearch(bug: PlantedBug, folder: string): Promise<Result> {
   const began = performance.now()
   const seconds = (): number => (performance.now() - began) / 1000
   try {
@@ -94,7 +96,7 @@ function searchIn(folder: string, bug: PlantedBug): Promise<Search> {
     const child = spawn(
       process.execPath,
       [program, String(seedsMax), JSON.stringify(world), String(inGroups), inWorld, String(usesPortRules)],
-      { stdio: ['ignore', 'pipe', 'pipe'] },
+      { stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, NODE_COMPILE_CACHE: `${folder}-cache` } },
     )
     let output = ''
     let stderr = ''

@@ -7,17 +7,22 @@ import { hangDeadlineMs } from '../support/hang-deadline.ts'
 
 t.setTimeout(hangDeadlineMs)
 
-for (const name of [
+const names = [
   'loads-twice',
   'load-outlasts-its-leader',
   'copies-before-the-write',
   'timer-outlives-its-node',
   'retries-without-a-pause',
   'reaction-timer-does-not-wait',
-]) {
-  t.test(`the simulator finds ${name}`, async t => {
-    const program = join(import.meta.dirname, 'find-planted-bugs.ts')
-    const { stdout } = await promisify(execFile)(process.execPath, [program, '--only', name])
-    t.match(stdout, /^1 of 1 planted bugs found$/m)
-  })
-}
+]
+
+t.test('the simulator finds the planted bugs', async t => {
+  const args = [
+    join(import.meta.dirname, 'find-planted-bugs.ts'),
+    '--jobs=1',
+    ...names.map(name => `--only=${name}`),
+  ]
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, args)
+  for (const name of names) t.match(stderr, `${name}: found by seed`, name)
+  t.match(stdout, `${names.length} of ${names.length} planted bugs found`)
+})

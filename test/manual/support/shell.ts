@@ -1,5 +1,6 @@
 // Runs commands in bash. As in a terminal, variables and the working directory carry over from one command to the next.
 import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { eventually } from '../../support/eventually.ts'
 
 export interface Result {
@@ -113,11 +114,9 @@ function watch(
     },
     async exited(timeoutMs = jobTimeoutMs) {
       try {
-        await eventually(
-          () => !job.isRunning(),
-          () => `${command} exits. It printed:\n${output}`,
-          timeoutMs,
-        )
+        if (job.isRunning()) await once(child, 'close', { signal: AbortSignal.timeout(timeoutMs) })
+      } catch (cause) {
+        throw new Error(`${command} did not exit within ${timeoutMs} ms. It printed:\n${output}`, { cause })
       } finally {
         job.signal('SIGKILL')
       }
