@@ -2,12 +2,14 @@
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
+import { seedCount } from './test-seeds.ts'
 import { worlds } from './worlds.ts'
 
+const seeds = seedCount(2, 4)
 t.setTimeout(hangDeadlineMs)
 
 t.test('it holds through an upgrade, a partition that stands still, and a restore', async t => {
-  for (const seed of [1, 2, 3, 4]) {
+  for (let seed = 1; seed <= seeds; seed += 1) {
     const all = { upgrades: true, standstill: true, restores: true, reacts: seed % 2 === 0 }
     const { violation, story } = await simulate({ ...worlds.order(seed), ...all })
     t.equal(violation, null, `seed ${seed}`, { story })
@@ -18,7 +20,7 @@ t.test(
   'with clocks that jump by hours and years, each event comes where it does with right ones',
   async t => {
     const orders = new Set<string>()
-    for (const seed of [1, 2, 3, 4]) {
+    for (let seed = 1; seed <= seeds; seed += 1) {
       // Timers of processes go by the calendar, and so does the history from before the first cut.
       const world = { ...worlds.order(seed), reacts: false, upgrades: false, restores: false }
       const right = await simulate({ ...world, clockJumps: false })
@@ -28,7 +30,7 @@ t.test(
       t.not(wrong.traceHash, right.traceHash, 'clocks have jumped')
       orders.add(right.orderHash)
     }
-    t.equal(orders.size, 4, 'other events have another hash')
+    t.equal(orders.size, seeds, 'other events have another hash')
   },
 )
 

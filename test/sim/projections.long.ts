@@ -2,9 +2,10 @@
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
+import { seedCount } from './test-seeds.ts'
 import { worlds } from './worlds.ts'
 
-const seeds = 8
+const seeds = seedCount(4, 8)
 t.setTimeout(hangDeadlineMs)
 
 t.test('the database gets every event once and in whole commands, before the event is removed', async t => {

@@ -2,9 +2,10 @@
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
+import { seedCount } from './test-seeds.ts'
 import { worlds } from './worlds.ts'
 
-const seeds = 8
+const seeds = seedCount(4, 8)
 t.setTimeout(hangDeadlineMs)
 
 t.test('connected readers notice a recovery and a restore, and an earlier one continues', async t => {
