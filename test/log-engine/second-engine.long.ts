@@ -1,5 +1,6 @@
 // The tests that start whole nodes on virtual time run here once more, with a database instead of Raft. Arguments select
 // folders or files.
+// Runs in its own process: it chooses the engine of every node.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

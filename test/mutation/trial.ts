@@ -32,7 +32,7 @@ export async function runTrial(
   timeoutMsOf: (test: string) => number,
 ): Promise<TestRun[]> {
   const first = tests.slice(0, testsPerProcessMax)
-  const [alone] = groupFiles(first).alone
+  const alone = first.find(test => groupFiles([test]).alone.length > 0)
   const batch = alone === undefined ? first : first.slice(0, Math.max(1, first.indexOf(alone)))
   const folder = mkdtempSync(join(tmpdir(), 'glyn-'))
   // Tests of permissions use their temporary files as another user.

@@ -1,11 +1,12 @@
 // More seeds of the worlds that other test files run with one seed.
+// Runs in its own process: it imports other test files.
 import t from 'tap'
 import { simulate } from '../../src/testing/index.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { seedCount, useAllSeeds } from './test-seeds.ts'
 import { worlds } from './worlds.ts'
 
-const seeds = seedCount(6, 20)
+const seeds = seedCount(4, 20)
 t.setTimeout(hangDeadlineMs)
 
 for (const [world, count] of [

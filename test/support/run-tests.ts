@@ -98,7 +98,7 @@ function writeEntries(chosen: readonly string[]): string[] {
   const { alone, shared } = groupFiles(chosen)
   const entries = [...shared].map(([name, group], index) => {
     // tap starts files in alphabetical order.
-    const entry = `${folder}/${index + 1}-${name}.mjs`
+    const entry = `${folder}/${String(index + 1).padStart(2, '0')}-${name}.mjs`
     const program = [
       "import { recordTime } from '../../test/support/file-times.ts'",
       "import { runInThisProcess } from '../../test/support/shared-process.ts'",

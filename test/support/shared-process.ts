@@ -4,12 +4,15 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
+import { hangDeadlineMs } from './hang-deadline.ts'
 import { checkout } from './test-files.ts'
 
 /** The subtest of each file, by the URL of the file. The file gets it as the default export of `tap`. */
 export const subtests = new Map<string, Test>()
 
-const fileTimeoutMs = 300_000
+const quickTimeoutMs = 300_000
+/** A file that runs alone gets the same time from .taprc. */
+const systemTimeoutMs = 600_000
 
 /** The state that one file could leave behind for the next. */
 const processState = () => ({
@@ -37,7 +40,11 @@ export function runInThisProcess(
     // This is the folder that the file has when it runs alone.
     const testdir = join(checkout, '.tap/fixtures', file.replaceAll('/', '-'))
     let before = processState()
-    const ended = t.test(file, { timeout: fileTimeoutMs, testdir }, async subtest => {
+    const isQuick = file.endsWith('.test.ts')
+    const timeout = isQuick ? quickTimeoutMs : systemTimeoutMs
+    const ended = t.test(file, { timeout, testdir }, async subtest => {
+      // This restarts the runner's deadline for the process, so that earlier files do not use up the time of this one.
+      if (!isQuick) t.setTimeout(hangDeadlineMs)
       before = processState()
       subtests.set(url, subtest)
       prepare?.(file, subtest)

@@ -10,7 +10,7 @@ export const systemParts = { real: '.system.ts', long: '.long.ts', edge: '.edge.
 const ownProcess = /^\/\/ Runs in its own process: /m
 
 /**
- * The folders whose files share a process. The first match counts. Each process spends seconds on loading and compiling
+ * The folders whose `.test.ts` files share a process. The first match counts. Each process spends seconds on loading and compiling
  * the source, so there are few. All run at once. Those that often wait have less work, so that no core is idle at the end.
  */
 const groups: Readonly<Record<string, readonly string[]>> = {
@@ -21,6 +21,24 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   others: [],
 }
 
+/** The folders whose `.long.ts` and `.system.ts` files share processes. The others mostly test child processes or the process itself. */
+const sharingFolders = [
+  'cli',
+  'client',
+  'cluster',
+  'diagnosis',
+  'features',
+  'log-engine',
+  'node',
+  'raft',
+  'readers',
+  'server',
+  'sim',
+]
+const systemFilesPerProcessMax = 15
+/** A short list of files must still keep the `jobs` of .taprc busy. */
+const systemProcessesMin = 4
+
 /** Returns paths relative to the checkout, sorted. */
 export function findTestFiles(ending: string): string[] {
   return readdirSync(join(checkout, 'test'), { recursive: true, encoding: 'utf8' })
@@ -29,17 +47,35 @@ export function findTestFiles(ending: string): string[] {
     .sort()
 }
 
-/** The `.test.ts` files of a group share a process. All other files run alone. */
+/** Sorts files into those that run alone, and the named groups that share a process. */
 export function groupFiles(files: readonly string[]): { alone: string[]; shared: Map<string, string[]> } {
-  const isAlone = (file: string): boolean =>
-    !file.endsWith('.test.ts') || ownProcess.test(readFileSync(join(checkout, file), 'utf8'))
+  const sharing = files.filter(file => !ownProcess.test(readFileSync(join(checkout, file), 'utf8')))
+  const shared = new Map([
+    ...groupQuickFiles(sharing),
+    ...groupSystemFiles(sharing, 'long'),
+    ...groupSystemFiles(sharing, 'real'),
+  ])
+  const grouped = new Set([...shared.values()].flat())
+  return { alone: files.filter(file => !grouped.has(file)), shared }
+}
+
+const isInside = (file: string, folders: readonly string[]): boolean =>
+  folders.some(folder => file.startsWith(`test/${folder}/`))
+
+function groupQuickFiles(files: readonly string[]): Map<string, string[]> {
   const groupOf = (file: string): string =>
-    Object.entries(groups).find(([, folders]) =>
-      folders.some(folder => file.startsWith(`test/${folder}/`)),
-    )?.[0] ?? 'others'
+    Object.entries(groups).find(([, folders]) => isInside(file, folders))?.[0] ?? 'others'
   const names = Object.keys(groups)
-  const sharing = files
-    .filter(file => !isAlone(file))
+  const sorted = files
+    .filter(file => file.endsWith('.test.ts'))
     .toSorted((a, b) => names.indexOf(groupOf(a)) - names.indexOf(groupOf(b)))
-  return { alone: files.filter(isAlone), shared: Map.groupBy(sharing, groupOf) }
+  return Map.groupBy(sorted, groupOf)
+}
+
+/** Neighbours share a process, because they run the same code. */
+function groupSystemFiles(files: readonly string[], part: 'long' | 'real'): [string, string[]][] {
+  const sharing = files.filter(file => file.endsWith(systemParts[part]) && isInside(file, sharingFolders))
+  const size = Math.min(systemFilesPerProcessMax, Math.ceil(sharing.length / systemProcessesMin))
+  const chunks = Map.groupBy(sharing, (_, index) => `${part}-${Math.floor(index / size) + 1}`)
+  return [...chunks].filter(([, chunk]) => chunk.length > 1)
 }

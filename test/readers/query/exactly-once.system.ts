@@ -1,4 +1,5 @@
 // G4: a query sees every committed event once, whatever happens to its thread.
+// Runs in its own process: it watches the threads that the process starts.
 import type { Worker } from 'node:worker_threads'
 import t from 'tap'
 import { countingQuery, until, withHost } from './with-host.ts'

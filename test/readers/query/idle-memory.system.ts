@@ -1,4 +1,5 @@
 // When the thread of a query releases memory.
+// Runs in its own process: it replaces a built-in module before the source loads.
 import t from 'tap'
 import { eventually } from '../../support/eventually.ts'
 import { withHost } from './with-host.ts'

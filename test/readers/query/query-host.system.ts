@@ -1,3 +1,4 @@
+// Runs in its own process: it watches the threads that the process starts.
 import { closeSync, mkdirSync, openSync, readFileSync, rmdirSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import Sqlite from 'better-sqlite3'

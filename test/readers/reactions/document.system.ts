@@ -1,4 +1,5 @@
 // The examples of docs/build/handlers.md and docs/build/process-managers.md behave as those pages say.
+// Runs in its own process: it sets an environment variable.
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
