@@ -7,7 +7,7 @@ import { checkout } from '../support/test-files.ts'
 import { check, follow } from './support/follow.ts'
 import { sharedInstallation } from './support/installation.ts'
 import { blockWith, stepsOf } from './support/page.ts'
-import { createProject, type Project, useQuickNpx } from './support/project.ts'
+import { createProject, type Project } from './support/project.ts'
 import { quotedIn } from './support/prose.ts'
 
 t.setTimeout(1_600_000)
@@ -27,8 +27,6 @@ for (const version of ['22', '24']) {
       'npm install': { timeoutMs, after: output => t.notMatch(output, /npm warn/i) },
       'npm test': { output: /^\S* ?pass [1-9]/m },
       'npx tsc': { timeoutMs },
-      // By now, the real npx has started a node and sent a command.
-      'dune-1 AddBook': { after: () => useQuickNpx(project.folder) },
       'dune-1 LendBook': {
         after: () =>
           check(t, project, 'npx glyn-node send-command book dune-1 LendBook member=bob', {

@@ -155,21 +155,15 @@ async function linkInstallation(machine: string, node: string): Promise<string> 
   mkdirSync(linked)
   for (const name of readdirSync(modules)) symlinkSync(join(modules, name), join(linked, name))
   writeFileSync(join(machine, 'project/package.json'), '{ "type": "module" }\n')
+  // npm's own npx finds the same executable, but would double the CPU time of each command.
+  const npx = ['#!/bin/sh', `PATH="${linked}/.bin:$PATH"`]
   // A test of another Node.js release must show that this release loads the dependencies as they are.
-  useQuickNpx(
-    join(machine, 'project'),
-    node === process.execPath && existsSync(preload) ? preload : undefined,
-  )
+  if (node === process.execPath && existsSync(preload))
+    npx.push(
+      `[ "$1" = glyn-node ] && shift && exec node --import="${preload}" "${linked}/.bin/glyn-node" "$@"`,
+    )
+  writeFileSync(join(machine, 'bin/npx'), [...npx, 'exec "$@"\n'].join('\n'), { mode: 0o755 })
   return folder
-}
-
-/** Replaces npm's own npx for the project in `folder`. That one finds the same executable, but needs more CPU time than most commands. */
-export function useQuickNpx(folder: string, preload?: string): void {
-  const programs = join(folder, 'node_modules/.bin')
-  const npx = ['#!/bin/sh', `PATH="${programs}:$PATH"`]
-  if (preload !== undefined)
-    npx.push(`[ "$1" = glyn-node ] && shift && exec node --import="${preload}" "${programs}/glyn-node" "$@"`)
-  writeFileSync(join(folder, '../bin/npx'), [...npx, 'exec "$@"\n'].join('\n'), { mode: 0o755 })
 }
 
 function asNode(job: Job): RunningNode {
