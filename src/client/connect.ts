@@ -14,6 +14,7 @@ import { type Log, silentLog } from '../core/log.ts'
 import { type FieldNames, findUnknownFields } from '../core/unknown-fields.ts'
 import { withoutLogin, withoutSecrets } from '../core/without-secrets.ts'
 import { systemClock } from '../platform/system-clock.ts'
+import { withLinkedSignal } from '../time/linked-signal.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 import { consumeEvents } from './consume.ts'
 import type { ClientTls } from './http-calls.ts'
@@ -169,10 +170,9 @@ function toClient(target: string, { close, ...calls }: PeerClient, { log }: Conn
     ...refusedOverMesh,
     ...withDefinitions(calls),
     consume: (name, handle, { signal, ...options } = {}) =>
-      consumeEvents(calls.consumers, name, handle, {
-        ...options,
-        signal: signal === undefined ? closed.signal : AbortSignal.any([closed.signal, signal]),
-      }),
+      withLinkedSignal([closed.signal, signal], ending =>
+        consumeEvents(calls.consumers, name, handle, { ...options, signal: ending }),
+      ),
     project: createProject({
       projections: calls.projections,
       clock: systemClock,

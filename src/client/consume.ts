@@ -11,6 +11,7 @@ import { systemClock } from '../platform/system-clock.ts'
 import type { HandlerContext, HandlerFunction, WithUuid } from '../readers/handler/define-handler.ts'
 import { runHandler } from '../readers/handler/run-handler.ts'
 import { idempotencyKeyOf } from '../readers/reactions/restores.ts'
+import { linkSignal } from '../time/linked-signal.ts'
 import { backoffMs, pause, repeat } from '../time/waiting.ts'
 
 /** How often the lease is renewed and progress is checkpointed while the function runs. */
@@ -55,7 +56,8 @@ export async function consumeEvents<Event extends DomainEvent = DomainEvent>(
   if (options.create !== undefined) await consumers.create(name, options.create, { signal })
   /** A permanent failure of one worker stops the others. */
   const failed = new AbortController()
-  const over = AbortSignal.any([signal, failed.signal])
+  // The workers end only when a source aborts, which unlinks the signal.
+  const over = linkSignal([signal, failed.signal]).signal
 
   /** The lease in an abandoned response would block its partition until it expires, and count as a failed attempt. */
   async function pull(): Promise<PulledEvents> {

@@ -7,6 +7,7 @@ import { callTimeoutMs } from '../api/timeouts.ts'
 import { type ErrorBody, fromErrorBody, GlynError } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { interruptible } from '../time/interruptible.ts'
+import { linkSignal } from '../time/linked-signal.ts'
 import { withAfterNow } from './after-now.ts'
 import { sendAppends } from './append-call.ts'
 import { type BatchConnection, openBatchConnection } from './batch-connection.ts'
@@ -49,9 +50,7 @@ export function createControlClient(
       sendAppends(calls, appends, { timeoutMs, signal }),
     rebuildSnapshots: (type, options) => rebuildSnapshots(calls, type, options),
     backup: ({ signal } = {}) =>
-      interruptible(left =>
-        readBackupBytes(calls, signal === undefined ? left : AbortSignal.any([signal, left])),
-      ),
+      interruptible(left => readBackupBytes(calls, linkSignal([signal, left]).signal)),
     async leave({ signal, onProgress } = {}) {
       await followProgress(calls, {
         path: '/v1/leave',

@@ -9,6 +9,7 @@ import type { Log } from '../core/log.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import { closeInReverse } from '../platform/close-in-reverse.ts'
 import type { LocalStore } from '../store/store.ts'
+import { linkSignal } from '../time/linked-signal.ts'
 import { pause, within } from '../time/waiting.ts'
 import type { NodeParts } from './node-parts.ts'
 
@@ -41,9 +42,10 @@ export function createNodeShutdown({
   onFatal,
   onLeft,
 }: Pick<CompleteNodeOptions, 'log' | 'signal' | 'onFatal' | 'onLeft'>): NodeShutdown {
-  const closers: (() => Promise<void> | void)[] = []
-  let closed: Promise<void> = Promise.resolve()
   const failed = new AbortController()
+  const cancelled = linkSignal([failed.signal, signal])
+  const closers: (() => Promise<void> | void)[] = [cancelled.unlink]
+  let closed: Promise<void> = Promise.resolve()
   let finish: (() => Promise<void>) | undefined
   let isStopping = false
   let closing: Promise<void> | undefined
@@ -68,7 +70,7 @@ export function createNodeShutdown({
   }
 
   return {
-    signal: AbortSignal.any([failed.signal, ...(signal === undefined ? [] : [signal])]),
+    signal: cancelled.signal,
     isServing: () => finish !== undefined && !isStopping,
     onClose(close) {
       closers.push(close)

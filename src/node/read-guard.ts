@@ -8,6 +8,7 @@ import type { SubscriptionsApi } from '../features/subscriptions/index.ts'
 import type { LogEngine } from '../log-engine/log-engine.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import { interruptible } from '../time/interruptible.ts'
+import { linkSignal, withLinkedSignal } from '../time/linked-signal.ts'
 
 /** Undefined with Raft, where a removal needs an operator or a replacement. */
 type Engine = Pick<LogEngine, 'isCurrent' | 'checkCurrent'> | undefined
@@ -82,16 +83,16 @@ export function endWhenMistaken(
   closed: AbortSignal,
 ): Streams {
   let mistake = new AbortController()
-  let ended = AbortSignal.any([closed, mistake.signal])
+  let ended = linkSignal([closed, mistake.signal]).signal
   onMistaken(() => {
     mistake.abort(mistakenClusterError())
     // After `keep-cluster`, new streams work again.
     mistake = new AbortController()
-    ended = AbortSignal.any([closed, mistake.signal])
+    ended = linkSignal([closed, mistake.signal]).signal
   })
   async function loop<Result>(own: AbortSignal | undefined, run: (signal: AbortSignal) => Promise<Result>) {
     const { signal } = mistake
-    const result = await run(own === undefined ? signal : AbortSignal.any([own, signal]))
+    const result = await withLinkedSignal([own, signal], run)
     signal.throwIfAborted()
     return result
   }

@@ -73,6 +73,8 @@ t.test(
       for (const folder of ['core', 'raft', 'store']) files[`src/${folder}/${name}.ts`] = `${text}\n`
     }
     files['src/store/thread.ts'] = "export const thread = new Worker('thread.js', {})\n"
+    for (const folder of ['node', 'server'])
+      files[`src/${folder}/signal.ts`] = 'export const signal = AbortSignal.any([])\n'
     const folder = plant(t.testdir(), files)
     const report = tool(folder, 'biome', [
       'lint',
@@ -88,6 +90,8 @@ t.test(
         ),
     )
     t.ok(complaints.has('src/store/thread.ts'), 'a worker without a guard')
+    t.ok(complaints.has('src/node/signal.ts'), 'a signal that would retain a simulated cluster')
+    t.notOk(complaints.has('src/server/signal.ts'), 'the server does not run on virtual time')
     for (const name of Object.keys(impure)) {
       t.ok(complaints.has(`src/core/${name}.ts`), `core: ${name}`)
       t.ok(complaints.has(`src/raft/${name}.ts`), `raft: ${name}`)

@@ -16,6 +16,7 @@ import type { Positions } from '../../core/position.ts'
 import { parseToken } from '../../core/token.ts'
 import { hasPassed } from '../../store/ordered-reader.ts'
 import { codeDeadlines } from '../../time/code-deadlines.ts'
+import { withLinkedSignal } from '../../time/linked-signal.ts'
 import { backoffMs, pause, withHardDeadline } from '../../time/waiting.ts'
 import { checkProjection, type Projection } from './check-projection.ts'
 import { formatCheckpoint, isSameFilter, parseCheckpoint, positionsOf, sortedFilter } from './checkpoint.ts'
@@ -41,8 +42,12 @@ export interface ProjectNeeds {
 
 export const createProject =
   (needs: ProjectNeeds): Project =>
-  async (options: unknown) =>
-    await new ProjectionRun(checkProjection(options), needs).run()
+  async (options: unknown) => {
+    const projection = checkProjection(options)
+    await withLinkedSignal([needs.closed, projection.signal], signal =>
+      new ProjectionRun(projection, needs, signal).run(),
+    )
+  }
 
 /** A checkpoint as the database holds it. `text` is null if there is none yet. */
 interface Stored {
@@ -84,11 +89,11 @@ class ProjectionRun {
   /** What the log has said about the current series of failures. */
   #logged: 'nothing' | 'failure' | 'command' = 'nothing'
 
-  constructor(projection: Projection, needs: ProjectNeeds) {
-    const { name, signal } = projection
+  constructor(projection: Projection, needs: ProjectNeeds, signal: AbortSignal) {
+    const { name } = projection
     this.#projection = projection
     this.#needs = needs
-    this.#signal = signal === undefined ? needs.closed : AbortSignal.any([needs.closed, signal])
+    this.#signal = signal
     this.#reporter = startProgressReporter({
       ...needs,
       name,

@@ -6,6 +6,7 @@ import { formatToken } from '../../core/token.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { LogCopy } from '../../readers/log-copy.ts'
 import { interruptible } from '../../time/interruptible.ts'
+import { linkSignal, withLinkedSignal } from '../../time/linked-signal.ts'
 import { backupFrom, type RunningCopies, refusingOverlap } from '../retention/index.ts'
 import type { RestorePoints } from './restore-points.ts'
 import { readHeads, writeBackup } from './write-backup.ts'
@@ -27,12 +28,14 @@ export interface BackupApiNeeds {
 
 export function createBackupApi(needs: BackupApiNeeds): Pick<NodeApi, 'heads' | 'backup'> {
   const { clock, settings, sharedLocation: sharedStoreLocation, closed } = needs
-  const untilClosed = (signal: AbortSignal | undefined): AbortSignal =>
-    signal === undefined ? closed : AbortSignal.any([closed, signal])
 
-  async function* backup(ended: AbortSignal, left: AbortSignal): AsyncGenerator<Uint8Array, void> {
+  async function* backup(
+    ended: AbortSignal | undefined,
+    left: AbortSignal,
+  ): AsyncGenerator<Uint8Array, void> {
     const copy = backupFrom(needs.feed.heads())
-    const signal = AbortSignal.any([ended, left])
+    // Every ending aborts `left`, which unlinks the signal.
+    const { signal } = linkSignal([closed, ended, left])
     // An aborted backup must not block deletions until its reader asks for more bytes.
     const release = (): void => needs.copies?.end(copy)
     signal.addEventListener('abort', release)
@@ -58,7 +61,11 @@ export function createBackupApi(needs: BackupApiNeeds): Pick<NodeApi, 'heads' | 
 
   return {
     heads: async ({ signal } = {}) =>
-      formatToken(await readHeads(needs.logCopy, needs.dataPartitions(), untilClosed(signal))),
-    backup: ({ signal } = {}) => interruptible(left => backup(untilClosed(signal), left)),
+      formatToken(
+        await withLinkedSignal([closed, signal], ended =>
+          readHeads(needs.logCopy, needs.dataPartitions(), ended),
+        ),
+      ),
+    backup: ({ signal } = {}) => interruptible(left => backup(signal, left)),
   }
 }

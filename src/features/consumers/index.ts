@@ -3,6 +3,7 @@
 import type { NodeApi } from '../../api/node-api.ts'
 import { consumeEvents } from '../../client/consume.ts'
 import type { Random } from '../../core/clock.ts'
+import { withLinkedSignal } from '../../time/linked-signal.ts'
 import { type ConsumerLeaders, type ConsumerLeadersNeeds, createConsumerLeaders } from './consumer-leaders.ts'
 import { type ConsumerList, type ConsumerListNeeds, createConsumerList } from './consumer-list.ts'
 import { type ConsumersApiNeeds, createConsumersApi } from './consumers-api.ts'
@@ -30,9 +31,9 @@ export function startConsumers(needs: ConsumersNeeds): RunningConsumers {
   const list = createConsumerList({ ...needs, loadAggregate: needs.commands.loadAggregate })
   const leaders = createConsumerLeaders({ ...needs, list })
   const consumers = createConsumersApi({ ...needs, list, leaders })
-  const consume: NodeApi['consume'] = (name, handle, { signal, ...options } = {}) => {
-    const ending = signal === undefined ? closed : AbortSignal.any([closed, signal])
-    return consumeEvents(consumers, name, handle, { ...options, signal: ending }, { ...needs, isLocal: true })
-  }
+  const consume: NodeApi['consume'] = (name, handle, { signal, ...options } = {}) =>
+    withLinkedSignal([closed, signal], ending =>
+      consumeEvents(consumers, name, handle, { ...options, signal: ending }, { ...needs, isLocal: true }),
+    )
   return { api: { consumers, consume }, list, leaders }
 }

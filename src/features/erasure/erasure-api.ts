@@ -15,6 +15,7 @@ import { GlynError } from '../../core/errors.ts'
 import type { ReaderView } from '../../readers/reader-view.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
+import { withLinkedSignal } from '../../time/linked-signal.ts'
 import { withHardDeadline } from '../../time/waiting.ts'
 import type { Erasure } from './erasure.ts'
 import { createRemainingCopies, findEndedAggregates, listLocalRemainingCopies } from './remaining-copies.ts'
@@ -78,11 +79,13 @@ export function createErasureApi(
     forget,
   }: ReadOptions & { readonly forget: boolean }): Promise<LostKeys> {
     const find = (ending: AbortSignal): Promise<LostKeys> => erasure.lostKeys.find({ forget, signal: ending })
-    return await withHardDeadline(clock, checkPositive('timeoutMs', timeoutMs), find, {
-      late: () =>
-        new GlynError('TIMEOUT', `the history could not be scanned for keys within ${timeoutMs} ms`),
-      outer: signal === undefined ? needs.closed : AbortSignal.any([needs.closed, signal]),
-    })
+    return await withLinkedSignal([needs.closed, signal], outer =>
+      withHardDeadline(clock, checkPositive('timeoutMs', timeoutMs), find, {
+        late: () =>
+          new GlynError('TIMEOUT', `the history could not be scanned for keys within ${timeoutMs} ms`),
+        outer,
+      }),
+    )
   }
 
   return {

@@ -1,6 +1,7 @@
 // Decides whether a projection that has no checkpoint has committed events before, according to its consumer.
 import type { Clock } from '../../core/clock.ts'
 import type { EventFilter } from '../../core/event-filter.ts'
+import { linkSignal } from '../../time/linked-signal.ts'
 import type { SubscriptionsApi } from '../subscriptions/index.ts'
 
 export interface KnownProgressNeeds extends SubscriptionsApi {
@@ -19,18 +20,19 @@ export async function hasPassedEvents(
   if (token === '') return false
   const late = new AbortController()
   const cancel = clock.after(timeoutMs, () => late.abort())
-  const ended = signal === undefined ? late.signal : AbortSignal.any([late.signal, signal])
+  const ended = linkSignal([late.signal, signal])
   try {
     for await (const _event of subscribe({
       from: 'start',
       until: token,
       filter,
       upcast: true,
-      signal: ended,
+      signal: ended.signal,
     }))
       return true
   } finally {
     cancel()
+    ended.unlink()
   }
   signal?.throwIfAborted()
   return late.signal.aborted

@@ -11,6 +11,7 @@ import type { Feed } from '../../pubsub/feed.ts'
 import type { SeedReadModel } from '../../readers/query/query.ts'
 import { removeFiles } from '../../readers/query/thread/read-model.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
+import { withLinkedSignal } from '../../time/linked-signal.ts'
 import { pause, repeat } from '../../time/waiting.ts'
 import type { SeedCalls, SeedRequest } from './offer-seeds.ts'
 import type { Snapshot } from './snapshot-thread.ts'
@@ -143,7 +144,7 @@ export function createSeedFetcher(needs: FetchNeeds, calls: SeedCalls): SeedRead
       }
       listeners.add(listener)
       queue = queue
-        .then(() => seed(request, path, AbortSignal.any([ended, needs.closed])))
+        .then(() => withLinkedSignal([ended, needs.closed], signal => seed(request, path, signal)))
         .catch((error: unknown) =>
           log.warn(
             { error: messageOf(error) },

@@ -2,6 +2,7 @@
 import { isUnsupportedMethod, type MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
+import { withLinkedSignal } from '../../time/linked-signal.ts'
 import { pause, within } from '../../time/waiting.ts'
 
 /** The method for one partition. It is the only one that releases up to 0.6.0 serve. */
@@ -112,8 +113,9 @@ export function createProgressReader(init: {
       const reports = reply?.failure === null ? reply.answer : []
       const answered = new Set(reports.map(({ partition }) => partition))
       const others = partitions.filter(partition => !answered.has(partition))
-      // Each request adds a listener, so they share no signal.
-      const asked = others.map(partition => askLeader({ process, partition }, AbortSignal.any([signal])))
+      const asked = others.map(partition =>
+        withLinkedSignal([signal], own => askLeader({ process, partition }, own)),
+      )
       return [...reports, ...(await Promise.all(asked))]
     })
     return (await Promise.all(reads)).flat()

@@ -1,5 +1,6 @@
 // Decides where each reaction of a partition starts, and keeps its cursor for the rest of the leadership.
 import { Alarm } from '../../time/alarm.ts'
+import { linkSignal } from '../../time/linked-signal.ts'
 import { nextTurn } from '../../time/waiting.ts'
 import { createParkedEvents } from '../dead-letters/parked-events.ts'
 import { firstPosition } from './checkpoint-aggregate.ts'
@@ -82,6 +83,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
   const cursors = new Map<string, RoutedCursor>()
   /** The result of `wantsOf` for each opened reaction, even if its first position is not yet written. */
   const opened = new Map<string, string>()
+  const signals = new Map<string, AbortSignal>()
   const pauses = createPauses({ ...init, wallTime: () => clock.wallTime() })
   const skippedAlarm = new Alarm(clock, recordSkipped)
   signal.addEventListener('abort', () => skippedAlarm.cancel())
@@ -91,6 +93,13 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
     const isForUserCode = reads !== undefined || insteadOf !== undefined
     const revision = isForUserCode ? environment.upcastRevisionOf(filter().aggregateTypes) : 0
     return JSON.stringify([reads, isConcurrent, revision])
+  }
+
+  /** Each call adds a listener, in a time that grows with the number of listeners. Reactions therefore share no signal. */
+  function signalOf(key: string): AbortSignal {
+    const own = signals.get(key) ?? linkSignal([signal]).signal
+    signals.set(key, own)
+    return own
   }
 
   function recordSkipped(): void {
@@ -176,8 +185,7 @@ export function createPartitionCursors(init: PartitionCursorsInit): PartitionCur
       environment,
       position,
       fill,
-      // Each call adds a listener, in a time that grows with the number of listeners. Cursors therefore share no signal.
-      signal: AbortSignal.any([signal]),
+      signal: signalOf(key),
       onProgress(index, { performed, passed }) {
         const counts = reaction.isRepeatable === true ? { repeatable: performed } : { performed }
         if (fill !== undefined && index <= fill.through)

@@ -5,6 +5,7 @@ import type { Clock } from '../../../core/clock.ts'
 import { messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import type { ArchivableBlocks } from '../../../store/archivable.ts'
+import { withLinkedSignal } from '../../../time/linked-signal.ts'
 import { createOneAtATime, repeat } from '../../../time/waiting.ts'
 import { type ArchiveLayout, readLayout } from '../format/archive-layout.ts'
 import { readArchive } from '../format/archive-series.ts'
@@ -127,8 +128,9 @@ export function startArchiveCheck(init: ArchiveCheckInit): ArchiveCheck {
     },
     repair: ({ signal, onProgress } = {}) =>
       repairs.run(async () => {
-        const aborted = signal === undefined ? closed : AbortSignal.any([closed, signal])
-        const report = await repairArchive(context, aborted, onProgress)
+        const report = await withLinkedSignal([closed, signal], aborted =>
+          repairArchive(context, aborted, onProgress),
+        )
         await current()?.completeRound()
         return report
       }),

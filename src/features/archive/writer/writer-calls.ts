@@ -6,6 +6,7 @@ import type { Clock, Random } from '../../../core/clock.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
 import { controllerPartition } from '../../../core/partition-of.ts'
 import type { LeaderTable } from '../../../registry/leader-table.ts'
+import { withLinkedSignal } from '../../../time/linked-signal.ts'
 import { repeat, retrying, withHardDeadline } from '../../../time/waiting.ts'
 
 const backoff = { backoffMsMin: 100, backoffMsMax: 2000 }
@@ -80,11 +81,9 @@ export function defineWriterCall<Input, Output>(
         replaced.abort(new GlynError('UNAVAILABLE', `node ${name} no longer writes the archive`))
     })
     try {
-      const options = {
-        timeoutMs: timeoutMs + responseMsMax,
-        signal: AbortSignal.any([signal, replaced.signal]),
-      }
-      return await call.on(peerId, { input, timeoutMs }, options)
+      return await withLinkedSignal([signal, replaced.signal], ended =>
+        call.on(peerId, { input, timeoutMs }, { timeoutMs: timeoutMs + responseMsMax, signal: ended }),
+      )
     } catch (error) {
       if (!isUnsupportedMethod(error, method)) throw error
       throw new GlynError(
@@ -96,22 +95,22 @@ export function defineWriterCall<Input, Output>(
     }
   }
 
-  return async (input, { timeoutMs, signal: outer, isOnce = false }) => {
-    const signal = outer === undefined ? closed : AbortSignal.any([closed, outer])
-    const attempt = async ({ timeoutMs: leftMs }: { readonly timeoutMs: number }): Promise<Output> => {
-      const peerId = writer()
-      if (peerId === null)
-        throw new GlynError(
-          'UNAVAILABLE',
-          'no member writes the archive, because the controller has no leader',
-        )
-      return peerId === members.self
-        ? await runHere(input, leftMs, signal)
-        : await runOn(peerId, input, leftMs, signal)
-    }
-    const mayRetry = (error: GlynError): boolean => !isOnce && hasCode(error, ...retriedCodes)
-    return await retrying(attempt, { clock, random, backoff, timeoutMs, signal, mayRetry })
-  }
+  return (input, { timeoutMs, signal: outer, isOnce = false }) =>
+    withLinkedSignal([closed, outer], async signal => {
+      const attempt = async ({ timeoutMs: leftMs }: { readonly timeoutMs: number }): Promise<Output> => {
+        const peerId = writer()
+        if (peerId === null)
+          throw new GlynError(
+            'UNAVAILABLE',
+            'no member writes the archive, because the controller has no leader',
+          )
+        return peerId === members.self
+          ? await runHere(input, leftMs, signal)
+          : await runOn(peerId, input, leftMs, signal)
+      }
+      const mayRetry = (error: GlynError): boolean => !isOnce && hasCode(error, ...retriedCodes)
+      return await retrying(attempt, { clock, random, backoff, timeoutMs, signal, mayRetry })
+    })
 }
 
 /** Bounds a handler's work. `describe` says what the work is waiting for when the time is up. */

@@ -1,0 +1,51 @@
+// A linked signal follows its sources, and leaves no listener on them.
+import { getEventListeners } from 'node:events'
+import t from 'tap'
+import { linkSignal, withLinkedSignal } from '../../src/time/linked-signal.ts'
+
+const listenersOf = ({ signal }: AbortController) => getEventListeners(signal, 'abort')
+
+t.test('the first source that aborts gives the reason, and the others are released', async t => {
+  const [first, second] = [new AbortController(), new AbortController()]
+  const { signal } = linkSignal([first.signal, undefined, second.signal])
+  t.notOk(signal.aborted)
+  second.abort('second')
+  t.same(listenersOf(first), [])
+  first.abort('first')
+  t.equal(signal.reason, 'second')
+})
+
+t.test('a source that has already aborted takes effect at once', async t => {
+  const open = new AbortController()
+  t.equal(linkSignal([open.signal, AbortSignal.abort('early')]).signal.reason, 'early')
+  t.same(listenersOf(open), [])
+})
+
+t.test('an action sees an abort while it runs', async t => {
+  const source = new AbortController()
+  const reason = withLinkedSignal([source.signal], async signal => {
+    await Promise.resolve()
+    return signal.reason
+  })
+  source.abort('stopped')
+  t.equal(await reason, 'stopped')
+})
+
+t.test('an action that succeeds releases its sources', async t => {
+  const source = new AbortController()
+  const signal = await withLinkedSignal([source.signal], async signal => signal)
+  t.same([signal.aborted, listenersOf(source)], [false, []])
+})
+
+t.test('an action that fails aborts the work that it leaves behind', async t => {
+  const source = new AbortController()
+  const error = new Error('one of several requests failed')
+  let left: AbortSignal | undefined
+  const failing = withLinkedSignal([source.signal], async signal => {
+    left = signal
+    throw error
+  })
+  await t.rejects(failing, error)
+  t.equal(left?.reason, error)
+  t.same([source.signal.aborted, listenersOf(source)], [false, []])
+})
