@@ -2,7 +2,6 @@
 import { isUnsupportedMethod, type MemberCalls } from '../../cluster/member-calls.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
-import { withLinkedSignal } from '../../time/linked-signal.ts'
 import { pause, within } from '../../time/waiting.ts'
 
 /** The method for one partition. It is the only one that releases up to 0.6.0 serve. */
@@ -113,9 +112,7 @@ export function createProgressReader(init: {
       const reports = reply?.failure === null ? reply.answer : []
       const answered = new Set(reports.map(({ partition }) => partition))
       const others = partitions.filter(partition => !answered.has(partition))
-      const asked = others.map(partition =>
-        withLinkedSignal([signal], own => askLeader({ process, partition }, own)),
-      )
+      const asked = others.map(partition => askLeader({ process, partition }, signal))
       return [...reports, ...(await Promise.all(asked))]
     })
     return (await Promise.all(reads)).flat()
