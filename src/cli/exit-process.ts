@@ -1,12 +1,10 @@
 // Ends the process even when a file system call hangs, as it does on a network file system whose server is gone.
+import { hasFileCall } from '../platform/file-calls.ts'
 import { pause, realTimers } from '../time/waiting.ts'
 
 /** A call to a working file system has returned by then. */
 const fileCallMsMax = 1000
 const pollIntervalMs = 10
-
-const hasFileCall = (): boolean =>
-  process.getActiveResourcesInfo().some(name => /^(FSReq|CloseReq)/.test(name))
 
 /** Waits briefly for the file system calls in progress. False if one has not returned. */
 export async function awaitFileCalls(): Promise<boolean> {

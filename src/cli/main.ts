@@ -2,6 +2,7 @@
 import type { Worker } from 'node:worker_threads'
 import type { Command } from 'commander'
 import { GlynError, isGlynError } from '../core/errors.ts'
+import { isFileCall } from '../platform/file-calls.ts'
 import { realCodeDeadlines } from '../time/code-deadlines.ts'
 import { realTimers, within } from '../time/waiting.ts'
 import { findPath } from './clean-value.ts'
@@ -124,6 +125,8 @@ const endMsMax = 3000
 function watchThreads(): (code: number, printError: (text: string) => Promise<unknown>) => Promise<never> {
   const threads = new Set<Worker>()
   process.on('worker', worker => {
+    // Such a thread is awaited with the other file system calls.
+    if (isFileCall(worker)) return
     threads.add(worker)
     worker.once('exit', () => threads.delete(worker))
   })

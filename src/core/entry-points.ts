@@ -14,6 +14,7 @@ export const entryPoints = [
   'readers/query/sql/sql-child',
   'readers/query/sql/sql-memory',
   'readers/handler/handler-worker',
+  'features/archive/locations/folder-thread',
   'features/queries/log-reader',
   'features/routes/route-worker',
   'features/seeding/snapshot-thread',

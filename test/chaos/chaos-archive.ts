@@ -58,11 +58,10 @@ export async function createChaosArchive(folder: string): Promise<ChaosArchive> 
   const mended = { byNodes: 0, byCopy: 0 }
 
   const open = (): Promise<ArchiveReader> =>
-    readArchive(
-      store,
-      readdirSync(path).find(name => !name.startsWith('.')) ?? '',
-      AbortSignal.timeout(readMsMax),
-    )
+    readArchive(store, readdirSync(path).find(name => !name.startsWith('.')) ?? '', {
+      clock: null,
+      signal: AbortSignal.timeout(readMsMax),
+    })
 
   async function increments(): Promise<readonly Increment[]> {
     const archive = await open()
@@ -77,7 +76,7 @@ export async function createChaosArchive(folder: string): Promise<ChaosArchive> 
   async function damage(random: Random): Promise<ArchiveFault> {
     const archive = await open()
     const objects = (await pathOf(archive)).flatMap(({ series, number }) =>
-      archive.objects(series).filter(({ first }) => first <= number),
+      archive.objects(series).all.filter(({ first }) => first <= number),
     )
     const { name } = objects[Math.floor(random() * objects.length)] ?? {}
     const whole = name === undefined ? null : await store.read(name, AbortSignal.timeout(readMsMax))

@@ -14,7 +14,12 @@ import { eventually, repository } from './real-node.ts'
 t.setTimeout(240_000)
 
 /** Runs the command until one of its calls to the archive hangs, then sends the signal. */
-async function interrupt(t: Test, signal: NodeJS.Signals, argsFor: (url: string) => readonly string[]) {
+async function interrupt(
+  t: Test,
+  signal: NodeJS.Signals,
+  argsFor: (url: string) => readonly string[],
+  fault = './hang-folder.ts',
+) {
   const folder = await createFolder(t)
   const archive = join(folder, 'archive')
   mkdirSync(archive)
@@ -22,7 +27,7 @@ async function interrupt(t: Test, signal: NodeJS.Signals, argsFor: (url: string)
   const log = growingLog()
   log.grow(1, 5)
   await startArchiver(await openObjectStore(url), log).work()
-  const preload = new URL('./hang-folder.ts', import.meta.url).href
+  const preload = new URL(fault, import.meta.url).href
   const args = ['--import', preload, executable, ...argsFor(url), '--data-dir', join(folder, 'data')]
   const child = spawn(process.execPath, args, {
     cwd: repository,
@@ -47,4 +52,9 @@ t.test('SIGTERM stops a node', async t => {
 
 t.test('Ctrl-C stops restore', async t => {
   t.match(await interrupt(t, 'SIGINT', url => ['restore', url]), { code: 4, err: /stopped by SIGINT/ })
+})
+
+t.test('the exit code is kept if the thread that lists a large folder hangs', async t => {
+  const result = await interrupt(t, 'SIGINT', url => ['restore', url], './hang-large-folder.ts')
+  t.match(result, { code: 4, err: /A file system call has not returned/ })
 })

@@ -1,5 +1,5 @@
 // The archive: a continuous copy of the history outside of the cluster, to which nodes can also offload old events.
-export { sortObjects } from './format/archive-names.ts'
+export { parseObject } from './format/archive-names.ts'
 export { readIncrementsBackward } from './format/archive-series.ts'
 export { framesOf } from './format/increment.ts'
 export { oldEventsOf } from './health/full-copy.ts'

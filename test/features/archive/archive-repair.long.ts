@@ -166,8 +166,8 @@ t.test(
     await archiver.work()
     await until(() => Date.now() > atMs + 5)
     const signal = AbortSignal.timeout(60_000)
-    const archive = await readArchive(place, clusterId, signal)
-    const [, object] = archive.objects(1)
+    const archive = await readArchive(place, clusterId, { clock: null, signal })
+    const [, object] = archive.objects(1).all
     if (object === undefined) throw new Error('there is no second object')
     const left = chain.entries.slice(4, 8).map(entry => removedEntry(entry, decodeRecord(entry.payload)))
     const copy = {
@@ -177,7 +177,7 @@ t.test(
       },
     }
     await place.remove(object.name, signal)
-    const layout = await readLayout(await readArchive(place, clusterId, signal))
+    const layout = await readLayout(await readArchive(place, clusterId, { clock: null, signal }))
     const extents = [{ ...object, series: 1 }] as const
     await repairObject({ store: place, layout, extents, copy, clock: systemClock, signal })
 

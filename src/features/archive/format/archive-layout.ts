@@ -1,6 +1,6 @@
 // The shape of an archive, including its gaps: which increments each series should have, and which of them the newest restore point needs.
 import { invariant } from '../../../core/assert.ts'
-import { objectName, objectsWith, type Span } from './archive-names.ts'
+import { isWarm, objectName, type Span } from './archive-names.ts'
 import { type ArchiveReader, branchPointOf, ignoreDamage } from './archive-series.ts'
 import type { Increment, IncrementRef } from './increment.ts'
 
@@ -48,10 +48,9 @@ export const compareIncrementRefs = (a: IncrementRef, b: IncrementRef): number =
 
 /** Reads the beginning of one object of each series. */
 export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout> {
-  const isColdObject = ({ name }: { readonly name: string }): boolean => archive.coldClass(name) !== undefined
   const origins = new Map<number, IncrementRef | null | undefined>([[1, null]])
   for (const series of archive.series()) {
-    if (archive.objects(series).every(isColdObject)) continue
+    if ((await archive.objects(series).filter(isWarm)).length === 0) continue
     const origin = await branchPointOf(archive, series).catch(error => ignoreDamage(error) ?? undefined)
     if (origin !== undefined) origins.set(series, origin)
   }
@@ -66,15 +65,12 @@ export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout>
       origin?.series === series ? [{ series: other, at: origin.number }] : [],
     )
   const lengthOf = (series: number): number =>
-    Math.max(
-      archive.objects(series).reduce((most, { last }) => Math.max(most, last), 0),
-      ...branchesOf(series).map(({ at }) => at),
-    )
+    Math.max(archive.objects(series).highest, ...branchesOf(series).map(({ at }) => at))
 
   function gapAt({ series, number }: IncrementRef): Span & { readonly name: string } {
     const objects = archive.objects(series)
-    const first = objects.reduce((most, { last }) => (last < number ? Math.max(most, last) : most), 0) + 1
-    const next = objects.find(object => object.first > number)
+    const first = objects.gapStart(number)
+    const next = objects.after(number)
     const span = { first, last: next === undefined ? Math.max(number, lengthOf(series)) : next.first - 1 }
     return { ...span, name: objectName({ cluster: archive.cluster, series }, span) }
   }
@@ -88,7 +84,7 @@ export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout>
     },
     extentAt(ref) {
       const { series, number } = ref
-      const { name, first, last } = objectsWith(archive.objects(series), number).at(-1) ?? gapAt(ref)
+      const { name, first, last } = archive.objects(series).holding(number).at(-1) ?? gapAt(ref)
       const branches = branchesOf(series).map(({ at }) => at)
       return {
         series,
@@ -107,18 +103,13 @@ export async function readLayout(archive: ArchiveReader): Promise<ArchiveLayout>
     ],
     isSuperseded: ({ series, number }) => number > (needed.get(series) ?? 0),
     isCold({ series, number }) {
-      const holders = objectsWith(archive.objects(series), number)
-      return holders.length > 0 && holders.every(isColdObject)
+      const holders = archive.objects(series).holding(number)
+      return holders.length > 0 && !holders.some(isWarm)
     },
     countFrom(ref) {
       let count = 0
-      for (const series of archive.series().filter(one => one >= ref.series)) {
-        let through = series === ref.series ? ref.number - 1 : 0
-        for (const { last } of archive.objects(series)) {
-          if (last > through) count += 1
-          through = Math.max(through, last)
-        }
-      }
+      for (const series of archive.series().filter(one => one >= ref.series))
+        count += archive.objects(series).countFrom(series === ref.series ? ref.number : 1)
       return count
     },
   }

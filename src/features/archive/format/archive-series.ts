@@ -1,21 +1,19 @@
 // Reads an archive: lists its objects, and iterates over the increments of its series in order.
 import { GlynError, hasCode, isGlynError } from '../../../core/errors.ts'
 import type { ObjectStore } from '../locations/object-store.ts'
-import { type ArchiveObject, chainOf, objectName, objectsWith, sortObjects } from './archive-names.ts'
+import { type ArchiveObject, isWarm, objectName } from './archive-names.ts'
 import { decodeObject, type Increment, type IncrementRef } from './increment.ts'
+import { type ListingOptions, listUntilStable } from './list-archive.ts'
+import { SeriesObjects } from './series-objects.ts'
 
 /** This many bytes are enough for the first header of an object. */
 const firstHeaderBytes = 256 * 1024
-
-const listsMax = 10
 
 export interface ArchiveReader {
   readonly cluster: string
   /** The numbers of the series that have objects, in ascending order. */
   series(): readonly number[]
-  objects(series: number): readonly ArchiveObject[]
-  /** The storage class of an object that cannot be read without restoring it first. Undefined for other objects. */
-  coldClass(name: string): string | undefined
+  objects(series: number): SeriesObjects
   /**
    * Returns all increments of an intact object that holds the requested increment. If there is none, throws
    * FILE_DAMAGED with a reference to that increment (see {@link damagedIncrementOf}).
@@ -32,42 +30,13 @@ export const damagedIncrementOf = (error: unknown): IncrementRef | undefined =>
 export const damagedAt = (ref: IncrementRef, error: GlynError): GlynError =>
   new GlynError('FILE_DAMAGED', error.message, { details: { ...(error.details as object), place: ref } })
 
-/**
- * Repeats a listing until two consecutive results match. A listing is not atomic, so during a merge it can miss both
- * the parts and the merged object.
- */
-async function listUntilStable(
-  store: Pick<ObjectStore, 'location' | 'list'>,
-  prefix: string,
-  signal: AbortSignal,
-): ReturnType<ObjectStore['list']> {
-  let before: string | null = null
-  for (let left = listsMax; left > 0; left -= 1) {
-    const objects = await store.list(prefix, signal)
-    const names = objects
-      .map(({ name }) => name)
-      .sort()
-      .join('\n')
-    if (names === before) return objects
-    before = names
-  }
-  throw new GlynError('UNAVAILABLE', `${store.location}: the listing changed ${listsMax} times in a row`)
-}
-
 export async function readArchive(
   store: Pick<ObjectStore, 'location' | 'list' | 'read'>,
   cluster: string,
-  signal: AbortSignal,
+  { clock, signal }: ListingOptions,
 ): Promise<ArchiveReader> {
-  let found: ReadonlyMap<number, readonly ArchiveObject[]> = new Map()
-  let cold: ReadonlyMap<string, string | undefined> = new Map()
-  const refresh = async (): Promise<void> => {
-    const listed = await listUntilStable(store, `${cluster}/`, signal)
-    found = sortObjects(listed).get(cluster) ?? new Map()
-    cold = new Map(listed.filter(one => one.coldClass !== undefined).map(one => [one.name, one.coldClass]))
-  }
-  await refresh()
-  const objects = (series: number): readonly ArchiveObject[] => found.get(series) ?? []
+  let found = await listUntilStable(store, cluster, { clock, signal })
+  const objects = (series: number): SeriesObjects => found.get(series) ?? new SeriesObjects(clock)
 
   async function readOne({ series, number }: IncrementRef): Promise<readonly Increment[] | GlynError> {
     const single = objectName({ cluster, series }, { first: number, last: number })
@@ -76,9 +45,9 @@ export async function readArchive(
       `${store.location}: ${single} is missing, and no other object contains that increment`,
     )
     // A damaged original is older than its repaired copy, so a lifecycle rule moves it to cold storage first.
-    const holders = objectsWith(objects(series), number).toSorted(
-      (a, b) => Number(cold.has(a.name)) - Number(cold.has(b.name)),
-    )
+    const holders = objects(series)
+      .holding(number)
+      .toSorted((a, b) => Number(isWarm(b)) - Number(isWarm(a)))
     for (const object of holders) {
       signal.throwIfAborted()
       const bytes = await store.read(object.name, signal)
@@ -94,10 +63,10 @@ export async function readArchive(
   }
 
   async function read(ref: IncrementRef): Promise<readonly Increment[]> {
-    const found = await readOne(ref)
-    if (!(found instanceof GlynError)) return found
+    const increments = await readOne(ref)
+    if (!(increments instanceof GlynError)) return increments
     // The object may have been merged since the listing.
-    await refresh()
+    found = await listUntilStable(store, cluster, { clock, signal })
     const again = await readOne(ref)
     if (again instanceof GlynError) throw damagedAt(ref, again)
     return again
@@ -107,14 +76,13 @@ export async function readArchive(
     cluster,
     series: () => [...found.keys()].sort((a, b) => a - b),
     objects,
-    coldClass: name => cold.get(name),
     read,
     async first(series, object) {
       const name = `${store.location}: ${object.name}`
       const ref = { series, number: object.first }
-      const hasCopy = (): boolean => objectsWith(objects(series), object.first).length > 1
+      const hasCopy = (): boolean => objects(series).holding(object.first).length > 1
       const bytes =
-        cold.has(object.name) && hasCopy()
+        !isWarm(object) && hasCopy()
           ? null
           : await store.read(object.name, signal, { bytesMax: firstHeaderBytes })
       try {
@@ -148,7 +116,7 @@ export async function* readIncrementsBackward(
       increments = await archive.read(ref)
     } catch (error) {
       if (isStrict || !(error instanceof GlynError && error.code === 'FILE_DAMAGED')) throw error
-      const smallest = objectsWith(archive.objects(series), number).at(-1)
+      const smallest = archive.objects(series).holding(number).at(-1)
       ref = { series, number: Math.min(smallest?.first ?? number, number) - 1 }
       continue
     }
@@ -158,14 +126,6 @@ export async function* readIncrementsBackward(
     if (first === undefined) return
     ref = first.number > 1 ? { series, number: first.number - 1 } : first.after
   }
-}
-
-/** Returns the time of the first increment in the last object of the newest series, or null if the archive is empty. */
-export async function newestTime(archive: ArchiveReader): Promise<number | null> {
-  const series = archive.series().at(-1)
-  const object = series === undefined ? undefined : archive.objects(series).at(-1)
-  if (series === undefined || object === undefined) return null
-  return Date.parse((await archive.first(series, object)).madeAt)
 }
 
 /**
@@ -178,9 +138,9 @@ export async function branchPointOf(archive: ArchiveReader, series: number): Pro
     `all of series ${series} of cluster ${archive.cluster} is missing`,
   )
   const objects = archive.objects(series)
-  const readable = objects.filter(({ name }) => archive.coldClass(name) === undefined)
+  const readable = await objects.filter(isWarm)
   let hasFailed = false
-  for (const object of readable.length > 0 ? readable : objects) {
+  for (const object of readable.length > 0 ? readable : objects.all) {
     try {
       return (await archive.first(series, object)).after
     } catch (error) {
@@ -201,7 +161,7 @@ export async function branchPointOf(archive: ArchiveReader, series: number): Pro
 export async function pathOf(archive: ArchiveReader): Promise<readonly IncrementRef[]> {
   const series = archive.series().at(-1)
   if (series === undefined) return []
-  const number = archive.objects(series).reduce((most, { last }) => Math.max(most, last), 0)
+  const number = archive.objects(series).highest
   const path: IncrementRef[] = []
   for (
     let end: IncrementRef | null = { series, number };
@@ -257,7 +217,7 @@ export async function* readIncrementsForward(
     if (fork !== undefined) {
       series = fork
       number = 1
-    } else if (archive.objects(series).some(({ last }) => last > number)) number += 1
+    } else if (archive.objects(series).highest > number) number += 1
     else return
   }
 }
@@ -268,7 +228,8 @@ export function ignoreDamage(error: unknown): null {
 }
 
 /** Returns the last increment of a series before its first gap. */
-export const lastOf = (archive: ArchiveReader, series: number): IncrementRef => ({
-  series,
-  number: chainOf(archive.objects(series)).last,
-})
+export async function lastOf(archive: ArchiveReader, series: number): Promise<IncrementRef> {
+  const objects = archive.objects(series)
+  const [gap] = await objects.gaps(objects.highest)
+  return { series, number: gap === undefined ? objects.highest : gap.first - 1 }
+}

@@ -1,10 +1,12 @@
 // The object store adapter for a folder on another disk or another machine (NFS).
 import { randomUUID } from 'node:crypto'
-import type { Dirent } from 'node:fs'
 import { type FileHandle, link, mkdir, open, readdir, stat, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { GlynError } from '../../../core/errors.ts'
+import { systemClock } from '../../../platform/system-clock.ts'
+import { nextTurn } from '../../../time/waiting.ts'
+import { createFolderReader, nameSeparator } from './folder-names.ts'
 import { deletionForbidden, type ListedObject, type ObjectStore } from './object-store.ts'
 
 /** Objects are written here first, so that a name never refers to a partial object. */
@@ -35,8 +37,9 @@ const nullFor =
 
 export function openFolderStore(url: URL): ObjectStore {
   const root = fileURLToPath(url)
-  /** Objects never change, so each size is read once. */
-  const sizes = new Map<string, number>()
+  /** Objects never change, so each size is read once, and all listings share the names. */
+  const objects = new Map<string, ListedObject>()
+  const readFolder = createFolderReader()
   let isCleared = false
 
   /** The root is never created: if nothing is mounted there, the archive would fill the disk of the machine. */
@@ -66,15 +69,25 @@ export function openFolderStore(url: URL): ObjectStore {
   }
 
   /** `folder` is empty for the root, and otherwise ends with a slash. */
-  async function entriesOf(folder: string, prefix: string): Promise<readonly Dirent[]> {
+  async function slicesIn(folder: string, prefix: string, after: string): Promise<readonly string[]> {
     try {
-      return await readdir(join(root, folder), { withFileTypes: true })
+      return await readFolder({ path: join(root, folder), folder, after })
     } catch (error) {
       // The root of a volume can have folders that only the system may read. Skipping one of ours would hide history.
       const isForeign = !prefix.startsWith(folder) && !ownFolder.test(folder)
       if (hasCode(error, 'ENOENT') || (isForeign && hasCode(error, ...deniedCodes))) return []
       throw error
     }
+  }
+
+  /** The object is gone if it was just merged with others. */
+  async function readSize(name: string): Promise<ListedObject | null> {
+    const found = await stat(join(root, name)).catch(nullFor('ENOENT'))
+    if (found === null) return null
+    // Without the copy, the name would keep its whole slice in memory.
+    const object = { name: Buffer.from(name).toString(), bytes: found.size }
+    objects.set(object.name, object)
+    return object
   }
 
   const store: ObjectStore = {
@@ -84,24 +97,22 @@ export function openFolderStore(url: URL): ObjectStore {
       const found: ListedObject[] = []
       // One call at a time: a file system that hangs then blocks one thread of this process, not all of them.
       async function visit(folder: string): Promise<void> {
-        const entries = await entriesOf(folder, prefix)
-        onProgress?.()
-        for (const entry of entries) {
-          signal.throwIfAborted()
-          const name = `${folder}${entry.name}${entry.isDirectory() ? '/' : ''}`
-          if (!name.startsWith(prefix) || name.startsWith('.') || entry.name === 'lost+found') continue
-          if (entry.isDirectory() && (name > after || after.startsWith(name))) await visit(name)
-          if (!entry.isFile() || name <= after) continue
-          // The object is gone if it was just merged with others.
-          const bytes = sizes.get(name) ?? (await stat(join(root, name)).catch(nullFor('ENOENT')))?.size
+        for (const [index, slice] of (await slicesIn(folder, prefix, after)).entries()) {
+          if (index > 0) await nextTurn(systemClock)
           onProgress?.()
-          if (bytes === undefined) continue
-          sizes.set(name, bytes)
-          found.push({ name, bytes })
+          for (const name of slice.split(nameSeparator)) {
+            signal.throwIfAborted()
+            if (!name.startsWith(prefix) || name.startsWith('.')) continue
+            if (name.endsWith('/')) await visit(name)
+            else {
+              const object = objects.get(name) ?? (await readSize(name).finally(onProgress))
+              if (object !== null) found.push(object)
+            }
+          }
         }
       }
       await visit(prefix.slice(0, prefix.lastIndexOf('/') + 1))
-      return found.sort((a, b) => (a.name < b.name ? -1 : 1))
+      return found
     },
     async create(name, bytes) {
       await checkRoot()
@@ -121,7 +132,7 @@ export function openFolderStore(url: URL): ObjectStore {
         }
         // Only one writer can create the link, and the file is complete by then.
         await link(temporary, path)
-        sizes.delete(name)
+        objects.delete(name)
         await syncFolder(dirname(path))
         return true
       } catch (error) {
@@ -159,7 +170,7 @@ export function openFolderStore(url: URL): ObjectStore {
       } catch (error) {
         throw hasCode(error, ...deniedCodes) ? deletionForbidden((error as Error).message, error) : error
       }
-      sizes.delete(name)
+      objects.delete(name)
     },
   }
 

@@ -20,7 +20,8 @@ export async function openS3Store(url: URL): Promise<ObjectStore> {
     location: url.href,
     async list(prefix, abortSignal, { after = '', onProgress } = {}) {
       const query = { Bucket: url.host, Prefix: `${root}${prefix}` }
-      const found = new Map<string, ListedObject>()
+      const found: ListedObject[] = []
+      const seen = new Set<string>()
       const tokens = new Set<string>()
       let start: object = after === '' ? {} : { StartAfter: `${root}${after}` }
       for (;;) {
@@ -30,8 +31,12 @@ export async function openS3Store(url: URL): Promise<ObjectStore> {
           throw describeS3Error('ListObjectsV2', urlOf(prefix), error)
         })
         onProgress?.()
-        const countBefore = found.size
-        for (const object of objectsOf(page, root)) found.set(object.name, object)
+        const countBefore = seen.size
+        for (const object of objectsOf(page, root)) {
+          // Some services ignore StartAfter.
+          if (object.name > after && !seen.has(object.name)) found.push(object)
+          seen.add(object.name)
+        }
         if (page.IsTruncated === false) break
         const token = page.NextContinuationToken ?? ''
         if (token !== '' && !tokens.has(token)) {
@@ -39,15 +44,14 @@ export async function openS3Store(url: URL): Promise<ObjectStore> {
           start = { ContinuationToken: token }
         } else if (token === '' && page.IsTruncated !== true) break
         // The token is unusable, but there may be more. A partial listing would pass for a shorter archive.
-        else if (found.size > countBefore) start = { StartAfter: page.Contents?.at(-1)?.Key }
+        else if (seen.size > countBefore) start = { StartAfter: page.Contents?.at(-1)?.Key }
         else if (page.IsTruncated !== true) break
         else
           throw permanentFailure(
             `ListObjectsV2 ${urlOf(prefix)}: the service reports more objects, but its continuation token is empty or repeats. Check that the service supports paging with ListObjectsV2.`,
           )
       }
-      // Some services ignore StartAfter.
-      return [...found.values()].filter(({ name }) => name > after)
+      return found
     },
     async create(name, bytes, abortSignal) {
       const input = { ...objectOf(name), ...checksumOf(bytes), Body: bytes, IfNoneMatch: '*' }

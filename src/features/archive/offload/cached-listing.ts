@@ -31,7 +31,9 @@ export function createCachedListing(init: {
 
   return {
     async open() {
-      const reader = cached?.reader ?? cacheLastObject(await readArchive(archive, init.cluster(), closed))
+      const reader =
+        cached?.reader ??
+        cacheLastObject(await readArchive(archive, init.cluster(), { clock, signal: closed }))
       cached?.cancelExpiry()
       cached = { reader, cancelExpiry: clock.after(cacheMs, expire) }
       return reader

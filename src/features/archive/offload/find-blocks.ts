@@ -62,7 +62,7 @@ export async function candidateStartsFor(
 ): Promise<readonly IncrementRef[]> {
   const refs: IncrementRef[] = []
   for (const series of archive.series().toReversed()) {
-    const objects = archive.objects(series)
+    const objects = archive.objects(series).all
     let low = 0
     for (let high = objects.length; low < high; ) {
       const middle = Math.floor((low + high) / 2)

@@ -6,10 +6,11 @@ import type { Log } from '../../../core/log.ts'
 import type { ArchivableBlocks } from '../../../store/archivable.ts'
 import type { LocalStore } from '../../../store/store.ts'
 import { pause } from '../../../time/waiting.ts'
-import { damagedIncrementOf, newestTime, readArchive } from '../format/archive-series.ts'
+import { damagedIncrementOf } from '../format/archive-series.ts'
 import type { IncrementRef } from '../format/increment.ts'
 import type { ReadOnlyStore } from '../locations/read-queue.ts'
 import { type ScannedBlock, walkArchive } from '../verification/archive-walk.ts'
+import { trackNewestTime } from './newest-time.ts'
 
 /** Limits the size of a write, because it blocks other writes to the disk. */
 const blocksPerWrite = 8
@@ -54,6 +55,9 @@ export function createOffloader(init: {
   const { archive, clock, log, blocks, keepMs, closed } = init
   let state: OffloaderState = { heldUpBy: null, damage: null }
   let working: Promise<void> | undefined
+  const newestTime = trackNewestTime(init)
+  /** For each partition, the last block that a scan found too young, although its first event may be old. */
+  const tooYoung = new Map<number, { readonly number: number; readonly timeMs: number }>()
 
   /**
    * Finds the partitions with blocks to offload, the last allowed index of each, and the increment from which to read
@@ -80,6 +84,8 @@ export function createOffloader(init: {
         heldUpBy ??= bound.heldUpBy
         continue
       }
+      const young = tooYoung.get(partition)
+      if (young?.number === first.number && young.timeMs >= cutoffMs) continue
       bounds.set(partition, bound.throughIndex)
       starts.push(last === undefined ? null : { series: last.series, number: last.increment })
     }
@@ -107,10 +113,9 @@ export function createOffloader(init: {
       state = { heldUpBy: due.heldUpBy, damage: null }
       return
     }
-    const opened = await readArchive(archive, init.cluster(), closed)
     // The archive's newest time limits the cutoff, so that a clock that is ahead of the writer's cannot make events
     // look old.
-    const cutoffMs = Math.min(clock.wallTime(), (await newestTime(opened)) ?? 0) - keepMs
+    const cutoffMs = Math.min(clock.wallTime(), (await newestTime()) ?? 0) - keepMs
     const { bounds, from, heldUpBy } = await findOld(cutoffMs)
     // Without a scan, this node would never notice a repair, so it clears the damage. The writer verifies the whole
     // archive and reports damage itself.
@@ -130,10 +135,12 @@ export function createOffloader(init: {
     for await (const { blocks: seen, madeAt } of steps) {
       const batch: ScannedBlock[] = []
       for (const block of seen) {
-        const { partition, lastIndex, timeMs, isArchived } = block
+        const { partition, number, lastIndex, isArchived } = block
         if (isArchived || !bounds.has(partition) || ended.has(partition)) continue
         // A block that no command precedes is at least as old as its archived copy.
-        const isOld = (timeMs ?? Date.parse(madeAt)) < cutoffMs
+        const timeMs = block.timeMs ?? Date.parse(madeAt)
+        const isOld = timeMs < cutoffMs
+        if (!isOld) tooYoung.set(partition, { number, timeMs })
         if (isOld && lastIndex <= (bounds.get(partition) ?? 0)) batch.push(block)
         else ended.add(partition)
       }

@@ -12,7 +12,6 @@ import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import type { LocalStore } from '../../../store/store.ts'
 import { withHardDeadline } from '../../../time/waiting.ts'
-import { gapsIn } from '../format/archive-names.ts'
 import { type ArchiveReader, ignoreDamage, pathOf, readArchive } from '../format/archive-series.ts'
 import type { ReadOnlyStore } from '../locations/read-queue.ts'
 import type { VerificationProgress } from '../verification/verification-progress.ts'
@@ -48,20 +47,18 @@ export function trackOffloadLocation(init: {
     const known = verification?.location === location ? verification.damaged : []
     const path = await pathOf(reader).catch(ignoreDamage)
     if (path === null) return true
-    return path.some(({ series, number }) =>
-      gapsIn(reader.objects(series), number).some(
-        ({ first, last }) =>
-          !known.some(at => at.series === series && first <= at.number && at.number <= last),
-      ),
-    )
+    for (const { series, number } of path)
+      for (const { first, last } of await reader.objects(series).gaps(number))
+        if (!known.some(at => at.series === series && first <= at.number && at.number <= last)) return true
+    return false
   }
 
   async function hasOffloaded(signal: AbortSignal): Promise<boolean> {
-    const reader = await readArchive(archive, readClusterSettings(store)?.clusterId ?? '', signal)
+    const reader = await readArchive(archive, readClusterSettings(store)?.clusterId ?? '', { clock, signal })
     if (await hasNewGap(reader)) return false
     const needed = [...offloadedThrough(store)]
     for (const series of reader.series().toReversed()) {
-      const number = reader.objects(series).reduce((most, { last }) => Math.max(most, last), 0)
+      const number = reader.objects(series).highest
       const end = (await reader.read({ series, number }).catch(ignoreDamage))?.at(-1)
       // A faithful copy also copies damage, which the verification reports.
       if (end === undefined) return true

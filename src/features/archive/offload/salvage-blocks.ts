@@ -3,7 +3,7 @@ import type { OffloadedBlock } from '../../../core/history-offloaded.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import type { ArchiveReader } from '../format/archive-series.ts'
 import { framesOf, type IncrementRef } from '../format/increment.ts'
-import { highestNumber, readableIncrements } from '../restore/salvaging-reader.ts'
+import { readableIncrements } from '../restore/salvaging-reader.ts'
 
 /** Yields those of the blocks whose entries are all intact, in one pass. `archive` is a salvaging reader, and all blocks begin at `from`. */
 export async function* salvageBlocks(
@@ -12,7 +12,7 @@ export async function* salvageBlocks(
   blocks: readonly OffloadedBlock[],
 ): AsyncGenerator<{ readonly block: OffloadedBlock; readonly entries: readonly Entry[] }, void, undefined> {
   const open = new Map<OffloadedBlock, Entry[]>(blocks.map(block => [block, []]))
-  const range = { series, from: number, through: highestNumber(archive, series) }
+  const range = { series, from: number, through: archive.objects(series).highest }
   for await (const increment of readableIncrements(archive, range)) {
     for await (const { partition, entries } of framesOf(increment, archive.cluster))
       for (const [block, found] of open) {

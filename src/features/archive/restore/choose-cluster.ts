@@ -1,11 +1,11 @@
 // Picks the cluster to read from an archive location. If there are several, it describes each, so that an operator can tell production from a copy.
 import type { ClusterSettings } from '../../../cluster/cluster-state.ts'
 import { GlynError } from '../../../core/errors.ts'
-import { sortObjects } from '../format/archive-names.ts'
 import { type ArchiveReader, readArchive, readIncrementsBackward } from '../format/archive-series.ts'
 import type { Increment } from '../format/increment.ts'
+import { sortObjects } from '../format/series-objects.ts'
 import type { ObjectStore } from '../locations/object-store.ts'
-import { highestNumber, readableIncrements } from './salvaging-reader.ts'
+import { readableIncrements } from './salvaging-reader.ts'
 
 /** Fields are null where the archive is too damaged to tell. */
 interface ArchivedCluster {
@@ -24,7 +24,7 @@ export async function chooseCluster(
   store: ObjectStore,
   { cluster, signal }: { readonly cluster: string | undefined; readonly signal: AbortSignal },
 ): Promise<string> {
-  const found = sortObjects(await store.list(cluster === undefined ? '' : `${cluster}/`, signal))
+  const found = await sortObjects(await store.list(cluster === undefined ? '' : `${cluster}/`, signal), null)
   const [only, ...others] = found.keys()
   if (only === undefined) {
     const what = cluster === undefined ? 'no archive of a cluster' : `no archive of cluster ${cluster}`
@@ -33,7 +33,7 @@ export async function chooseCluster(
   if (others.length === 0) return only
   const clusters: ArchivedCluster[] = []
   for (const id of [...found.keys()].sort())
-    clusters.push(await describe(await readArchive(store, id, signal)))
+    clusters.push(await describe(await readArchive(store, id, { clock: null, signal })))
   const heading = `${store.location} has the history of ${found.size} clusters. Choose one with --cluster <id>:`
   throw new GlynError('INVALID_ARGUMENT', [heading, ...clusters.flatMap(linesOf)].join('\n'), {
     details: { clusters },
@@ -43,7 +43,7 @@ export async function chooseCluster(
 async function describe(archive: ArchiveReader): Promise<ArchivedCluster> {
   const first = await firstPoint(archive)
   const last = await lastPoint(archive)
-  const objects = archive.series().flatMap(series => archive.objects(series))
+  const objects = archive.series().flatMap(series => archive.objects(series).all)
   return {
     clusterId: archive.cluster,
     topic: last?.cluster.topic ?? null,
@@ -61,7 +61,7 @@ async function firstPoint(archive: ArchiveReader): Promise<Increment | null> {
     for await (const increment of readableIncrements(archive, {
       series,
       from: 1,
-      through: highestNumber(archive, series),
+      through: archive.objects(series).highest,
     }))
       if (increment.point !== null) return increment
   return null
@@ -72,7 +72,7 @@ export async function lastPoint(archive: ArchiveReader): Promise<Increment | nul
   for (const series of archive.series().toReversed())
     for await (const { increment } of readIncrementsBackward(archive, {
       series,
-      number: highestNumber(archive, series),
+      number: archive.objects(series).highest,
     }))
       if (increment.point !== null) return increment
   return null

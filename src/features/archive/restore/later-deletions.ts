@@ -13,7 +13,7 @@ import { lastRepairMs } from '../format/archive-names.ts'
 import type { ArchiveReader } from '../format/archive-series.ts'
 import { framesOf, type Increment, type IncrementRef } from '../format/increment.ts'
 import type { ObjectStore } from '../locations/object-store.ts'
-import { highestNumber, originOf, readableIncrements, salvagingReader } from './salvaging-reader.ts'
+import { originOf, readableIncrements, salvagingReader } from './salvaging-reader.ts'
 
 interface Point {
   readonly ref: IncrementRef
@@ -104,13 +104,13 @@ async function* entriesAfter(
   const archive = salvagingReader(intact, { store, signal, onDamage })
   for (let series = ref.series; series <= (archive.series().at(-1) ?? 0); series += 1) {
     const name = `${store.location}, series ${series}`
-    const through = highestNumber(archive, series)
+    const through = archive.objects(series).highest
     if (through === 0) onDamage(`${name}: all of its objects are missing`)
     const origin = series === ref.series ? null : await originOf(archive, series)
     if (
       origin != null &&
       origin.series >= ref.series &&
-      origin.number > highestNumber(archive, origin.series)
+      origin.number > archive.objects(origin.series).highest
     )
       onDamage(
         `${name}: it continues from increment ${origin.number} of series ${origin.series}, which is missing`,
@@ -168,7 +168,7 @@ const rewrittenMsThrough = (archive: ArchiveReader, ref: IncrementRef): number =
       .flatMap(series =>
         archive
           .objects(series)
-          .filter(({ first }) => series < ref.series || (series === ref.series && first <= ref.number)),
+          .all.filter(({ first }) => series < ref.series || (series === ref.series && first <= ref.number)),
       ),
   )
 

@@ -9,8 +9,8 @@ import { GlynError, messageOf } from '../../../core/errors.ts'
 import type { KeyStore, KnownKeys } from '../../../store/key-store.ts'
 import type { OtherRemovals, RestoredHistory } from '../../backup/index.ts'
 import { lostReference } from '../../erasure/index.ts'
-import { sortObjects } from '../format/archive-names.ts'
 import { type ArchiveReader, readArchive } from '../format/archive-series.ts'
+import { sortObjects } from '../format/series-objects.ts'
 import { listKeyCopies, loadKeyCopy } from '../keys/read-key-copy.ts'
 import type { ObjectStore } from '../locations/object-store.ts'
 import { lastPoint } from './choose-cluster.ts'
@@ -70,7 +70,7 @@ export async function openOtherRemovals(
   async function clustersIn(store: ObjectStore | undefined): Promise<readonly string[]> {
     if (store === undefined) return []
     try {
-      if (store === archive) return [...sortObjects(await store.list('', signal)).keys()].sort()
+      if (store === archive) return [...(await sortObjects(await store.list('', signal), null)).keys()].sort()
       return (await listKeyCopies(store, signal)).map(({ cluster }) => cluster)
     } catch (error) {
       if (signal.aborted || named.length > 0) throw error
@@ -118,7 +118,7 @@ export async function openOtherRemovals(
     const readers = new Map<string, ArchiveReader>()
     for (const cluster of (await clustersIn(store)).filter(id => id !== source.clusterId))
       await tolerating(cluster, async () => {
-        const reader = await readArchive(store, cluster, signal)
+        const reader = await readArchive(store, cluster, { clock: null, signal })
         readers.set(cluster, reader)
         const point = await lastPoint(reader)
         if (point !== null) settings.set(cluster, point.cluster)

@@ -4,7 +4,6 @@ import type { AggregateKey } from '../../../core/command.ts'
 import { GlynError, hasCode } from '../../../core/errors.ts'
 import { formatToken } from '../../../core/token.ts'
 import { type BackupHeader, backupVersion, encodeBackup } from '../../backup/index.ts'
-import { objectsWith } from '../format/archive-names.ts'
 import {
   type ArchiveReader,
   ignoreDamage,
@@ -58,7 +57,10 @@ export async function openArchivedPoint(store: ObjectStore, moment: ArchiveMomen
   const { location } = store
   const [id, only] = moment.cluster?.split('/') ?? []
   onPhase?.('listing the archive')
-  const intact = await readArchive(store, await chooseCluster(store, { cluster: id, signal }), signal)
+  const intact = await readArchive(store, await chooseCluster(store, { cluster: id, signal }), {
+    clock: null,
+    signal,
+  })
   const archive = skipsDamage ? salvagingReader(intact, { store, signal, onDamage }) : intact
   onPhase?.('finding the restore point')
   const found = await findPoint(archive, atMs, {
@@ -94,7 +96,10 @@ export async function findNewestPoint(
   store: ObjectStore,
   { cluster, signal }: { readonly cluster: string; readonly signal: AbortSignal },
 ): Promise<{ readonly archive: ArchiveReader; readonly ref: IncrementRef; readonly increment: Increment }> {
-  const archive = await readArchive(store, await chooseCluster(store, { cluster, signal }), signal)
+  const archive = await readArchive(store, await chooseCluster(store, { cluster, signal }), {
+    clock: null,
+    signal,
+  })
   const found = await findPoint(archive, null, { location: store.location, only: null, skipsDamage: false })
   return { archive, ...found }
 }
@@ -113,7 +118,7 @@ async function findPoint(
   let earliest: string | null = null
   for (const series of archive.series().toReversed()) {
     if (only !== null && series !== only) continue
-    const objects = archive.objects(series)
+    const objects = archive.objects(series).all
     const last = await lastIncrementStartedBy(archive, series, atMs, skipsDamage)
     // Falling back from a damaged restore point to an older one would lose data silently.
     for await (const found of readIncrementsBackward(
@@ -150,7 +155,7 @@ async function lastIncrementStartedBy(
   atMs: number | null,
   skipsDamage = false,
 ): Promise<number> {
-  const objects = archive.objects(series)
+  const objects = archive.objects(series).all
   const faults = new Map<number, unknown>()
   const timeOf = async (index: number): Promise<number | null> => {
     const object = objects[index]
@@ -193,7 +198,7 @@ async function checkSingleHistory(
   series: number,
   { atMs, location }: { readonly atMs: number | null; readonly location: string },
 ): Promise<void> {
-  const [object] = archive.objects(series)
+  const [object] = archive.objects(series).all
   const older = archive.series().filter(other => other < series)
   if (object === undefined || older.length === 0) return
   const { madeAt } = await archive.first(series, object)
@@ -224,10 +229,7 @@ async function checkTimes(
   { atMs, location }: { readonly atMs: number; readonly location: string },
 ): Promise<void> {
   const next = { series: ref.series, number: ref.number + 1 }
-  if (
-    atMs === Date.parse(increment.madeAt) ||
-    objectsWith(archive.objects(next.series), next.number).length === 0
-  )
+  if (atMs === Date.parse(increment.madeAt) || archive.objects(next.series).holding(next.number).length === 0)
     return
   const found = (await archive.read(next).catch(ignoreDamage))?.find(({ number }) => number === next.number)
   if (found === undefined || !isAheadOfClock(Date.parse(found.madeAt), Date.now())) return

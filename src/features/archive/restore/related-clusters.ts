@@ -9,7 +9,7 @@ import { type ArchiveReader, ignoreDamage } from '../format/archive-series.ts'
 import { framesOf } from '../format/increment.ts'
 import type { ObjectStore } from '../locations/object-store.ts'
 import { mentionsRemoval } from './later-deletions.ts'
-import { highestNumber, readableIncrements, salvagingReader } from './salvaging-reader.ts'
+import { readableIncrements, salvagingReader } from './salvaging-reader.ts'
 
 const forgetIdBytes = Buffer.from(forgetIdPrefix)
 
@@ -52,7 +52,7 @@ export async function readRemovals(
   const archive = salvagingReader(intact, { store, signal, onDamage: listener.onDamage })
   for (const series of archive.series()) {
     const from = sinceMs === 0 ? 1 : await firstNumberAround(intact, series, sinceMs)
-    const range = { series, from, through: highestNumber(archive, series) }
+    const range = { series, from, through: archive.objects(series).highest }
     for await (const increment of readableIncrements(archive, range)) {
       if (Date.parse(increment.madeAt) <= sinceMs) continue
       try {
@@ -68,7 +68,7 @@ export async function readRemovals(
 
 /** Returns the first increment of the last object that starts at or before this time. */
 async function firstNumberAround(archive: ArchiveReader, series: number, timeMs: number): Promise<number> {
-  for (const object of archive.objects(series).toReversed()) {
+  for (const object of archive.objects(series).all.toReversed()) {
     const first = await archive.first(series, object).catch(ignoreDamage)
     if (first !== null && Date.parse(first.madeAt) <= timeMs) return object.first
   }

@@ -1,6 +1,5 @@
 // An archive reader that returns the intact parts of damaged objects instead of failing. Its callers must detect missing entries by their indexes.
 import { hasCode } from '../../../core/errors.ts'
-import { objectsWith } from '../format/archive-names.ts'
 import { type ArchiveReader, ignoreDamage } from '../format/archive-series.ts'
 import type { Increment, IncrementRef } from '../format/increment.ts'
 import type { ObjectStore } from '../locations/object-store.ts'
@@ -20,7 +19,7 @@ export function salvagingReader(
     const earlier = number === 1 ? null : await read({ series, number: number - 1 }).catch(ignoreDamage)
     const found = earlier?.find(increment => increment.number === number - 1)
     if (found !== undefined) return found
-    for (const object of archive.objects(series)) {
+    for (const object of archive.objects(series).all) {
       const other = await archive.first(series, object).catch(ignoreDamage)
       if (other === null) continue
       const isBeginning = number === 1 && other.after === null
@@ -36,14 +35,14 @@ export function salvagingReader(
       if (!hasCode(error, 'FILE_DAMAGED')) throw error
       init.onDamage?.(error.message)
       const objects = archive.objects(ref.series)
-      for (const object of objectsWith(objects, ref.number)) {
+      for (const object of objects.holding(ref.number)) {
         const bytes = await init.store.read(object.name, init.signal)
         if (bytes === null) continue
         const increments = await intactIncrements(bytes, object, () =>
           preceding({ ...ref, number: object.first }),
         )
         // Another object may have an intact copy of the later increments.
-        const next = objects.find(({ first }) => first > ref.number)?.first ?? Number.POSITIVE_INFINITY
+        const next = objects.after(ref.number)?.first ?? Number.POSITIVE_INFINITY
         if (increments.length > 0) return increments.filter(({ number }) => number < next)
       }
       throw error
@@ -72,21 +71,17 @@ export async function* readableIncrements(
     for (const increment of increments ?? [])
       if (increment.number >= number && increment.number <= through) yield increment
     const last = increments?.at(-1)?.number
-    const nextObject = archive.objects(series).find(({ first }) => first > number)?.first
+    const nextObject = archive.objects(series).after(number)?.first
     number = last === undefined ? (nextObject ?? through + 1) : last + 1
   }
 }
-
-/** The highest increment number of a series, regardless of missing objects before it. */
-export const highestNumber = (archive: ArchiveReader, series: number): number =>
-  archive.objects(series).reduce((most, { last }) => Math.max(most, last), 0)
 
 /** The increment that a series continues from. Every object of the series names it. Returns undefined if none of them can be read. */
 export async function originOf(
   archive: ArchiveReader,
   series: number,
 ): Promise<IncrementRef | null | undefined> {
-  for (const object of archive.objects(series)) {
+  for (const object of archive.objects(series).all) {
     const first = await archive.first(series, object).catch(ignoreDamage)
     if (first !== null) return first.after
   }

@@ -58,7 +58,7 @@ export async function* walkArchive(init: {
   readonly signal: AbortSignal
 }): AsyncGenerator<WalkPosition & { readonly blocks: readonly ScannedBlock[] }, void, undefined> {
   const { clock, signal } = init
-  const archive = await readArchive(init.archive, init.cluster, signal)
+  const archive = await readArchive(init.archive, init.cluster, { clock, signal })
   const path = await pathOf(archive)
   if (path[0] === undefined) return
   const known = snapToPath(path, init.from)

@@ -60,7 +60,7 @@ export function startArchiveCheck(init: ArchiveCheckInit): ArchiveCheck {
   const { reading, clock, members, closed, paceMs } = init
   const { location } = reading
   const open = async (signal: AbortSignal): Promise<ArchiveLayout> =>
-    await readLayout(await readArchive(reading, init.cluster(), signal))
+    await readLayout(await readArchive(reading, init.cluster(), { clock, signal }))
   const known = createKnownDamage({ ...init, location, open, signal: closed })
   const context = { ...init, location, open, known }
   const repairs = createOneAtATime()

@@ -169,7 +169,7 @@ async function startNewSeries(
   const { store, copy, clock, signal } = init
   const earlier = archive.series().findLast(series => series < ref.series)
   const known = layout.before(ref)
-  const from = known === undefined && earlier !== undefined ? lastOf(archive, earlier) : (known ?? null)
+  const from = known === undefined && earlier !== undefined ? await lastOf(archive, earlier) : (known ?? null)
   // A series that cannot be filled would stop all archiving. Events are offloaded in order, so a node that has the next ones has the rest.
   const ends = from === null || from.number === 0 ? undefined : (await readIncrement(archive, from)).ends
   for (const partition of init.partitions())

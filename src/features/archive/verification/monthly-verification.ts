@@ -1,4 +1,7 @@
 // The paced verification that the writer runs in the background. One instance lives as long as its node is the writer.
+
+import { sliceLength } from '../../../time/slices.ts'
+import { nextTurn } from '../../../time/waiting.ts'
 import type { ArchiveLayout } from '../format/archive-layout.ts'
 import type { IncrementRef } from '../format/increment.ts'
 import type { VerificationMembers } from './verification-members.ts'
@@ -102,6 +105,7 @@ export class MonthlyVerification {
       if (last === undefined && layout.isCold(ref)) {
         last = layout.extentAt(ref).last
         cold += 1
+        if (cold % sliceLength === 0) await nextTurn(clock)
       } else if (last === undefined) {
         const at = { ref, previous: this.#previous }
         const visit = await visitObject(this.#context, layout, at, { signal: closed, isPaced: true })

@@ -6,6 +6,8 @@ import type {
   RepairedArchiveObject,
 } from '../../../api/archive-repair.ts'
 import { GlynError } from '../../../core/errors.ts'
+import { sliceLength } from '../../../time/slices.ts'
+import { nextTurn } from '../../../time/waiting.ts'
 import { firstIncrementRef } from '../format/archive-layout.ts'
 import type { IncrementRef } from '../format/increment.ts'
 import type { VerifiedIncrement } from './verify-object.ts'
@@ -43,6 +45,7 @@ export async function repairArchive(
     if (layout.isCold(ref)) {
       last = layout.extentAt(ref).last
       cold += 1
+      if (cold % sliceLength === 0) await nextTurn(context.clock)
     } else {
       const visited = await visitObject(context, layout, { ref, previous: verified }, options)
       const { repaired: fixed = [], damaged: left = [] } = visited.examined ?? {}

@@ -7,7 +7,7 @@ import type { LogCopy } from '../../../readers/log-copy.ts'
 import { isWithinRun } from '../../../store/removed-entry.ts'
 import { nextTurn } from '../../../time/waiting.ts'
 import { type ArchiveLayout, type Extent, readIncrement } from '../format/archive-layout.ts'
-import { lastRepairMs, objectName, objectsWith, type Span, seriesPrefix } from '../format/archive-names.ts'
+import { lastRepairMs, objectName, type Span, seriesPrefix } from '../format/archive-names.ts'
 import { ignoreDamage } from '../format/archive-series.ts'
 import {
   type End,
@@ -155,9 +155,10 @@ async function salvageExtent(
   extent: Extent,
   { store, layout, signal }: RepairContext,
 ): Promise<readonly Increment[]> {
-  const object = objectsWith(layout.archive.objects(extent.series), extent.first).find(
-    ({ name }) => name === extent.name,
-  )
+  const object = layout.archive
+    .objects(extent.series)
+    .holding(extent.first)
+    .find(({ name }) => name === extent.name)
   const bytes = object === undefined ? null : await store.read(object.name, signal)
   if (object === undefined || bytes === null) return []
   const increments = await salvageObject(bytes, object)
@@ -225,7 +226,7 @@ async function writeObject(increments: readonly Increment[], init: RepairContext
 
 function nameOf(span: Span, { layout: { archive }, extents: [{ series }], clock }: RepairContext): string {
   const of = { cluster: archive.cluster, series }
-  const earlierMs = lastRepairMs(objectsWith(archive.objects(series), span.first))
+  const earlierMs = lastRepairMs(archive.objects(series).holding(span.first))
   const name = `${objectName(of, span)}.${Math.max(Math.floor(clock.wallTime()), earlierMs + 1)}`
   // Release 0.4.0 reads the start of a later series from the object that is listed first, and tries no other. One more zero sorts first.
   return series > 1 && span.first === 1 ? name.replace(seriesPrefix(of), `${seriesPrefix(of)}0`) : name

@@ -2,7 +2,7 @@
 import { GlynError, hasCode } from '../../../core/errors.ts'
 import { packageVersion } from '../../../platform/version.ts'
 import { findDeletionAfter } from '../../retention/index.ts'
-import { type ArchiveObject, objectName, seriesPrefix, sortObjects } from '../format/archive-names.ts'
+import { type ArchiveObject, nameBefore, objectName, seriesPrefix } from '../format/archive-names.ts'
 import {
   type Ends,
   encodeObject,
@@ -11,6 +11,7 @@ import {
   incrementBytesTarget,
   pack,
 } from '../format/increment.ts'
+import { listOnce } from '../format/list-archive.ts'
 import { removeIfAllowed } from '../locations/probe-location.ts'
 import type { Inventory } from './archive-inventory.ts'
 import { isCompletePoint, lagOf, staleTail, type Tail } from './archive-tail.ts'
@@ -64,7 +65,7 @@ export async function appendIncrements(
     const previous = tail.isStored ? await findPrevious(context, inventory, tail) : undefined
     const object = await upload(context, next, batch.frames.splice(0))
     const newestSeries = await checkOwnership(context, { series: next.series, object, previous })
-    inventory.add(next.series, object)
+    inventory.objects(next.series).add(object)
     tail = next
     batch.bytes = 0
     const progress = point === null ? { done: total - lagOf(ends, positions), total } : null
@@ -130,7 +131,10 @@ async function findPrevious(
   inventory: Inventory,
   { series, number }: Tail,
 ): Promise<ArchiveObject> {
-  const object = inventory.objects(series).findLast(({ last }) => last === number)
+  const object = inventory
+    .objects(series)
+    .holding(number)
+    .findLast(({ last }) => last === number)
   // A cold object cannot be read, but the listing after the upload shows whether it exists.
   if (object?.coldClass !== undefined) return object
   if (object !== undefined && (await store.read(object.name, closed, { bytesMax: 1 })) !== null) return object
@@ -172,7 +176,7 @@ async function upload(context: WriterContext, tail: Tail, frames: readonly Buffe
  * Returns the highest series.
  */
 async function checkOwnership(
-  { store, settings, closed }: WriterContext,
+  { store, clock, settings, closed }: WriterContext,
   written: {
     readonly series: number
     readonly object: ArchiveObject
@@ -181,14 +185,14 @@ async function checkOwnership(
 ): Promise<number> {
   const { series, object, previous } = written
   const cluster = settings().clusterId
-  const after = previous?.name.slice(0, previous.name.lastIndexOf('-')) ?? seriesPrefix({ cluster, series })
-  const found = sortObjects(await store.list(`${cluster}/`, closed, { after })).get(cluster)
-  const listed = found?.get(series) ?? []
+  const after = previous === undefined ? seriesPrefix({ cluster, series }) : nameBefore(previous)
+  const found = await listOnce(store, cluster, { clock, signal: closed, after })
+  const listed = found.get(series)?.all ?? []
   const hasPrevious =
     previous === undefined ||
     listed.some(({ name, bytes }) => name === previous.name && bytes === previous.bytes)
   const newest = listed.filter(({ last }) => last >= object.last)
   if (!hasPrevious || newest.length !== 1 || newest[0]?.name !== object.name)
     throw staleTail(`another node has written or merged increment ${object.last} of series ${series}`)
-  return Math.max(...(found?.keys() ?? []))
+  return Math.max(...found.keys())
 }

@@ -1,7 +1,8 @@
 // On members that do not write the archive: checks that they could take over, and counts the increments that they see.
 
-import { type ArchiveObject, highestNumber, objectsWith, sortObjects } from '../format/archive-names.ts'
+import { type ArchiveObject, nameBefore } from '../format/archive-names.ts'
 import { decodeObject, type Ends } from '../format/increment.ts'
+import { type Listing, listOnce } from '../format/list-archive.ts'
 import { checkPresence } from './archive-inventory.ts'
 import type { WriterContext } from './writer-context.ts'
 
@@ -13,31 +14,25 @@ export interface ArchiveFollower {
 }
 
 export function createArchiveFollower(context: WriterContext): ArchiveFollower {
-  const { store, closed } = context
+  const { store, clock, closed } = context
   /** The highest increment number of each series. */
   const highest = new Map<number, number>()
   let newest: ArchiveObject | undefined
 
-  async function listAfter(
-    after?: string,
-  ): Promise<ReadonlyMap<number, readonly ArchiveObject[]> | undefined> {
-    const cluster = context.settings().clusterId
-    return sortObjects(await store.list(`${cluster}/`, closed, after === undefined ? {} : { after })).get(
-      cluster,
-    )
-  }
+  const listAfter = (after?: string): Promise<Listing> =>
+    listOnce(store, context.settings().clusterId, { clock, signal: closed, after })
 
   async function poll(): Promise<number> {
     // The listing starts at the newest known object. It is empty only if that object was merged and nothing followed, or is lost.
-    let found = newest && (await listAfter(newest.name.slice(0, newest.name.lastIndexOf('-'))))
-    if (found === undefined) {
+    let found = newest && (await listAfter(nameBefore(newest)))
+    if (found === undefined || found.size === 0) {
       found = await listAfter()
       highest.clear()
     }
-    await checkPresence(context, found !== undefined)
-    for (const [series, objects] of found ?? []) highest.set(series, highestNumber(objects))
-    const series = Math.max(...highest.keys())
-    newest = objectsWith(found?.get(series) ?? [], highest.get(series) ?? 0).at(-1)
+    await checkPresence(context, found.size > 0)
+    for (const [series, objects] of found) highest.set(series, objects.highest)
+    const last = found.get(Math.max(...highest.keys()))
+    newest = last?.holding(last.highest).at(-1)
     return [...highest.values()].reduce((sum, count) => sum + count, 0)
   }
 

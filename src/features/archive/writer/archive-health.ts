@@ -2,7 +2,7 @@
 // Reading every byte takes a month, and is the job of check-archive.ts.
 import { messageOf } from '../../../core/errors.ts'
 import { backoffMs } from '../../../time/waiting.ts'
-import { type ArchiveObject, gapsIn, objectName, objectsWith } from '../format/archive-names.ts'
+import { type ArchiveObject, isWarm, objectName } from '../format/archive-names.ts'
 import { type ArchiveReader, branchPointOf, ignoreDamage } from '../format/archive-series.ts'
 import { decodeObject, type IncrementRef } from '../format/increment.ts'
 import type { Inventory } from './archive-inventory.ts'
@@ -57,15 +57,15 @@ export function createArchiveHealth(
     listedAtMs: never,
     failedListings: 0,
   }
-  const isUsable = ({ name, coldClass }: ArchiveObject): boolean =>
-    coldClass === undefined && !inventory.damaged.has(name)
+  const isDamaged = ({ name }: ArchiveObject): boolean => inventory.damaged.has(name)
+  const isUsable = (object: ArchiveObject): boolean => isWarm(object) && !isDamaged(object)
 
   /** Updates the inventory if the object is missing or damaged. */
   async function verify(series: number, object: ArchiveObject, { isWhole = false } = {}): Promise<boolean> {
     const isSample = !isWhole && object.bytes > verifiedBytesMax
     const bytes = await store.read(object.name, closed, isSample ? { bytesMax: 1 } : undefined)
     if (bytes === null) {
-      inventory.remove(series, object.name)
+      inventory.objects(series).remove(object)
       return false
     }
     const isIntact = isSample
@@ -81,7 +81,7 @@ export function createArchiveHealth(
     const first = { series: (state.ancestors[0] ?? tail).series, number: 1 }
     let isIntact = true
     for (const { series, number } of [first, tail])
-      for (const object of objectsWith(inventory.objects(series), number).filter(isUsable)) {
+      for (const object of inventory.objects(series).holding(number).filter(isUsable)) {
         if (await verify(series, object)) break
         isIntact = false
       }
@@ -93,29 +93,26 @@ export function createArchiveHealth(
     if (inventory.damaged.size === 0) return
     for (const { series, number } of [...state.ancestors, tail]) {
       const objects = inventory.objects(series)
-      const gaps = gapsIn(objects.filter(isUsable), number)
-      for (const object of objects.filter(({ name }) => inventory.damaged.has(name)))
-        if (
-          object.coldClass === undefined &&
-          gaps.some(gap => gap.first <= object.last && object.first <= gap.last)
-        )
+      const gaps = await objects.gaps(number, isUsable)
+      for (const object of await objects.filter(isDamaged))
+        if (isWarm(object) && gaps.some(gap => gap.first <= object.last && object.first <= gap.last))
           await verify(series, object, { isWhole: true })
     }
   }
 
   /** Describes the first increment that a restore needs and cannot read, and reports the ones that a repair can fix. */
-  function findGap(tail: Tail): string | null {
+  async function findGap(tail: Tail): Promise<string | null> {
     const messages: string[] = []
     for (const { series, number } of [...state.ancestors, tail]) {
       const objects = inventory.objects(series)
       // A cold object, or a gap that cannot be repaired, must not hide the gaps after it.
-      const present = objects.filter(({ name }) => !inventory.damaged.has(name))
-      for (const { first } of gapsIn(present, number)) onDamage({ series, number: first })
-      const [gap] = gapsIn(objects.filter(isUsable), number)
+      for (const { first } of await objects.gaps(number, object => !isDamaged(object)))
+        onDamage({ series, number: first })
+      const [gap] = await objects.gaps(number, isUsable)
       if (gap === undefined) continue
-      const [holder] = objectsWith(objects, gap.first)
+      const [holder] = objects.holding(gap.first)
       if (holder?.coldClass !== undefined) {
-        const count = objects.filter(({ coldClass }) => coldClass !== undefined).length
+        const count = (await objects.filter(object => !isWarm(object))).length
         const others = count > 1 ? `, and so are ${count - 1} more objects` : ''
         messages.push(
           `${holder.name} is in the storage class ${holder.coldClass}, which a restore cannot read${others}. Remove the lifecycle rule, and move the objects back to a class with immediate access`,
@@ -155,7 +152,7 @@ export function createArchiveHealth(
     } catch (error) {
       unreadable = describeFailedRead(error)
     }
-    conclude(findGap(tail) ?? unreadable)
+    conclude((await findGap(tail)) ?? unreadable)
   }
 
   async function check(tail: Tail, { isForced }: { readonly isForced: boolean }): Promise<void> {
@@ -168,7 +165,7 @@ export function createArchiveHealth(
       if (!isForced && clock.now() - state.readAtMs < readEveryMs) return
       state.readAtMs = clock.now()
       const result = await readEnds(tail).catch(describeFailedRead)
-      if (result === true) return hasFailed ? conclude(findGap(tail)) : undefined
+      if (result === true) return hasFailed ? conclude(await findGap(tail)) : undefined
       if (result !== false && hasFailed) return
       // A listing confirms a new failure, because a repair or another writer may have replaced the object.
     }

@@ -1,7 +1,7 @@
 // The writer's record of the objects in the archive. A full listing fills it, and the writer's own changes keep it current in between.
 import { GlynError } from '../../../core/errors.ts'
-import { type ArchiveObject, compareSpans, highestNumber } from '../format/archive-names.ts'
 import { type ArchiveReader, readArchive } from '../format/archive-series.ts'
+import { SeriesObjects } from '../format/series-objects.ts'
 import type { WriterContext } from './writer-context.ts'
 
 export interface Inventory {
@@ -9,38 +9,30 @@ export interface Inventory {
   readonly damaged: Set<string>
   /** Lists the whole archive. Throws INVALID_ARGUMENT if the archive has disappeared. */
   refresh(): Promise<ArchiveReader>
-  /** Sorted by {@link compareSpans}. */
-  objects(series: number): readonly ArchiveObject[]
-  add(series: number, object: ArchiveObject): void
-  remove(series: number, name: string): void
+  /** The writer records its changes in the result. */
+  objects(series: number): SeriesObjects
   /** The number of increments in all series before this one. */
   incrementsBefore(series: number): number
 }
 
 export function createInventory(context: WriterContext): Inventory {
-  let bySeries = new Map<number, ArchiveObject[]>()
-  const objects = (series: number): readonly ArchiveObject[] => bySeries.get(series) ?? []
+  const { store, clock, closed } = context
+  let bySeries = new Map<number, SeriesObjects>()
   return {
     damaged: new Set(),
     async refresh() {
-      const archive = await readArchive(context.store, context.settings().clusterId, context.closed)
+      const archive = await readArchive(store, context.settings().clusterId, { clock, signal: closed })
       await checkPresence(context, archive.series().length > 0)
-      bySeries = new Map(archive.series().map(series => [series, [...archive.objects(series)]]))
+      bySeries = new Map(archive.series().map(series => [series, archive.objects(series)]))
       return archive
     },
-    objects,
-    add(series, object) {
-      const all = bySeries.get(series) ?? []
-      bySeries.set(series, all)
-      const before = all.findLastIndex(other => compareSpans(other, object) <= 0)
-      if (all[before]?.name !== object.name) all.splice(before + 1, 0, object)
-    },
-    remove(series, name) {
-      const index = objects(series).findLastIndex(object => object.name === name)
-      if (index >= 0) bySeries.get(series)?.splice(index, 1)
+    objects(series) {
+      const objects = bySeries.get(series) ?? new SeriesObjects(clock)
+      bySeries.set(series, objects)
+      return objects
     },
     incrementsBefore: series =>
-      [...bySeries].reduce((sum, [other, all]) => (other < series ? sum + highestNumber(all) : sum), 0),
+      [...bySeries].reduce((sum, [other, { highest }]) => (other < series ? sum + highest : sum), 0),
   }
 }
 

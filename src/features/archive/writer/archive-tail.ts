@@ -3,7 +3,6 @@ import { GlynError, hasCode } from '../../../core/errors.ts'
 import { formatIds } from '../../../core/format.ts'
 import type { Positions } from '../../../core/position.ts'
 import { withHardDeadline } from '../../../time/waiting.ts'
-import { highestNumber, objectsWith } from '../format/archive-names.ts'
 import { type ArchiveReader, ignoreDamage, readIncrementsBackward } from '../format/archive-series.ts'
 import type { End, Ends, Increment, IncrementRef } from '../format/increment.ts'
 import { salvageObject } from '../verification/salvage-object.ts'
@@ -43,7 +42,7 @@ export async function findTail(
   forkAt?: IncrementRef | null,
 ): Promise<FoundTail> {
   const series = archive.series().at(-1) ?? 0
-  const end = { series, number: highestNumber(archive.objects(series)) }
+  const end = { series, number: archive.objects(series).highest }
   const offloaded = (await context.offloaded?.()) ?? new Map<number, End>()
   const intact = forkAt === null ? null : await lastMatching(context, archive, forkAt ?? end, offloaded)
   const needsOffloaded = lagOf(intact?.increment.ends ?? new Map(), positionsOf(offloaded)) > 0
@@ -113,7 +112,7 @@ async function lastSalvaged(
   end: IncrementRef,
   offloaded: Ends,
 ): Promise<Candidate | null> {
-  const [object] = objectsWith(archive.objects(end.series), end.number)
+  const [object] = archive.objects(end.series).holding(end.number)
   if (object === undefined || (await archive.read(end).catch(ignoreDamage)) !== null) return null
   const bytes = await context.store.read(object.name, context.closed)
   const increments = bytes === null ? [] : await salvageObject(bytes, object)

@@ -2,7 +2,6 @@
 import type { ArchiveState } from '../../../api/archive-status.ts'
 import { hasCode } from '../../../core/errors.ts'
 import { formatToken } from '../../../core/token.ts'
-import { highestNumber, mergeGroupSize } from '../format/archive-names.ts'
 import type { ArchiveReader } from '../format/archive-series.ts'
 import { type Ends, type IncrementRef, isAheadOfClock } from '../format/increment.ts'
 import { type Capabilities, probeLocation } from '../locations/probe-location.ts'
@@ -11,6 +10,7 @@ import { createArchiveHealth } from './archive-health.ts'
 import { checkPresence, createInventory } from './archive-inventory.ts'
 import { findTail, isStaleTail, lagOf, matchesHistory, positionsOf, type Tail } from './archive-tail.ts'
 import { mergeNext } from './merge-objects.ts'
+import { mergeGroupSize } from './plan-merge.ts'
 import type { WriterContext } from './writer-context.ts'
 
 export type WriterStatus = Pick<
@@ -92,7 +92,7 @@ export function createArchiveWriter(
     if (state.fork?.newest === series) return state.fork.ref
     state.fork = null
     // The numbers of lost increments are not used again, because an operator may put the objects back.
-    const number = highestNumber(archive.objects(series))
+    const number = archive.objects(series).highest
     return state.tail?.series === series && state.tail.number > number ? { series, number } : undefined
   }
 
@@ -124,8 +124,8 @@ export function createArchiveWriter(
       if (match === 'yes') state.tailIs = 'current'
     }
     await health.check(tail, { isForced })
-    const intact = inventory.objects(tail.series).filter(({ name }) => !inventory.damaged.has(name))
-    return tail.isStored && highestNumber(intact) !== tail.number ? await locateTail() : tail
+    const newest = inventory.objects(tail.series).highestOf(({ name }) => !inventory.damaged.has(name))
+    return tail.isStored && newest !== tail.number ? await locateTail() : tail
   }
 
   function onAppended({ tail, newestSeries, progress }: Appended): void {

@@ -1,11 +1,12 @@
 // Merges small objects into larger ones, so that a year of increments is a few hundred objects. Nothing is deleted before the merged object has
 // been read back, so a merge can be interrupted at any step.
 
-import { type ArchiveObject, type MergePlan, objectName, planNextMerge } from '../format/archive-names.ts'
+import { type ArchiveObject, objectName } from '../format/archive-names.ts'
 import { ignoreDamage } from '../format/archive-series.ts'
 import { decodeObject, encodeObject, type Increment } from '../format/increment.ts'
 import { removeIfAllowed } from '../locations/probe-location.ts'
 import type { Inventory } from './archive-inventory.ts'
+import { type MergePlan, planNextMerge } from './plan-merge.ts'
 import type { WriterContext } from './writer-context.ts'
 
 const mergedBytesMax = 32 * 1024 * 1024
@@ -19,8 +20,9 @@ export async function mergeNext(
   inventory: Inventory,
   series: number,
 ): Promise<MergeResult> {
-  const { store, closed } = context
-  const merge = planNextMerge(inventory.objects(series), mergedBytesMax, inventory.damaged)
+  const { store, clock, closed } = context
+  const objects = inventory.objects(series)
+  const merge = await planNextMerge(objects, { clock, bytesMax: mergedBytesMax, damaged: inventory.damaged })
   if (merge === null) return 'nothing-due'
   const { span, parts } = merge
   const name = objectName({ cluster: context.settings().clusterId, series }, span)
@@ -28,7 +30,7 @@ export async function mergeNext(
   async function readOrReport(object: Omit<ArchiveObject, 'bytes'>): Promise<readonly Increment[] | null> {
     const bytes = await store.read(object.name, closed)
     if (bytes === null) {
-      inventory.remove(series, object.name)
+      objects.remove(object)
       return null
     }
     const increments = await decodeObject(bytes, object.name, { span: object }).catch(ignoreDamage)
@@ -47,14 +49,14 @@ export async function mergeNext(
       increments.push(read)
     }
     const bytes = await writeMerged(context, { ...merge, name }, encodeObject(increments.flat()))
-    inventory.add(series, { ...span, name, bytes })
+    objects.add({ ...span, name, bytes })
   }
 
   // The order is ascending. The detection of stale writers in append-increments.ts relies on that.
   for (const part of parts) {
     if (context.isStopping?.() === true) return 'interrupted'
     if (!(await removeIfAllowed(context, part.name))) return 'deletion-forbidden'
-    inventory.remove(series, part.name)
+    objects.remove(part)
   }
   return 'merged'
 }

@@ -1,5 +1,5 @@
 // Breaks the archive and the key location, as the seed decides, and heals them.
-import { sortObjects } from '../../../features/archive/index.ts'
+import { parseObject } from '../../../features/archive/index.ts'
 import type { Dice } from '../seeded-random.ts'
 import type { Trace } from '../trace.ts'
 import type { VirtualTime } from '../virtual-time.ts'
@@ -91,9 +91,9 @@ export function createStorageFaults(init: {
 
 /** An archive without any object needs an operator, so this leaves out the last object and those that are being merged. */
 function expendableObjects({ objects }: FaultyBucket): readonly string[] {
-  const listed = [...objects].map(([name, bytes]) => ({ name, bytes: bytes.length }))
-  const alone = [...sortObjects(listed).values()]
-    .flatMap(cluster => [...cluster.values()])
+  const parsed = [...objects].flatMap(([name, bytes]) => parseObject({ name, bytes: bytes.length }) ?? [])
+  const alone = [...Map.groupBy(parsed, ({ cluster, series }) => `${cluster}/${series}`).values()]
+    .map(series => series.map(({ object }) => object).sort((a, b) => a.first - b.first))
     .flatMap(series =>
       series.filter(one =>
         series.every(other => other === one || other.last < one.first || one.last < other.first),

@@ -1,0 +1,31 @@
+// Tracks the newest time in an archive. While the archive does not grow, only its end is listed.
+import type { Clock } from '../../../core/clock.ts'
+import { type ArchiveObject, nameBefore } from '../format/archive-names.ts'
+import { readArchive } from '../format/archive-series.ts'
+import { listOnce } from '../format/list-archive.ts'
+import type { ReadOnlyStore } from '../locations/read-queue.ts'
+
+/** The function returns the time of the first increment in the last object of the newest series, or null if the archive is empty. */
+export function trackNewestTime(init: {
+  readonly archive: ReadOnlyStore
+  readonly clock: Clock
+  readonly cluster: () => string
+  readonly closed: AbortSignal
+}): () => Promise<number | null> {
+  const options = { clock: init.clock, signal: init.closed }
+  let known: { readonly object: ArchiveObject; readonly timeMs: number } | undefined
+
+  async function isLast(object: ArchiveObject): Promise<boolean> {
+    const end = await listOnce(init.archive, init.cluster(), { ...options, after: nameBefore(object) })
+    return end.get(Math.max(...end.keys()))?.all.at(-1)?.name === object.name
+  }
+
+  return async () => {
+    if (known !== undefined && (await isLast(known.object))) return known.timeMs
+    const archive = await readArchive(init.archive, init.cluster(), options)
+    const series = archive.series().at(-1) ?? 0
+    const object = archive.objects(series).all.at(-1)
+    known = object && { object, timeMs: Date.parse((await archive.first(series, object)).madeAt) }
+    return known?.timeMs ?? null
+  }
+}
