@@ -1,28 +1,51 @@
 // One rule for every periodic job: while nothing changes, a round costs the same at two sizes of the data.
-// The test meters the ports of whole nodes, so it covers a new job as soon as the application below turns its feature on.
+// The test meters the ports and the code of whole nodes, so it covers a new job as soon as the application below turns its feature on.
+// Runs in its own process: it turns on V8's coverage counters.
 
 import { hash } from 'node:crypto'
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
+import { createDiskWatch } from '../../src/diagnosis/disk.ts'
 import { KeyCopyWriter } from '../../src/features/archive/keys/key-copy-writer.ts'
 import { after, defineAggregate, defineHandler, defineProcess, defineQuery, send } from '../../src/index.ts'
+import { systemClock } from '../../src/platform/system-clock.ts'
 import { referenceOf } from '../../src/store/event-cipher.ts'
 import { createMemoryKeyStore } from '../../src/store/memory/memory-key-store.ts'
+import { objectsAfter } from '../features/archive/aged-archive.ts'
 import { customer, locations } from '../features/archive/customers.ts'
-import { archive, ledger, pay } from '../features/archive/damaged-archive.ts'
+import { archive, ledger, objectsOf, pay, statusOf } from '../features/archive/damaged-archive.ts'
+import { archivedIn, nodeWithArchive } from '../features/archive/node-with-archive.ts'
+import { startArchiver } from '../features/archive/some-archive.ts'
+import { added, logOf } from '../features/backup/some-log.ts'
+import { meterCode } from '../support/code-meter.ts'
+import { directoryOf } from '../support/directory-of.ts'
 import { hangDeadlineMs } from '../support/hang-deadline.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 import { accountKeptFor, orderKeptFor } from './shop.ts'
 
 t.setTimeout(hangDeadlineMs)
 
+const takeCodeCosts = meterCode(t)
+
 const minuteMs = 60_000
-/** Every job has a round in this time, except the archive's listings (`large-archive.long.ts`) and the measurement of disk use. */
+const dayMs = 24 * 60 * minuteMs
+/** Every job has a round in this time, or after a jump of the clock. */
 const idleMs = 2 * minuteMs
 /** The smaller size already fills a reader's page of 50 events, and the list of 200 blocked removals. */
 const [small, large] = [50, 200]
-/** The key copy's verification makes these calls. It must cover everything, so a test below bounds its step instead. */
-const ofKeyVerification = /^(s3:\/\/keys\.(list|read)|keys\.(find|isForgotten))$/
+const exempt = [
+  // The key copy's verification must cover everything, so a test below bounds its step instead.
+  /^(s3:\/\/keys\.(list|read)|keys\.(find|isForgotten))$/,
+  /(key-(fingerprints|store|objects|copy-writer)|known-keys-codec|merged-keys|core\/names)\.ts$/,
+  // These lists have limits above both sizes: 1,200 blocked events, and an hour of samples.
+  /(rule-scan|blocked-removals|diagnosis\/activity)\.ts$/,
+  // Binary searches grow visibly among a handful of objects. A test below compares thousands.
+  /series-objects\.ts$/,
+  // This file stands in for PostgreSQL.
+  /memory-key-database\.ts$/,
+]
+/** The archive's hourly check must cover everything, too. */
+const ofArchiveCheck = /^(s3:\/\/archive\.list|features\/archive\/(format\/|writer\/archive-health))/
 /** Jitter moves a round into or out of the measured time. A cost that follows the data grows fourfold. */
 const allowedOf = cost => 1.25 * cost + 20
 
@@ -135,7 +158,26 @@ function metered(name, port, costs) {
   })
 }
 
-const meteredPorts = costs => ports => ({
+/** The rare jobs compare times, so a jump makes them due without the cost of the hours in between. */
+const jumping = (clock, jumped) => ({ ...clock, now: () => clock.now() + jumped.ms })
+
+/** Adds the costs of the code to those that the ports report during the work. */
+async function costsOf(work, costs = new Map()) {
+  costs.clear()
+  takeCodeCosts()
+  await work()
+  return new Map([...costs, ...takeCodeCosts()])
+}
+
+function compareCosts(t, few, many, ignored = []) {
+  const grown = [...many]
+    .map(([name, cost]) => ({ name, before: few.get(name) ?? 0, cost }))
+    .filter(({ name, before, cost }) => cost > allowedOf(before) && !ignored.some(one => one.test(name)))
+  t.same(grown, [], `none of ${many.size} costs follows the data`)
+}
+
+const meteredPorts = (costs, jumped) => ports => ({
+  clock: jumping(ports.clock, jumped),
   async openDirectory(request) {
     const { store, keys, ...others } = await ports.openDirectory(request)
     return { ...others, store: metered('store', store, costs), keys: metered('keys', keys, costs) }
@@ -145,7 +187,7 @@ const meteredPorts = costs => ports => ({
 })
 
 async function idleCosts(t, engine, size) {
-  const costs = new Map()
+  const [costs, jumped, rounds] = [new Map(), { ms: 0 }, {}]
   await onVirtualTime(
     t,
     async world => {
@@ -157,33 +199,123 @@ async function idleCosts(t, engine, size) {
       )
       const tuning = { blocks: { charactersMin: 2000 }, newestEntries: 10 }
       const offloading = engine === 'raft' ? { compressAfter: 0, keepLocalMs: 5000, archiveAlone: true } : {}
-      const node = await world.start('a', { ...application, ...offloading }, tuning, meteredPorts(costs))
-      await world.start('b', application, tuning, meteredPorts(costs))
+      const node = await world.start(
+        'a',
+        { ...application, ...offloading },
+        tuning,
+        meteredPorts(costs, jumped),
+      )
+      await world.start('b', application, tuning, meteredPorts(costs, jumped))
       await addData(world, node, size)
       await world.until(
         async () => (await node.status()).queries.every(({ lag }) => !lag),
         'the queries have caught up',
       )
       await world.advance(1.5 * minuteMs)
-      costs.clear()
-      await world.advance(idleMs)
+      rounds.frequent = await costsOf(() => world.advance(idleMs), costs)
+      jumped.ms += 61 * minuteMs
+      rounds.rare = await costsOf(() => world.advance(20_000), costs)
+      // A virtual node has no directory, and so would never measure its disk use.
+      const [store, { feed }] = [metered('store', world.diskOf('b').store, costs), world.partsOf('b')]
+      const disk = createDiskWatch({
+        path: directoryOf(t),
+        clock: world.clock,
+        store,
+        heads: () => feed.heads(),
+      })
+      rounds.disk = await costsOf(disk, costs)
     },
     { engine },
   )
-  return costs
+  return rounds
 }
 
 for (const engine of ['raft', 'database'])
   t.test(`idle nodes cost the same with four times the data (${engine})`, async t => {
-    const few = await idleCosts(t, engine, small)
+    const [few, many] = [await idleCosts(t, engine, small), await idleCosts(t, engine, large)]
     for (const call of ['store.readPartition', 'keys.fingerprints', 'mesh.send', 's3://archive.read'])
-      t.ok(few.get(call) > 0, `${call} is metered`)
-    for (const [call, cost] of await idleCosts(t, engine, large)) {
-      if (ofKeyVerification.test(call)) continue
-      const before = few.get(call) ?? 0
-      t.ok(cost <= allowedOf(before), `${call} costs ${Math.round(before)}, and then ${Math.round(cost)}`)
-    }
+      t.ok(few.frequent.get(call) > 0, `${call} is metered`)
+    t.ok(few.rare.get('features/archive/writer/archive-follower.ts') > 0, 'a follower has polled')
+    t.ok(few.disk.get('store.statistics') > 0, 'the disk use was measured')
+    compareCosts(t, few.frequent, many.frequent, exempt)
+    compareCosts(t, few.rare, many.rare, [...exempt, ofArchiveCheck])
+    compareCosts(t, few.disk, many.disk)
   })
+
+t.test('offloading does not scan the archive again for a block that is still too young', async t => {
+  const clock = { ...systemClock }
+  const { store, leaving, reading } = await nodeWithArchive(t, { keepMs: 0, clock })
+  const range = { afterIndex: 0, throughIndex: 300, limit: 300 }
+  const [, { firstIndex, lastIndex }] = store.archivable.ends(1, range)
+  const timeAt = index => store.readPartition(1, range).events[index - 1].timeMs
+  const [firstMs, lastMs] = [timeAt(firstIndex), timeAt(lastIndex)]
+  clock.wallTime = () => firstMs + 1
+  await leaving.work()
+  t.equal(archivedIn(store), 2 * (firstIndex - 1))
+  const listings = t.capture(reading, 'list', reading.list)
+  await leaving.work()
+  t.equal(listings().length, 0)
+  clock.wallTime = () => lastMs + 1
+  await leaving.work()
+  t.equal(archivedIn(store), 2 * lastIndex)
+})
+
+t.test('offloading lists only the end of an archive whose newest time holds it back', async t => {
+  const keepMs = Date.now()
+  const clock = { ...systemClock, wallTime: () => 3 * keepMs }
+  const { store, leaving, reading, archive, entries } = await nodeWithArchive(t, { keepMs, clock })
+  await leaving.work()
+  const listings = t.capture(reading, 'list', reading.list)
+  await leaving.work()
+  t.same(await Promise.all(listings().map(async ({ returned }) => (await returned).length)), [1])
+  t.equal(archivedIn(store), 0)
+  entries.set(3, logOf([added('later', 1)]))
+  await startArchiver(archive, { entries }, { clock }).flush(new AbortController().signal)
+  await leaving.work()
+  t.ok(archivedIn(store) > 0, 'a later restore point lets it continue')
+})
+
+/** Both sizes fill two slices of a listing. */
+const [fewObjects, manyObjects] = [4000, 16_000]
+
+/** Returns the result of `measure`, which gets a stopped node whose archive has this many objects. */
+async function withAgedArchive(t, count, measure) {
+  let result = new Map()
+  await onVirtualTime(t, async world => {
+    const bucket = world.bucket(archive)
+    bucket.forbidsDeletion = true
+    await pay(world, await world.start('a', ledger))
+    await world.stop('a')
+    const last = objectsOf(world).at(-1)
+    for await (const [name, bytes] of objectsAfter(last, bucket.objects.get(last), count))
+      bucket.objects.set(name, bytes)
+    const start = (name, changeClock) =>
+      world.start(name, { ...ledger, timing: application.timing }, {}, ({ clock }) => ({
+        clock: changeClock(clock),
+      }))
+    result = await measure({ world, bucket, start, count })
+  })
+  return result
+}
+
+t.test('between two hourly checks, members cost the same with four times the archive', async t => {
+  async function measure({ world, start, count }) {
+    const jumped = { ms: 0 }
+    const node = await start('a', clock => jumping(clock, jumped))
+    await start('b', clock => jumping(clock, jumped))
+    await world.advance(5000)
+    // This lets the leaderships settle, because a new writer lists everything.
+    jumped.ms += minuteMs
+    await world.advance(30_000)
+    t.ok((await statusOf(node)).increments >= count)
+    jumped.ms += 11 * minuteMs
+    return await costsOf(() => world.advance(20_000))
+  }
+  const few = await withAgedArchive(t, fewObjects, measure)
+  for (const file of ['archive-follower', 'archive-health'])
+    t.ok(few.get(`features/archive/writer/${file}.ts`) > 0, `${file} has had a round`)
+  compareCosts(t, few, await withAgedArchive(t, manyObjects, measure))
+})
 
 // Verification must read everything, so its steps are bounded instead. `scrubber.system.ts` shows the same for scrubs, on real files.
 
@@ -228,7 +360,7 @@ for (const rounds of [20, 60])
       bucket.forbidsDeletion = true
       const points = await pay(world, await world.start('a', ledger), { rounds })
       await world.stop('a')
-      world.turnCalendar(30 * 24 * 60 * minuteMs)
+      world.turnCalendar(30 * dayMs)
       bucket.latencyMs = 0
       // On this clock, every piece of work takes at least a millisecond.
       let workMs = 0
@@ -246,3 +378,46 @@ for (const rounds of [20, 60])
       t.ok(most <= 15, `at most ${most} objects are read in 100 ms`)
     }),
   )
+
+const archiveStates = {
+  'awaits merging'({ bucket }) {
+    bucket.forbidsDeletion = false
+  },
+  'is cold and overdue'({ world, bucket }) {
+    for (const name of objectsOf(world).slice(0, -1)) bucket.cold.set(name, 'GLACIER')
+    world.turnCalendar(30 * dayMs)
+  },
+}
+
+for (const [state, prepare] of Object.entries(archiveStates))
+  t.test(`the steps of the start and the hourly check stay the same in an archive that ${state}`, async t => {
+    async function measure({ world, bucket, start, count }) {
+      prepare({ world, bucket })
+      const [largest, jumped] = [new Map(), { ms: 0 }]
+      function endStep() {
+        for (const [file, cost] of takeCodeCosts())
+          if (file.startsWith('features/archive/')) largest.set(file, Math.max(cost, largest.get(file) ?? 0))
+      }
+      takeCodeCosts()
+      const node = await start('a', clock => ({
+        ...jumping(clock, jumped),
+        soon(action) {
+          endStep()
+          return clock.soon(action)
+        },
+      }))
+      await world.until(async () => (await statusOf(node)).increments >= count, 'the archive is listed')
+      await world.advance(1000)
+      bucket.listedCount = 0
+      jumped.ms += 61 * minuteMs
+      await world.advance(10_000)
+      endStep()
+      t.ok(bucket.listedCount > count, 'the hourly check has listed everything')
+      return largest
+    }
+    compareCosts(
+      t,
+      await withAgedArchive(t, fewObjects, measure),
+      await withAgedArchive(t, manyObjects, measure),
+    )
+  })

@@ -41,6 +41,7 @@ export async function nodeWithArchive(
     boundOf = async () => ({ throughIndex: 1e6, heldUpBy: null }),
     keepMs = -1e6,
     elections = 0,
+    clock = systemClock,
   }: {
     readonly events?: number
     readonly fetchedBytesMax?: number
@@ -48,6 +49,8 @@ export async function nodeWithArchive(
     readonly keepMs?: number
     /** Before the first command. */
     readonly elections?: number
+    /** The clock of the offloader. */
+    readonly clock?: typeof systemClock
   } = {},
 ) {
   const folder = directoryOf(t)
@@ -95,6 +98,7 @@ export async function nodeWithArchive(
   store.archivable.fetchWith(fetch)
   const leaving = createOffloader({
     ...shared,
+    clock,
     keepMs,
     boundOf,
     blocks: store.archivable,
