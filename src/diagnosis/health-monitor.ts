@@ -96,6 +96,7 @@ export function startHealthMonitor(needs: HealthNeeds): HealthMonitor {
       own ? cachedClusterData() : fetchClusterData(),
       own ? poller.last() : poller.ask(),
     ])
+    closed.throwIfAborted()
     const sources = collect({ ...remote, others })
     const problems = watch.check(sources, { isClusterWide: true })
     return { sources, problems: mergeProblems({ peerId: self, name, problems }, own ? [] : others.reports) }
