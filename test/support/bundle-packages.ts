@@ -64,10 +64,11 @@ const nameExports = (project: string): Plugin => ({
  * loaded once. The packages come from the `node_modules` of `project`.
  */
 export async function bundlePackages(folder: string, project = checkout): Promise<void> {
-  const bundled = [...commonJsPackages, ...modulePackages, ...(project === checkout ? ['tap'] : [])]
+  const bundled = [...commonJsPackages, ...modulePackages].map(name => [name.replaceAll('/', '+'), name])
+  if (project === checkout) bundled.push(['tap', './test/node_modules/tap/index.js'])
   rmSync(folder, { recursive: true, force: true })
   await build({
-    entryPoints: Object.fromEntries(bundled.map(name => [name.replaceAll('/', '+'), name])),
+    entryPoints: Object.fromEntries(bundled),
     absWorkingDir: project,
     outdir: folder,
     bundle: true,
