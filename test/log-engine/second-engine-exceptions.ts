@@ -27,7 +27,7 @@ export const excludedFiles: Readonly<Record<string, readonly string[]>> = {
   'They bring a store of their own, so they would run on Raft again.': ['features/shared-store/'],
 }
 
-/** Single tests: the file without `.test.ts`, and the beginning of the test's name. */
+/** Single tests: the file without its ending, and the beginning of the test's name. */
 export const excludedTests: Readonly<Record<string, readonly (readonly [file: string, name: string])[]>> = {
   'They need a node without a replica of some partition, or count the replicas. Here every full node has all.':
     [

@@ -5,16 +5,16 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { runInThisProcess } from '../support/shared-process.ts'
-import { checkout, findTestFiles } from '../support/test-files.ts'
+import { checkout, findTestFiles, runsFromSource } from '../support/test-files.ts'
 import { excludedFiles, excludedTests } from './second-engine-exceptions.ts'
 
 process.env['ENGINE'] = 'database'
 t.setTimeout(20 * 60_000)
 
 const chosen = process.argv.slice(2)
-const candidates = findTestFiles('.test.ts').filter(file =>
-  /(virtual-cluster|served-world)\.ts'/.test(readFileSync(join(checkout, file), 'utf8')),
-)
+const candidates = findTestFiles('.ts')
+  .filter(runsFromSource)
+  .filter(file => /(virtual-cluster|served-world)\.ts'/.test(readFileSync(join(checkout, file), 'utf8')))
 const excluded = Object.values(excludedFiles).flat()
 const files = candidates.filter(
   file =>
@@ -26,7 +26,7 @@ const files = candidates.filter(
 const unused = new Set(Object.values(excludedTests).flat())
 
 function omitExceptions(file: string, subtest: Test): void {
-  const own = [...unused].filter(([path]) => file === `test/${path}.test.ts`)
+  const own = [...unused].filter(([path]) => file.startsWith(`test/${path}.`))
   const { test } = subtest
   Object.assign(subtest, {
     test(name: string, ...rest: unknown[]) {

@@ -4,7 +4,7 @@ import { globSync, readFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { exitWithUsageError, parseFlags } from '../support/parse-flags.ts'
-import { checkout, findTestFiles } from '../support/test-files.ts'
+import { checkout, findTestFiles, runsFromSource } from '../support/test-files.ts'
 import { type Judged, judge } from './judge.ts'
 import { changedLines, drawSample, findMutants, type Mutant } from './mutants.ts'
 import { openSavedResults } from './saved-results.ts'
@@ -15,7 +15,7 @@ const usage = `npm run mutate -- --in src/pubsub --seed 7
   --diff <commit>   draws only from the lines of tracked files that differ from this commit
   --count <n>       the size of each sample (default: 20)
   --seed <n>        chooses the sample (default: 1)
-  --tests <path>    uses only this folder of quick tests, or this test file of any kind; repeatable
+  --tests <path>    uses only the .test.ts and .slow.ts files of this folder, or this test file of any kind; repeatable
   --seconds <n>     the time per mutant for the tests outside its folder (default: 20)
   --results <file>  the saved results, from which a run resumes (default: .tap/mutation.json)
   --list            prints the sample, and runs nothing
@@ -114,7 +114,7 @@ function mutantsIn(choice: string): Mutant[] {
 function testsIn(choice: string): string[] {
   const path = relative(checkout, resolve(checkout, choice))
   const found = findTestFiles('.ts').filter(
-    file => file === path || (file.startsWith(`${path}/`) && file.endsWith('.test.ts')),
+    file => file === path || (file.startsWith(`${path}/`) && runsFromSource(file)),
   )
   return found.length > 0
     ? found

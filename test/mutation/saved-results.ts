@@ -11,7 +11,7 @@ const hashOf = (file: string): string => hash('sha1', readFileSync(join(checkout
 /** A result is valid until its test file changes, or any file of `src` or of the tests' helpers. */
 export function openSavedResults(path: string) {
   const shared = globSync('{src,test}/**/*.ts', { cwd: checkout }).filter(
-    file => !/\.(test|system|long|edge)\.ts$/.test(file),
+    file => !/\.(test|slow|system|long|edge)\.ts$/.test(file),
   )
   const version = hash(
     'sha1',

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { checkout, groupFiles } from '../support/test-files.ts'
+import { asksForOwnProcess, checkout, runsFromSource } from '../support/test-files.ts'
 
 export interface TrialPlan {
   /** The rewritten modules, by URL. */
@@ -32,7 +32,7 @@ export async function runTrial(
   timeoutMsOf: (test: string) => number,
 ): Promise<TestRun[]> {
   const first = tests.slice(0, testsPerProcessMax)
-  const alone = first.find(test => groupFiles([test]).alone.length > 0)
+  const alone = first.find(test => !runsFromSource(test) || asksForOwnProcess(test))
   const batch = alone === undefined ? first : first.slice(0, Math.max(1, first.indexOf(alone)))
   const folder = mkdtempSync(join(tmpdir(), 'glyn-'))
   // Tests of permissions use their temporary files as another user.

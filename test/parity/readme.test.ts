@@ -18,7 +18,7 @@ t.test('each row links to the tests that show it', async t => {
     const links = [...shown.matchAll(/\]\((\.[^)]+)\)/g)].map(([, path = '']) => join('test', 'parity', path))
     t.ok(links.length > 0, `${what} has a link`)
     for (const path of links) {
-      t.match(path, /^test\/(types\/\w+\.ts|.*\.(test|system|edge|long)\.ts)$/, path)
+      t.match(path, /^test\/(types\/\w+\.ts|.*\.(test|slow|system|edge|long)\.ts)$/, path)
       t.ok(existsSync(join(root, path)), path)
     }
   }

@@ -94,7 +94,7 @@ t.test('the runner passes the files of one shard to tap, and refuses an empty sh
     node_modules: { '@tapjs': { test: { 'test-built': { dist: { esm: { 'index.js': '' } } } } } },
     '.tap': {},
   })
-  for (const part of ['test/support', 'test/manual/support'])
+  for (const part of ['test/support', 'test/manual/support', 'test/released/check-out.ts', 'CONTRIBUTING.md'])
     cpSync(join(checkout, part), join(folder, part), { recursive: true })
   const replace = (file, text) => writeFileSync(join(folder, 'test/support', file), text)
   replace('build-package.ts', 'export function buildQuickPackage() {}')

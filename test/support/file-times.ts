@@ -42,11 +42,15 @@ function readChildSeconds(): number {
   return (Number(user) + Number(system)) / ticksPerSecond
 }
 
+/** Returns the records so far, without a line that another process is still writing. */
+export function readTimes(records: string): FileTime[] {
+  const lines = readFileSync(records, 'utf8').split('\n').slice(0, -1)
+  return lines.map(line => JSON.parse(line))
+}
+
 /** Returns a heading, the totals, and a line for each file, the most CPU time first. */
 export function formatTimes(records: string): string {
-  const lines = readFileSync(records, 'utf8').split('\n').slice(0, -1)
-  const rows = lines
-    .map(line => JSON.parse(line) as FileTime)
+  const rows = readTimes(records)
     .map(({ file, wallSeconds: wall, ownSeconds, childSeconds: children }) => {
       const cpu = ownSeconds + children
       return { file, cpu, children, waiting: Math.max(0, wall - cpu), wall }

@@ -19,6 +19,23 @@ export function parseFlags<T extends Options>(usage: string, options: T): Values
   }
 }
 
+/** Takes `--name value` or `--name=value` out of arguments that are otherwise passed on. A missing value is the empty string. */
+export function takeFlag(
+  args: readonly string[],
+  name: string,
+): { value: string | undefined; others: string[] } {
+  const isFlag = (arg: string): boolean => arg === name || arg.startsWith(`${name}=`)
+  const others = [...args]
+  const index = others.findIndex(isFlag)
+  if (index === -1) return { value: undefined, others }
+  const [flag = '', value = flag.slice(name.length + 1)] = others.splice(
+    index,
+    others[index] === name ? 2 : 1,
+  )
+  if (others.some(isFlag)) exitWithUsageError(`${name} is repeated. Give it once for each run.`)
+  return { value, others }
+}
+
 /** Prints a usage error and exits with 2. */
 export function exitWithUsageError(message: string): never {
   process.stderr.write(`${message}\n`)

@@ -1,22 +1,30 @@
 // Implements `npm test` and `npm run test:system`: builds the package, chooses the files and runs tap.
-import { spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { sharedInstallation } from '../manual/support/installation.ts'
+import { readAdmissions } from './admit-file.ts'
 import { buildQuickPackage } from './build-package.ts'
 import { bundlePackages } from './bundle-packages.ts'
 import { formatTimes } from './file-times.ts'
+import { takeFlag } from './parse-flags.ts'
 import { bundles } from './quick-source.ts'
 import { filesOfShard, parseShard } from './shards.ts'
 import { checkout, findTestFiles, groupFiles, systemParts } from './test-files.ts'
+import { judgeSkipped, parseDeadline, splitRequired } from './time-limit.ts'
 
 const shell = process.platform === 'win32'
 const suite = process.argv[2]
-const { shard, others: args } = parseShard(process.argv.slice(3))
+const { value: within, others } = takeFlag(process.argv.slice(3), '--within')
+const deadlineMs = within === undefined ? undefined : parseDeadline(within)
+const { shard, others: args } = parseShard(others)
 const flags = args.filter(arg => arg.startsWith('-') && arg !== '--alone')
 const chosenFiles = chooseFiles(args.filter(arg => !arg.startsWith('-')))
 const files = shard === undefined ? chosenFiles : filesOfShard(chosenFiles, shard)
+const { required, optional } =
+  deadlineMs === undefined ? { required: files, optional: [] } : splitRequired(files)
 
 // tap generates its Test class from the plugins in .taprc, but too late for the run that notices a difference. We leave out
 // @tapjs/typescript, because Node strips types itself, and @tapjs/mock, whose hooks slow down every import.
@@ -34,30 +42,90 @@ const [installation] = await Promise.all([
 ])
 
 const timeRecords = join(checkout, `.tap/times-${suite}.ndjson`)
-writeFileSync(timeRecords, '')
+const admissions = join(checkout, `.tap/admissions-${suite}.ndjson`)
+/** .ci/run counts the lines of this file. */
+const skippedList = join(checkout, `.tap/skipped-${suite}.txt`)
+for (const file of [timeRecords, admissions, skippedList]) writeFileSync(file, '')
 
-const testProcess = `--import=${new URL('./test-process.ts', import.meta.url)}`
-// Half of the quick processes often wait for disks and sockets, so more of them run at once than .taprc says.
-const jobs = suite === 'quick' ? ['--jobs=6'] : []
-const tap = spawn('tap', [...jobs, ...flags, ...writeEntries(files)], {
-  cwd: checkout,
-  stdio: 'inherit',
-  shell,
-  env: {
-    ...process.env,
-    SUITE_UNDER_TEST: suite,
-    PACKAGE_UNDER_TEST: built,
-    INSTALLATION_UNDER_TEST: installation?.folder,
-    TIME_RECORDS: timeRecords,
-    NODE_COMPILE_CACHE: join(checkout, '.tap/compile-cache'),
-    NODE_OPTIONS: [process.env['NODE_OPTIONS'], testProcess].filter(option => option !== undefined).join(' '),
-  },
-})
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => tap.kill(signal))
-tap.on('exit', code => {
-  process.exitCode = code ?? 1
-  writeFileSync(join(checkout, `.tap/times-${suite}.txt`), formatTimes(timeRecords))
-})
+let tap: ChildProcess | undefined
+let isStopped = false
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+  process.on(signal, () => {
+    isStopped = true
+    process.exitCode = 1
+    tap?.kill(signal)
+  })
+}
+
+await runFiles(required)
+await runFiles(optional, deadlineMs)
+writeFileSync(join(checkout, `.tap/times-${suite}.txt`), formatTimes(timeRecords))
+reportSkipped()
+
+/** Runs tap again if a shared process has ended early, for the files that it did not reach. */
+async function runFiles(chosen: readonly string[], deadlineMs?: number): Promise<void> {
+  if (chosen.length === 0 || isStopped) return
+  const { alone, shared } = args.includes('--alone')
+    ? { alone: chosen, shared: new Map() }
+    : groupFiles(chosen)
+  const code = await runTap([...writePrograms(shared), ...alone], deadlineMs)
+  if (code !== 0) process.exitCode = code
+  isStopped ||= code !== 0 && (flags.includes('--bail') || flags.includes('-b'))
+  if (isStopped) return
+  const admitted = readAdmissions(admissions)
+  // A process that reached no file at all has failed, and would only fail again.
+  const unfinished = [...shared.values()]
+    .map(group => Object.groupBy(group, file => admitted.get(file) ?? 'unreached'))
+    .filter(({ started, unreached }) => started !== undefined && unreached !== undefined)
+  await runFiles(
+    unfinished.flatMap(({ unreached }) => unreached),
+    deadlineMs,
+  )
+  // The last report of tap may show no failure, so this line follows it.
+  for (const { started } of unfinished) {
+    process.exitCode ||= 1
+    process.stderr.write(
+      `A shared process ended during ${started.at(-1)}. The files after it ran in a new process.\n`,
+    )
+  }
+}
+
+async function runTap(programs: readonly string[], deadlineMs: number | undefined): Promise<number> {
+  const testProcess = `--import=${new URL('./test-process.ts', import.meta.url)}`
+  // Half of the quick processes often wait for disks and sockets, so more of them run at once than .taprc says.
+  const jobs = suite === 'quick' ? ['--jobs=6'] : []
+  tap = spawn('tap', [...jobs, ...flags, ...programs], {
+    cwd: checkout,
+    stdio: 'inherit',
+    shell,
+    env: {
+      ...process.env,
+      SUITE_UNDER_TEST: suite,
+      PACKAGE_UNDER_TEST: built,
+      INSTALLATION_UNDER_TEST: installation?.folder,
+      TIME_RECORDS: timeRecords,
+      ADMISSIONS: admissions,
+      TESTS_DEADLINE_MS: deadlineMs?.toString(),
+      NODE_COMPILE_CACHE: join(checkout, '.tap/compile-cache'),
+      NODE_OPTIONS: [process.env['NODE_OPTIONS'], testProcess]
+        .filter(option => option !== undefined)
+        .join(' '),
+    },
+  })
+  const [code] = await once(tap, 'exit')
+  return code ?? 1
+}
+
+function reportSkipped(): void {
+  const admitted = readAdmissions(admissions)
+  const skipped = files.filter(file => admitted.get(file) === 'skipped')
+  if (skipped.length === 0) return
+  writeFileSync(skippedList, `${skipped.join('\n')}\n`)
+  const command = suite === 'quick' ? 'npm test' : 'npm run test:system'
+  const { report, isAcceptable } = judgeSkipped(skipped, files, command)
+  process.stderr.write(report)
+  if (!isAcceptable) process.exitCode ||= 1
+}
 
 /** Each choice is a part of the system tests, a folder or a file. No choice means the whole suite. */
 function chooseFiles(choices: readonly string[]): string[] {
@@ -89,24 +157,19 @@ function usesInstallation(file: string): boolean {
   )
 }
 
-/** Writes one program for each group of files that share a process, and returns everything that tap has to run. */
-function writeEntries(chosen: readonly string[]): string[] {
-  if (args.includes('--alone')) return [...chosen]
+/** Writes one program for each group of files that share a process. */
+function writePrograms(groups: ReadonlyMap<string, readonly string[]>): string[] {
   const folder = '.tap/shared'
   rmSync(join(checkout, folder), { recursive: true, force: true })
   mkdirSync(join(checkout, folder), { recursive: true })
-  const { alone, shared } = groupFiles(chosen)
-  const entries = [...shared].map(([name, group], index) => {
+  return [...groups].map(([name, group], index) => {
     // tap starts files in alphabetical order.
-    const entry = `${folder}/${String(index + 1).padStart(2, '0')}-${name}.mjs`
-    const program = [
-      "import { recordTime } from '../../test/support/file-times.ts'",
-      "import { runInThisProcess } from '../../test/support/shared-process.ts'",
-      `const record = (file, subtest) => subtest.on('end', () => recordTime(${JSON.stringify(timeRecords)}, file))`,
-      `runInThisProcess(${JSON.stringify(group)}, record)`,
+    const program = `${folder}/${String(index + 1).padStart(2, '0')}-${name}.mjs`
+    const lines = [
+      "import { runGroup } from '../../test/support/run-group.ts'",
+      `runGroup(${JSON.stringify(group)}, ${JSON.stringify(timeRecords)})`,
     ]
-    writeFileSync(join(checkout, entry), `${program.join('\n')}\n`)
-    return entry
+    writeFileSync(join(checkout, program), `${lines.join('\n')}\n`)
+    return program
   })
-  return [...entries, ...alone]
 }

@@ -1,5 +1,5 @@
 // Implements `--shard i/n`, which splits the test files into n parts that need about the same CPU time.
-import { exitWithUsageError } from './parse-flags.ts'
+import { exitWithUsageError, takeFlag } from './parse-flags.ts'
 import { expectedSeconds, readRecordedTimes } from './recorded-times.ts'
 
 interface Shard {
@@ -10,20 +10,13 @@ interface Shard {
 
 /** Takes `--shard i/n` or `--shard=i/n` out of the arguments. */
 export function parseShard(args: readonly string[]): { shard: Shard | undefined; others: string[] } {
-  const isShardFlag = (arg: string): boolean => arg === '--shard' || arg.startsWith('--shard=')
-  const others = [...args]
-  const index = others.findIndex(isShardFlag)
-  if (index === -1) return { shard: undefined, others }
-  const [flag = '', value = flag.slice('--shard='.length)] = others.splice(
-    index,
-    others[index] === '--shard' ? 2 : 1,
-  )
+  const { value, others } = takeFlag(args, '--shard')
+  if (value === undefined) return { shard: undefined, others }
   const [, number = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(value)?.map(Number) ?? []
   if (number < 1 || number > count) {
     const found = value === '' ? '--shard has no value' : `--shard ${value} is not a shard`
     exitWithUsageError(`${found}. Write i/n with i from 1 to n, such as --shard 2/4.`)
   }
-  if (others.some(isShardFlag)) exitWithUsageError('--shard is repeated. Start one run for each shard.')
   return { shard: { number, count }, others }
 }
 

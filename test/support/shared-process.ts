@@ -21,21 +21,22 @@ const processState = () => ({
   clock: [setTimeout, setInterval, setImmediate, Date, Date.now, Math.random],
 })
 
+registerHooks({
+  resolve(specifier, context, next) {
+    const { parentURL = '' } = context
+    if (specifier !== 'tap' || !subtests.has(parentURL)) return next(specifier, context)
+    const source = `import { subtests } from ${JSON.stringify(import.meta.url)}
+        export default subtests.get(${JSON.stringify(parentURL)})`
+    return { url: `data:text/javascript,${encodeURIComponent(source)}`, shortCircuit: true }
+  },
+})
+
 /** `prepare` gets the subtest of each file before the file runs. */
-export function runInThisProcess(
+export async function runInThisProcess(
   files: readonly string[],
   prepare?: (file: string, subtest: Test) => void,
-): void {
-  registerHooks({
-    resolve(specifier, context, next) {
-      const { parentURL = '' } = context
-      if (specifier !== 'tap' || !subtests.has(parentURL)) return next(specifier, context)
-      const source = `import { subtests } from ${JSON.stringify(import.meta.url)}
-        export default subtests.get(${JSON.stringify(parentURL)})`
-      return { url: `data:text/javascript,${encodeURIComponent(source)}`, shortCircuit: true }
-    },
-  })
-  for (const file of files) {
+): Promise<void> {
+  const endings = files.map(file => {
     const url = pathToFileURL(join(checkout, file)).href
     // This is the folder that the file has when it runs alone.
     const testdir = join(checkout, '.tap/fixtures', file.replaceAll('/', '-'))
@@ -57,5 +58,7 @@ export function runInThisProcess(
       if (!isDeepStrictEqual(after, before))
         t.strictSame(after, before, `${file} restores the state of the process`)
     })
-  }
+    return ended
+  })
+  await Promise.all(endings)
 }

@@ -5,7 +5,8 @@ const mark = Symbol.for('glyn-node.test.prefix')
 
 /** In an expectation, matches a list that starts with these elements, whatever follows them. */
 export function startingWith<Element>(...elements: [Element, ...Element[]]): Element[] {
-  if (elements.length === 0) throw new TypeError('Every list starts with no elements. Expect `Array` instead.')
+  if (elements.length === 0)
+    throw new TypeError('Every list starts with no elements. Expect `Array` instead.')
   return Object.defineProperty(elements, mark, { value: true })
 }
 

@@ -5,9 +5,21 @@ import { join } from 'node:path'
 export const checkout = join(import.meta.dirname, '../..')
 
 /** The parts of `npm run test:system`, with the endings of their files. */
-export const systemParts = { real: '.system.ts', long: '.long.ts', edge: '.edge.ts' } as const
+export const systemParts = {
+  slow: '.slow.ts',
+  real: '.system.ts',
+  long: '.long.ts',
+  edge: '.edge.ts',
+} as const
 
-const ownProcess = /^\/\/ Runs in its own process: /m
+/**
+ * These files differ only in their cost. They need neither a build nor another program, so the second engine and
+ * `npm run mutate` use both.
+ */
+export const runsFromSource = (file: string): boolean => /\.(test|slow)\.ts$/.test(file)
+
+export const asksForOwnProcess = (file: string): boolean =>
+  /^\/\/ Runs in its own process: /m.test(readFileSync(join(checkout, file), 'utf8'))
 
 /**
  * The folders whose `.test.ts` files share a process. The first match counts. Each process spends seconds on loading and compiling
@@ -49,9 +61,10 @@ export function findTestFiles(ending: string): string[] {
 
 /** Sorts files into those that run alone, and the named groups that share a process. */
 export function groupFiles(files: readonly string[]): { alone: string[]; shared: Map<string, string[]> } {
-  const sharing = files.filter(file => !ownProcess.test(readFileSync(join(checkout, file), 'utf8')))
+  const sharing = files.filter(file => !asksForOwnProcess(file))
   const shared = new Map([
     ...groupQuickFiles(sharing),
+    ...groupSystemFiles(sharing, 'slow'),
     ...groupSystemFiles(sharing, 'long'),
     ...groupSystemFiles(sharing, 'real'),
   ])
@@ -73,8 +86,10 @@ function groupQuickFiles(files: readonly string[]): Map<string, string[]> {
 }
 
 /** Neighbours share a process, because they run the same code. */
-function groupSystemFiles(files: readonly string[], part: 'long' | 'real'): [string, string[]][] {
-  const sharing = files.filter(file => file.endsWith(systemParts[part]) && isInside(file, sharingFolders))
+function groupSystemFiles(files: readonly string[], part: 'slow' | 'long' | 'real'): [string, string[]][] {
+  const sharing = files
+    .filter(file => file.endsWith(systemParts[part]))
+    .filter(file => part === 'slow' || isInside(file, sharingFolders))
   const size = Math.min(systemFilesPerProcessMax, Math.ceil(sharing.length / systemProcessesMin))
   const chunks = Map.groupBy(sharing, (_, index) => `${part}-${Math.floor(index / size) + 1}`)
   return [...chunks].filter(([, chunk]) => chunk.length > 1)

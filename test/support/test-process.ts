@@ -1,19 +1,28 @@
 // Imported first in every test process (see run-tests.ts). It halves the time that the process needs to start.
+import { writeSync } from 'node:fs'
 import { registerHooks } from 'node:module'
 import { relative } from 'node:path'
 import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads'
+import { admitFile } from './admit-file.ts'
 import { recordTime } from './file-times.ts'
 import { useQuickSource } from './quick-source.ts'
+import { runsFromSource } from './test-files.ts'
 
 // The tap runner also imports this file, and passes the option on to its children.
 if (process.env['TAP_CHILD_ID'] !== undefined) {
-  // A `.test.ts` file with a process of its own starts its threads from `src`, as a checkout does. Threads inherit the choice.
-  if (isMainThread) setEnvironmentData('hasBuiltThreads', process.argv[1]?.endsWith('.test.ts') !== true)
+  const program = relative('.', process.argv[1] ?? '').replaceAll('\\', '/')
+  // A shared process admits its files one by one.
+  if (isMainThread && program.startsWith('test/') && !admitFile(program)) {
+    writeSync(1, 'TAP version 14\n1..0 # SKIP it does not fit into the time\n')
+    process.exit(0)
+  }
+  // A `.test.ts` or `.slow.ts` file with a process of its own starts its threads from `src`, as a checkout does. Threads inherit the choice.
+  if (isMainThread) setEnvironmentData('hasBuiltThreads', !runsFromSource(program))
   useQuickSource({ hasBuiltThreads: getEnvironmentData('hasBuiltThreads') === true })
   omitProcessInfo()
   // tap enables source maps, but stripping types keeps all positions.
   process.setSourceMapsEnabled(false)
-  if (isMainThread) recordTimeOnExit()
+  if (isMainThread) recordTimeOnExit(program)
   // Processes that a test spawns must run without these hooks.
   const { NODE_OPTIONS = '' } = process.env
   const others = NODE_OPTIONS.replace(
@@ -24,9 +33,8 @@ if (process.env['TAP_CHILD_ID'] !== undefined) {
   else process.env['NODE_OPTIONS'] = others
 }
 
-function recordTimeOnExit(): void {
+function recordTimeOnExit(file: string): void {
   const records = process.env['TIME_RECORDS']
-  const file = relative('.', process.argv[1] ?? '')
   if (records !== undefined) process.once('exit', () => recordTime(records, file))
 }
 
