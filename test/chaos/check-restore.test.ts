@@ -1,5 +1,6 @@
 // The checks of restores and of removals find what they are for: each mistake is planted in a small run that is right.
 import t from 'tap'
+import { startingWith } from '../support/starting-with.ts'
 import { pairCalls } from './calls.ts'
 import { checkParcels } from './check-parcels.ts'
 import { checkRestore, type Restored, type Told } from './check-restore.ts'
@@ -95,5 +96,5 @@ t.test('what is removed without a reason, or comes back, is found', async t => {
     ],
   ]
   for (const [made, wrong, text] of wrongs)
-    t.match(checkParcels(made, [{ ...node, ...wrong }]), [{ text }], String(text))
+    t.match(checkParcels(made, [{ ...node, ...wrong }]), startingWith({ text }), String(text))
 })

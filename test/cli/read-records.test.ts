@@ -63,7 +63,7 @@ t.test('a table is read however it was saved', async t => {
   const titled = await read(`My books;;;;;\n;;;;;\n${semicolons}`)
   t.equal(titled.length, 3, 'a title and an empty row stand above it')
   const short = await read('id,time\nann,2019-01-01\n', { type: 'member', event: 'Joined' })
-  t.match(short, [[2, 'member/ann', 1, 'Joined', {}]])
+  t.strictSame(short, [[2, 'member/ann', 1, 'Joined', {}, '2019-01-01T00:00:00.000Z', 'glyn:past/1', 1]])
 })
 
 t.test('cells and columns as spreadsheets save them are what a clean table says', async t => {

@@ -178,7 +178,10 @@ t.test('a slow command delays no other, and has its own deadline and signal', as
   t.match(await Promise.all([send('a'), send('c')]), [{ sequence: 1 }, { sequence: 1 }])
   t.match(await send('a'), { sequence: 2 })
   t.strictSame(sent, [4, 'single'])
-  t.match(node.executed, [{ options: { timeoutMs: 20_000 } }, { options: { timeoutMs: 60_000 } }])
+  t.strictSame(
+    node.executed.map(({ options }) => options.timeoutMs),
+    [20_000, 60_000, 10_000, 10_000, 10_000],
+  )
 
   clock.advance(21_000)
   await t.rejects(late, { code: 'TIMEOUT', message: /did not answer within 21000 ms/ })

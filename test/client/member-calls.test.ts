@@ -154,7 +154,7 @@ t.test('a client of the mesh has every operation that any member answers', async
     if (method === 'consumers.pull') lease = (answer as { lease: string }).lease
   }
   t.strictSame(audited.sort(), ['confirmRebuild', 'dropParkedEvents', 'removeConsumer', 'resetConsumer'])
-  t.match(published, [[{ type: 'RateChanged', data: { rate: 2 } }]])
+  t.match(published, [[{ type: 'RateChanged', data: { rate: 2 } }, {}]])
   t.equal(await calls.latestSnapshot('counter', 'none'), null)
   await t.rejects(calls.aggregateStats('counter', 'none'), { code: 'ENTITY_NOT_FOUND' })
   await t.rejects(calls.query('none', 'all', {}), { code: 'UNKNOWN_QUERY' })

@@ -9,6 +9,7 @@ import { createProblemWatch } from '../../src/diagnosis/problem-watch.ts'
 import type { RpcHandler } from '../../src/mesh/rpc.ts'
 import { createManualClock } from '../mesh/manual-clock.ts'
 import { counter } from '../support/counter.ts'
+import { startingWith } from '../support/starting-with.ts'
 import { onVirtualTime } from '../support/virtual-cluster.ts'
 import { memberCallsOn } from './member-calls.ts'
 import { archiving, query, sources, stateOf, node as storedNode } from './some-sources.ts'
@@ -211,8 +212,12 @@ t.test('both nodes report a failure on one of them', t =>
       describeProblems(status, world.clock.wallTime()).find(({ what }) => /^query sum/.test(what)),
       { who: ['two'], todo: /./ },
     )
-    t.notMatch((await first.status({ own: true })).problems, [/query sum/], 'what it sees itself')
-    t.match((await second.status({ own: true })).promises, [{}], 'with each promise')
+    t.notMatch((await first.status({ own: true })).problems.join('\n'), /query sum/, 'what it sees itself')
+    t.match(
+      (await second.status({ own: true })).promises,
+      startingWith({ name: 'own-store', lost: 0 }),
+      'with each promise',
+    )
   }),
 )
 

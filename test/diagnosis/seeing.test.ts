@@ -366,7 +366,10 @@ t.test('placement: spread, what is wanted, and what moves', async t => {
   const joined = { ...state, nodes: new Map([...state.nodes, ['peer-d', node('d')]]) }
   const before = placementStatus(sources({ state: joined, leaders }))
   t.match(before, { moves: [], asWanted: false }, 'nobody has planned for d yet')
-  t.match(placementStatus(sources()), { moves: [], nodes: [{ leads: 2, wantedLeads: 2, wantedReplicas: 2 }] })
+  t.match(placementStatus(sources()), {
+    moves: [],
+    nodes: [2, 0, 0].map(leads => ({ leads, wantedLeads: leads, wantedReplicas: 2 })),
+  })
   const moving = sources({ state: stateOf([node('a'), node('b'), node('c'), node('d')], ['bad', 'abc']) })
   t.match(placementStatus(moving), {
     asWanted: false,

@@ -100,9 +100,9 @@ t.test('a transfer waits for the commit in flight and for its write, and both ar
   }
   await clock.advance(10)
   t.same(engine.leaderOf(1), { leader: 'b', term: 3 })
-  t.has(seen.announced.slice(-2), [
-    [1, 2, self, 3],
-    [1, 3, other, 3],
+  t.match(seen.announced.slice(-2), [
+    [1, 2, self, 3, String],
+    [1, 3, other, 3, String],
   ])
 })
 

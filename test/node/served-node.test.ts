@@ -15,6 +15,7 @@ import { purse } from '../sim/purses.ts'
 import { bankAccount } from '../support/bank.ts'
 import { eventually } from '../support/eventually.ts'
 import { createFolder, runCli } from '../support/memory-io.ts'
+import { startingWith } from '../support/starting-with.ts'
 
 const settings = { topic: 'bank', partitions: 1 }
 
@@ -148,12 +149,16 @@ t.test('records of the past have their dates, and nobody acts on them', async t 
   if (opened.type === 'rejected') throw new Error(opened.message)
   await eventually(() => handled.length >= 2, 'the present was given, and the handler knows')
   t.strictSame(handled, ['bank_account/cyd/1', 'bank_account/cyd/2'])
-  t.match(await node.query('opened', 'all', {}, { after: opened.token }), [
-    { id: 'abe', year: '2020' },
-    { id: 'ann', year: '2019' },
-    { id: 'bob', year: '2020' },
-    { id: 'cyd' },
-  ])
+  // The row of cyd's second event may follow, because the token does not cover it.
+  t.match(
+    await node.query('opened', 'all', {}, { after: opened.token }),
+    startingWith(
+      { id: 'abe', year: '2020' },
+      { id: 'ann', year: '2019' },
+      { id: 'bob', year: '2020' },
+      { id: 'cyd' },
+    ),
+  )
   const { state, sequence } = await node.loadAggregate(bankAccount, 'ann')
   t.match([state, sequence], [{ status: 'open', balance: 0 }, 1])
 })

@@ -47,6 +47,8 @@ t.test('a command with simple fields gets one input for each, any other a box fo
     { isRequired: true, description: 'An account.' },
     { isRequired: true },
     { isRequired: false, choices: ['now', 'later'] },
+    { isRequired: false },
+    { isRequired: false },
   ])
 })
 

@@ -246,7 +246,7 @@ t.test('messages and subscribers over HTTP, and mistakes that name the field', a
   const published = recordCalls(node, 'publish')
   const aggregate = { type: 'counter', id: 'a' }
   t.match(await client.publish({ type: 'Look', aggregate }), { id: /^[0-9a-f-]{36}$/, peers: 0 })
-  t.match(published, [[{ type: 'Look', aggregate }]])
+  t.match(published, [[{ type: 'Look', aggregate }, { signal: AbortSignal }]])
   await t.rejects(client.publish({ type: '' }), { code: 'INVALID_ARGUMENT', message: /message type is ""/ })
   await t.rejects(client.publish({ type: 'Look', aggregate: { type: 'counter', id: '' } }), {
     message: /aggregate id is ""/,

@@ -60,6 +60,7 @@ t.test('a client gets what the node says', async t => {
   t.match(progress, [
     { done: 0, total: 2, current: { aggregate: { id: 'a/b ü' } } },
     { done: 1, total: 2 },
+    { done: 2, total: 2, current: null },
   ])
   t.match(await client.rebuildSnapshots('counter', { id: 'a/b ü' }), { rebuilt: 1, differencesTotal: 0 })
   await t.rejects(client.rebuildSnapshots('coutner'), { code: 'UNKNOWN_AGGREGATE_TYPE' })

@@ -340,15 +340,13 @@ t.test('rebuilding snapshots reports and corrects differences', t =>
       failed: 0,
       busy: 0,
       differencesTotal: 3,
-      differences: [
-        {
-          aggregate: { id: 'a' },
-          where: 'snapshot',
-          sequence: 2,
-          found: '{"cents":200}',
-          replayed: '{"cents":20}',
-        },
-      ],
+      differences: ['a', 'b', 'c'].map(id => ({
+        aggregate: { id },
+        where: 'snapshot',
+        sequence: 2,
+        found: '{"cents":200}',
+        replayed: '{"cents":20}',
+      })),
     })
     t.match(progress.at(-1), { done: 3, total: 3, current: null })
     t.match(await node.latestSnapshot('account', 'a'), { state: { cents: 20 } })

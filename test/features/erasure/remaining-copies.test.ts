@@ -42,11 +42,15 @@ t.test('a version that is being built is reported by its own filter', async t =>
   const keeps = /^the read model of query list keeps its data, because the filter excludes glyn\.Forgotten/
   t.match(
     await copiesOf(orders, {}),
-    [/^read models of list: each query receives/],
+    [/^read models of list: each query receives/, /^logs, traces/],
     'only the new version reads customers',
   )
-  t.match(await copiesOf({}, withoutForgotten), [keeps], 'the new version will not delete')
-  t.match(await copiesOf(withoutForgotten, {}), [keeps], 'the serving version will not delete')
+  t.match(await copiesOf({}, withoutForgotten), [keeps, /^logs, traces/], 'the new version will not delete')
+  t.match(
+    await copiesOf(withoutForgotten, {}),
+    [keeps, /^logs, traces/],
+    'the serving version will not delete',
+  )
   t.match(await copiesOf(orders, orders), [/^logs, traces/], 'neither reads customers')
 })
 

@@ -205,7 +205,10 @@ t.test('a command to an unknown type is listed after a while, without another ca
     await world.until(async () => (await node.processes.refused('charge')).length === 2, 'both are listed', {
       everyMs: 5000,
     })
-    t.match(await node.processes.refused('charge'), [{ code: 'UNKNOWN_AGGREGATE_TYPE' }])
+    t.match(await node.processes.refused('charge'), [
+      { code: 'UNKNOWN_AGGREGATE_TYPE' },
+      { code: 'UNKNOWN_AGGREGATE_TYPE' },
+    ])
     t.same(
       [calls, await seenBy(node, 'o1'), await node.handlers.parked('charge')],
       [1, ['Pay', 'Record'], []],
