@@ -1,4 +1,4 @@
-// For network.test.ts, inside of a namespace: prints each datagram that comes, and sends what stdin says (`address text`).
+// For network.slow.ts, inside of a namespace: prints each datagram that comes, and sends what stdin says (`address text`).
 import { createSocket } from 'node:dgram'
 import { createInterface } from 'node:readline'
 

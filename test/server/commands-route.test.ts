@@ -1,4 +1,4 @@
-// POST /v1/commands as any HTTP client meets it. See test/client/combine-commands.test.ts for `connect`.
+// POST /v1/commands as any HTTP client meets it. See test/client/combine-commands.slow.ts for `connect`.
 import t, { type Test } from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { createControlServer } from '../../src/server/control-server.ts'

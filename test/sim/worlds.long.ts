@@ -28,4 +28,4 @@ for (const [world, count] of [
 useAllSeeds()
 await import('./parts.test.ts')
 await import('./seeds.test.ts')
-await import('./simulate.test.ts')
+await import('./simulate.slow.ts')

@@ -1,4 +1,4 @@
-// The counts and the queue of each user. `limits.test.ts` shows them through HTTP.
+// The counts and the queue of each user. `limits.slow.ts` shows them through HTTP.
 import t from 'tap'
 import { limitsOf } from '../../../src/features/users/define-users.ts'
 import { createUserQuotas } from '../../../src/features/users/user-quotas.ts'

@@ -1,4 +1,4 @@
-// Which reads the conditions of grants cause, against a scripted leader. `members.test.ts` uses whole nodes.
+// Which reads the conditions of grants cause, against a scripted leader. `members.slow.ts` uses whole nodes.
 import t from 'tap'
 import { checkConditions } from '../../../src/features/users/members/check-conditions.ts'
 import { createTenantStates, stateTimes } from '../../../src/features/users/members/tenant-states.ts'

@@ -6,6 +6,6 @@ import type { Protocol } from './visitor.ts'
 export function runUsersOver(protocol: Protocol): void {
   process.env['LISTENER'] = protocol
   t.setTimeout(600_000)
-  const files = ['limits.test', 'questions.test', 'member-routes.test', 'streams.system']
+  const files = ['limits.slow', 'questions.test', 'member-routes.test', 'streams.system']
   runInThisProcess(files.map(name => `test/features/users/${name}.ts`))
 }
