@@ -97,7 +97,10 @@ t.test('its removal is a problem until a new node has all events', t =>
     await world.advance(15_000)
     await a.removeMember('keeper')
     await settle(world, a)
-    t.match(await fullCopyProblems(a), [/no voter of partition .* keeps all events, so the archive may have/])
+    t.match(await fullCopyProblems(a), [
+      /no voter of partition .* keeps all events, .* that this node has offloaded/,
+      /no voter of partition .* keeps all events, .* that node b has offloaded/,
+    ])
 
     await world.stop('a')
     const restarted = await world.start('a', keeping, pace)

@@ -10,6 +10,7 @@ import t, { type Test } from 'tap'
 import { connect } from '../../src/client/connect.ts'
 import { createWorkplace, eventually, repository } from '../e2e/real-node.ts'
 import { freePort } from '../support/postgres-server.ts'
+import { startingWith } from '../support/starting-with.ts'
 import { inspectPage } from './inspect-page.ts'
 import { startBrowser } from './start-browser.ts'
 
@@ -141,7 +142,10 @@ t.test('a command of an administrator reaches the pages of one tenant', async t 
   t.same(await ann.evaluate('[...new Set(states)]'), ['pending', 'shown'])
   t.equal(await card(bob, 'Invoices').count(), 0)
   t.equal(await gina.getByText('Current plan').count(), 0)
-  t.match(await operator.loadEvents('subscription', 'acme'), [{ metadata: { 'glyn.by': /ann/ } }])
+  t.match(
+    await operator.loadEvents('subscription', 'acme'),
+    startingWith({ type: 'Subscribed', metadata: { 'glyn.by': /ann/ } }),
+  )
 })
 
 t.test('the page shows rejections, and a title is unique only within its tenant', async t => {

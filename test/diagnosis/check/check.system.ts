@@ -204,7 +204,10 @@ t.test(
         ),
         'failed',
       ),
-      [/3 waiting timers send the command Expire, in which order refuses the field why/],
+      [
+        /3 waiting timers send the command Expire, in which order refuses the field why/,
+        /at order\/o-1\/1, it sends the command Expire, in which order refuses the field why/,
+      ],
     )
 
     const asking = edited(shop, [
@@ -236,7 +239,11 @@ t.test('timers that have fired and aggregates that were deleted do not count', a
     '--accept commands',
   )
   t.same(textsOf(report, 'failed'), [])
-  t.match(textsOf(report, 'ok'), [/replayed 3 aggregates/, /checked 0 waiting timers and 0 pending commands/])
+  t.match(textsOf(report, 'ok'), [
+    /replayed 3 aggregates/,
+    /checked 0 waiting timers and 0 pending commands/,
+    /tried the new code on 3 running instances/,
+  ])
 })
 
 t.test('features that the level of the cluster does not allow yet fail', async t => {
@@ -281,6 +288,7 @@ t.test('other broken releases', async t => {
   ])
   t.match(await failuresOf(edited(shop, ['', "'order'", "'purchase'"])), [
     /^aggregate order: the history has 3 events of this type/,
+    /^process hold: 3 waiting timers send the command Expire, whose aggregate type order is not defined/,
   ])
   t.match(await failuresOf(edited(shop, ['aggregates', 'events:', 'grouped: true, events:'])), [
     /already has events that are not grouped/,

@@ -97,8 +97,8 @@ t.test('a disk of the archive that fails while damage is looked at ends no node,
       },
     },
   })
-  await until(() => warnings.length > 0)
-  t.match(warnings, [/could not be verified: EIO/])
+  await until(() => warnings.length > 1)
+  t.match(warnings, [/could not be verified: EIO/, /could not be repaired: EIO/])
 })
 
 t.test('events go on leaving after a new series has begun before the last that left', async t => {

@@ -11,6 +11,7 @@ import { silentLog } from '../../../src/core/log.ts'
 import { createNode } from '../../../src/node/create-node.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import { eventually } from '../../support/eventually.ts'
+import { startingWith } from '../../support/starting-with.ts'
 import { required } from '../../support/steering.ts'
 import { createMemoryDatabase, pay, startInstance, till } from './memory-database.ts'
 
@@ -40,7 +41,10 @@ async function waitsUntil(
   return instance.errors
 }
 
-const waiting = [{ code: 'UNAVAILABLE', message: /a release before 0\.5\.0.*Upgrade all nodes/ }]
+/** The projection fails at least twice before the upgrade. */
+const retriesWith = (message: RegExp) =>
+  startingWith({ code: 'UNAVAILABLE', message }, { code: 'UNAVAILABLE', message })
+const waiting = retriesWith(/a release before 0\.5\.0.*Upgrade all nodes/)
 
 t.test('over HTTP', async t => {
   let isOlder = true
@@ -74,9 +78,7 @@ t.test('behind the node, a leader that does not serve projections yet', async t 
     log: silentLog,
     closed: new AbortController().signal,
   })
-  t.match(await waitsUntil(() => (isStarting = false), { project }, 'leader'), [
-    { code: 'UNAVAILABLE', message: /still starting/ },
-  ])
+  t.match(await waitsUntil(() => (isStarting = false), { project }, 'leader'), retriesWith(/still starting/))
 })
 
 t.test('over the mesh', async t => {

@@ -75,6 +75,7 @@ t.test('the next version of a query keeps the events of a type that only it read
 
 const billing = `
 import { defineProcess } from 'glyn-node'
+import { startingWith } from '../../support/starting-with.ts'
 export default defineProcess({ name: 'billing', startFrom: 'beginning', emptyState: {}, correlate: () => 'all', react: () => [] })
 `
 
@@ -91,7 +92,12 @@ t.test('the file of a process that has never loaded holds up everything, until i
   t.match(await whyItStays(node, 'order', 'o1'), /billing\.ts has not loaded/)
   place.write({ 'processes/billing.ts': billing })
   await eventually(async () => (await typesOf(node, 'order', 'o1')) === 'glyn.Removed', 'they go')
-  t.match(await node.loadEvents('glyn.process.billing', 'all'), [{}, {}], 'it was told of both')
+  // The reaction to the removal may follow.
+  t.match(
+    await node.loadEvents('glyn.process.billing', 'all'),
+    startingWith({ data: { input: { id: 'order/o1/1' } } }, { data: { input: { id: 'order/o2/1' } } }),
+    'it was told of both',
+  )
 })
 
 t.test('the retention example works with its periods set to zero', async t => {

@@ -262,7 +262,10 @@ t.test('dead letters rest in the read model: a restart keeps them, new code begi
   // The previous version answers until the new one has replaced it.
   await until(() => changed.host.undeployed().length === 0, { see: changed.host.status })
   await isDone(changed)
-  t.match(await changed.parked(), { counts: { failed: 1, held: 1 }, entries: [{ attempts: 2 }] })
+  t.match(await changed.parked(), {
+    counts: { failed: 1, held: 1 },
+    entries: [{ state: 'failed', attempts: 2 }, { state: 'held' }],
+  })
 })
 
 t.test(
