@@ -1,6 +1,13 @@
 // Makes better-sqlite3 safe in a thread that can be terminated. This changes the classes of the addon, so it covers
 // the read model as well as any database that a query or a handler opens itself.
+import { existsSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { dirname, join } from 'node:path'
+import { messageOf } from '../core/errors.ts'
 import { interruptible, uninterrupted } from '../threads/guarded-worker.ts'
+import { testGuard } from './guard-self-test.ts'
+import { testedSqlite, testedSqliteAdvice } from './tested-sqlite.ts'
+import { warnOperator } from './thread-output.ts'
 
 type Method = (this: unknown, ...values: unknown[]) => unknown
 
@@ -22,13 +29,76 @@ function isSqliteAddon(addon: unknown): addon is SqliteAddon {
   return ['Database', 'Statement', 'StatementIterator'].every(name => typeof classes[name] === 'function')
 }
 
-/** Call it once, before the addon loads. */
+interface AddonModule {
+  readonly exports?: unknown
+  /** The module that has required the addon. */
+  readonly parent?: { readonly filename: string } | null | undefined
+}
+
+/** An installed copy of better-sqlite3, or of a fork. */
+interface Driver {
+  readonly manifest: string
+  readonly name: string
+  readonly version: string
+}
+
+const addonPath = /[\\/]better-sqlite3[\\/].*\.node$|better_sqlite3\.node$/
+
+/** Call it once, before any plugin loads. */
 export function guardSqlite(): void {
   const dlopen = process.dlopen.bind(process)
   process.dlopen = (...values) => {
     dlopen(...values)
-    const { exports } = values[0] as { readonly exports?: unknown }
-    if (isSqliteAddon(exports)) guardClasses(exports)
+    guardAddon(values[0], values[1])
+  }
+  // The tested version loads its addon with the first database, but another may do so when it is imported.
+  const loaded = Object.entries(createRequire(import.meta.url).cache)
+  for (const [file, module = {}] of loaded.filter(([file]) => file.endsWith('.node')))
+    queueMicrotask(() => guardAddon(module, file))
+}
+
+/** An untested version keeps the patch only if it passes the self-test. Otherwise it runs unchanged, with a warning. */
+function guardAddon(module: AddonModule, file: string): void {
+  const { exports: addon } = module
+  if (!isSqliteAddon(addon) && !addonPath.test(file)) return
+  let driver: Driver | undefined
+  let restore: (() => void) | undefined
+  try {
+    const own = findDriver(file)
+    // With the option `nativeBinding`, the addon may lie outside its package.
+    driver = own ?? findDriver(module.parent?.filename ?? file)
+    if (!isSqliteAddon(addon)) throw new Error('its addon has other classes')
+    restore = saveMethods(addon)
+    guardClasses(addon)
+    if (own?.name === 'better-sqlite3' && own.version === testedSqlite.driver) return
+    if (driver === undefined) throw new Error('its package cannot be found')
+    testGuard(createRequire(driver.manifest)('./'), addon)
+  } catch (error) {
+    restore?.()
+    const what =
+      driver === undefined ? file : `${driver.name} ${driver.version} in ${dirname(driver.manifest)}`
+    warnOperator(
+      `${what} failed a self-test (${messageOf(error)}), so the process may abort if this thread is terminated during a statement. ${testedSqliteAdvice}`,
+    )
+  }
+}
+
+/** Returns the package that contains `path`, if it is a driver. */
+function findDriver(path: string): Driver | undefined {
+  const folder = dirname(path)
+  const manifest = join(folder, 'package.json')
+  if (!existsSync(manifest)) return folder === path ? undefined : findDriver(folder)
+  const { name = '', version = '' } = JSON.parse(readFileSync(manifest, 'utf8')) as Partial<Driver>
+  return name.includes('better-sqlite3') ? { manifest, name, version } : undefined
+}
+
+/** Returns a function that undoes the patch. */
+function saveMethods({ Database, Statement, StatementIterator }: SqliteAddon): () => void {
+  const saved = [Database, Statement, StatementIterator].map(
+    ({ prototype }) => [prototype, Object.getOwnPropertyDescriptors(prototype)] as const,
+  )
+  return () => {
+    for (const [prototype, methods] of saved) Object.defineProperties(prototype, methods)
   }
 }
 

@@ -381,6 +381,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
 
   readonly #logOutput = (output: Output): void => {
     const { owner, log } = this.#init
+    if ('warning' in output) {
+      log.warn(owner.fields(), `${owner.label()}: ${output.warning}`)
+      return
+    }
     if ('line' in output) {
       log.info(owner.fields(), output.line)
       return

@@ -5,16 +5,22 @@ import { cutText, textLengthMax } from './error-text.ts'
 export const linesPerSecondMax = 200
 const secondMs = 1000
 
-/** One line of output, or the number of dropped lines. */
-export type Output = { readonly line: string } | { readonly dropped: number }
+/** One line of output, the number of dropped lines, or a warning of glyn-node itself. */
+export type Output = { readonly line: string } | { readonly dropped: number } | { readonly warning: string }
 
 /** The message that carries output. A thread sends it in addition to the messages of its kind of plugin. */
 export interface OutputMessage {
   readonly output: Output
 }
 
+let warn = (warning: string): void => process.emitWarning(warning)
+
+/** Writes a warning to the node's log from a plugin's thread. Anywhere else, it is a warning of the process. */
+export const warnOperator = (warning: string): void => warn(warning)
+
 /** Redirects this thread's stdout and stderr to `print`, skipping empty lines. */
 export function takeOutput(print: (output: Output) => void): void {
+  warn = warning => print({ warning })
   let lines = 0
   let untilMs = 0
   let timer: NodeJS.Timeout | undefined

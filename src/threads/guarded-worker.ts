@@ -95,6 +95,9 @@ export function uninterrupted<Result>(work: () => Result): Result {
   return isGuarded ? work() : holding(own, work)
 }
 
+/** Whether a termination would have to wait for the running code. */
+export const isUninterrupted = (): boolean => isGuarded
+
 function holding<Result>(guard: EndGuard | undefined, work: () => Result): Result {
   if (guard === undefined) return work()
   enter(guard)

@@ -1,7 +1,7 @@
 // Clears the nodes of R-Trees. To delete a cell, SQLite shifts the later ones and lowers the count, so old bytes stay
 // behind the last cell of the node's blob.
 import type { Database } from 'better-sqlite3'
-import { quoted, virtualTables } from './virtual-tables.ts'
+import { formatOf, quoted, virtualTables } from './virtual-tables.ts'
 
 /** A node begins with the depth of the tree and its number of cells, in two bytes each. */
 const nodeHeaderBytes = 4
@@ -10,8 +10,7 @@ const nodesPerTransaction = 64
 /** Yields after each short transaction. The query may write in between. */
 export function* purgeRTrees(db: Database): Generator<void> {
   const columnsOf = (table: string): number => db.prepare(`select * from ${quoted(table)}`).columns().length
-  for (const { name, kind } of virtualTables(db)) {
-    if (kind !== 'rtree' && kind !== 'rtree_i32') continue
+  for (const { name } of virtualTables(db).filter(table => formatOf(table) === 'R-Tree')) {
     // Auxiliary columns follow the two columns of the rowid table. A cell has an id of 8 bytes, and 4 per coordinate.
     const coordinates = columnsOf(name) - 1 - (columnsOf(`${name}_rowid`) - 2)
     const nodes = quoted(`${name}_node`)

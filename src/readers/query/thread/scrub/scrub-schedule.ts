@@ -22,7 +22,7 @@ const overdueMs = 120_000
 export interface ScrubScheduleInit extends Pick<Clock, 'now' | 'after'> {
   /** Returns undefined if the read model is closed. Otherwise no transaction may be open. */
   scrubber(): Scrubber | undefined
-  /** The work is retried. */
+  /** The work is retried: after a failed self-test at the next start, and otherwise soon. */
   onFailed(error: unknown): void
   /** Whether the query can receive personal data. */
   readonly readsSubjects: boolean
@@ -53,7 +53,8 @@ export class ScrubSchedule {
     scrubber.onDue = () => this.#schedulePass()
     this.#dueSinceMs = undefined
     if (scrubber.isDue) this.#schedulePass()
-    this.#report(this.#init.readsSubjects ? scrubber.unscrubbedTables() : [])
+    if (this.#init.readsSubjects) this.#reportTables(scrubber)
+    else this.#report([])
   }
 
   stop(): void {
@@ -66,6 +67,12 @@ export class ScrubSchedule {
     if (JSON.stringify(state) === JSON.stringify(this.#state)) return
     this.#state = state
     this.#init.onState(state)
+  }
+
+  #reportTables(scrubber: Scrubber): void {
+    const { distrust } = scrubber
+    if (distrust !== undefined) this.#init.onFailed(new Error(distrust))
+    this.#report(scrubber.unscrubbedTables())
   }
 
   #fail(error: unknown): void {
@@ -110,7 +117,7 @@ export class ScrubSchedule {
       }
       // An erasure that is still due has arrived during this pass.
       this.#dueSinceMs = scrubber.isDue ? this.#passBeganMs : undefined
-      this.#report(scrubber.unscrubbedTables())
+      this.#reportTables(scrubber)
     } catch (error) {
       this.#fail(error)
       this.#report()

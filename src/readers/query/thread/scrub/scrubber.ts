@@ -7,8 +7,9 @@ import { forgottenEventType } from '../../../../core/system-types.ts'
 import { hasTable } from '../building-mark.ts'
 import { purgeFullTextIndexes } from './full-text.ts'
 import { purgeRTrees } from './r-trees.ts'
+import { distrustOf } from './self-test.ts'
 import { clearUnusedSpace } from './unused-space.ts'
-import { unknownTables } from './virtual-tables.ts'
+import { formatOf, type TableFormat, unknownTables, virtualTables } from './virtual-tables.ts'
 
 /** Questions wait while a step waits for another program's lock. */
 const lockWaitMs = 50
@@ -46,7 +47,13 @@ export class Scrubber {
 
   /** Returns the names of the virtual tables in which erased values may remain after a pass. */
   unscrubbedTables(): readonly string[] {
-    return [...unknownTables(this.#db), ...this.#uncleanIndexes]
+    const distrusted = this.#distrustedTables().map(({ name }) => name)
+    return [...unknownTables(this.#db), ...distrusted, ...this.#uncleanIndexes]
+  }
+
+  /** Why a pass skips tables that it would clear with the tested SQLite. Undefined if it skips none. */
+  get distrust(): string | undefined {
+    return [...new Set(this.#distrustedTables().map(({ reason }) => reason))].join('. ') || undefined
   }
 
   /** Call this in the transaction that handles the events. */
@@ -80,7 +87,9 @@ export class Scrubber {
       while (!this.#emptyLog()) yield 'blocked'
       page = this.#clearPages(page, isTimeUp)
     }
-    if (requests === this.#requests && hasTable(db, 'glyn_scrub')) db.exec('update glyn_scrub set is_due = 0')
+    // A pass that has skipped tables is repeated after a restart, which may bring another SQLite.
+    const isComplete = requests === this.#requests && this.distrust === undefined
+    if (isComplete && hasTable(db, 'glyn_scrub')) db.exec('update glyn_scrub set is_due = 0')
     this.#served = requests
   }
 
@@ -91,8 +100,19 @@ export class Scrubber {
   }
 
   *#purgeVirtualTables(): Generator<void> {
-    this.#uncleanIndexes = yield* purgeFullTextIndexes(this.#db)
-    yield* purgeRTrees(this.#db)
+    const mayPurge = (format: TableFormat): boolean =>
+      virtualTables(this.#db).some(table => formatOf(table) === format) &&
+      distrustOf(format, this.#db) === undefined
+    this.#uncleanIndexes = mayPurge('FTS5') ? yield* purgeFullTextIndexes(this.#db) : []
+    if (mayPurge('R-Tree')) yield* purgeRTrees(this.#db)
+  }
+
+  #distrustedTables(): readonly { readonly name: string; readonly reason: string }[] {
+    return virtualTables(this.#db).flatMap(table => {
+      const format = formatOf(table)
+      const reason = format && distrustOf(format, this.#db)
+      return reason === undefined ? [] : { name: table.name, reason }
+    })
   }
 
   #request(forgottenSubjects: number): void {

@@ -8,11 +8,20 @@ export interface VirtualTable {
   readonly kind: string
 }
 
+export type TableFormat = 'FTS5' | 'R-Tree'
+
+/** The kinds that a pass clears. */
+const formats: ReadonlyMap<string, TableFormat> = new Map([
+  ['fts5', 'FTS5'],
+  ['rtree', 'R-Tree'],
+  ['rtree_i32', 'R-Tree'],
+])
+
+export const formatOf = ({ kind }: VirtualTable): TableFormat | undefined => formats.get(kind)
+
 /** The kinds that a pass clears, and those that store nothing of their own. */
 const knownKinds: ReadonlySet<string> = new Set([
-  'fts5',
-  'rtree',
-  'rtree_i32',
+  ...formats.keys(),
   'fts5vocab',
   'fts4aux',
   'fts3tokenize',
