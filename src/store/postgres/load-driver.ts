@@ -40,9 +40,34 @@ export async function loadDriver(): Promise<Pick<typeof import('pg'), 'Client' |
       } finally {
         Object.assign(defaults, original)
       }
+      warnOfMissingInternals(this)
     }
   }
   return { Client: ShieldedClient, Pool }
+}
+
+/** Driver fields that its types do not declare. */
+export interface DriverInternals {
+  readonly processID?: number | null
+  readonly connection?: { readonly stream?: { destroy?(): void } }
+  readonly ssl?: unknown
+}
+
+let hasWarned = false
+
+/** The store works without these fields, but worse, and nothing else would show why. */
+function warnOfMissingInternals({ processID, connection, ssl }: DriverInternals): void {
+  const losses = [
+    processID === undefined && 'every server is treated as a pooler (processID)',
+    connection?.stream?.destroy === undefined &&
+      'a connection that hangs cannot be closed (connection.stream)',
+    ssl === undefined && 'PGSSLROOTCERT, PGSSLCERT, PGSSLKEY and sslrootcert=system do not work (ssl)',
+  ].filter(loss => loss !== false)
+  if (losses.length === 0 || hasWarned) return
+  hasWarned = true
+  process.emitWarning(
+    `the installed pg lacks fields that the store needs, so ${losses.join(', and ')}. Install pg 8.23 without pg-native, or upgrade glyn-node`,
+  )
 }
 
 /** Reads both formats of `bytea_output`. */

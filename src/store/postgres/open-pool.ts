@@ -4,7 +4,7 @@ import type { ClientBase, ClientConfig, Pool, PoolClient } from 'pg'
 import { GlynError, hasCode, isGlynError } from '../../core/errors.ts'
 import { unreadableUrl } from './connection-url.ts'
 import { durableCommitSettings } from './durable-commit.ts'
-import { loadDriver } from './load-driver.ts'
+import { type DriverInternals, loadDriver } from './load-driver.ts'
 import { codeOf, isRefusal, standbyError, toStoreError, toUnknownOutcome } from './postgres-errors.ts'
 import type { PostgresHost } from './postgres-hosts.ts'
 import type { PostgresSettings } from './postgres-options.ts'
@@ -171,13 +171,7 @@ export async function openPool(settings: PostgresSettings): Promise<ServerPool> 
 
 /** Destroys a connection without a graceful close. */
 export function destroyConnection(client: ClientBase): void {
-  ;(client as unknown as DriverInternals).connection?.stream?.destroy()
-}
-
-/** Driver fields that its types do not declare. */
-interface DriverInternals {
-  readonly processID?: number
-  readonly connection?: { readonly stream?: { destroy(): void } }
+  ;(client as unknown as DriverInternals).connection?.stream?.destroy?.()
 }
 
 function noPrimary(location: string, failures: ReadonlyMap<PostgresHost, Error>): GlynError {
