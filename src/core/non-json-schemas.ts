@@ -9,6 +9,8 @@ export interface NonJsonSchema {
   /** What is wrong: `aggregate room: z.date() in commands.Book.from can never succeed, because …`. */
   readonly what: string
   readonly todo: string
+  /** Set if the schema may be fine, but comes from a version of zod whose structure the search does not know. */
+  readonly isUnchecked?: true
 }
 
 /** The remedy for each zod type whose values do not exist in JSON. */
@@ -18,6 +20,18 @@ const remedies = new Map([
   ['set', 'use z.array()'],
   ['map', 'use z.record()'],
   ['file', 'use z.base64()'],
+])
+
+/** The field of a definition through which the search reaches the parts of each of these types. */
+const partFields = new Map([
+  ['object', 'shape'],
+  ['array', 'element'],
+  ['tuple', 'items'],
+  ['record', 'valueType'],
+  ['union', 'options'],
+  ['optional', 'innerType'],
+  ['pipe', 'in'],
+  ['lazy', 'getter'],
 ])
 
 /** A lazy schema can create new schemas indefinitely, so the search has a limit. */
@@ -37,6 +51,10 @@ interface ZodDefinition {
 }
 
 interface ZodSchema {
+  readonly '~standard'?: { readonly vendor: string }
+  readonly safeParse?: unknown
+  /** Zod 3 has this field instead of `_zod`. Like other libraries, it is not inspected. */
+  readonly _def?: { readonly typeName?: string }
   readonly _zod?: {
     readonly def?: ZodDefinition
     readonly bag?: { readonly Class?: { readonly name: string } }
@@ -65,10 +83,19 @@ function partsOf(definition: ZodDefinition): readonly (readonly [path: string, s
   ].filter(([, schema]) => schema !== undefined && schema !== null)
 }
 
-function search(root: unknown, rootField: string): readonly Found[] {
+/** Whether this is a schema of a zod whose private structure has changed. */
+function hasUnknownStructure(schema: ZodSchema): boolean {
+  const definition = schema._zod?.def
+  if (definition?.type !== undefined) return !((partFields.get(definition.type) ?? 'type') in definition)
+  const isZod = schema['~standard']?.vendor === 'zod' && schema.safeParse !== undefined
+  return isZod && schema._def?.typeName === undefined
+}
+
+function search(root: unknown, rootField: string, onUnknown: (field: string) => void): readonly Found[] {
   let visited = 0
   function visit(schema: unknown, field: string, parents: readonly unknown[]): readonly Found[] {
     const { def: definition, bag } = (schema as ZodSchema | null | undefined)?._zod ?? {}
+    if (hasUnknownStructure(schema ?? {})) onUnknown(field)
     visited += 1
     const isTooFar = visited > schemasMax || parents.length > depthMax
     if (definition === undefined || isTooFar || parents.includes(schema)) return []
@@ -90,12 +117,20 @@ function search(root: unknown, rootField: string): readonly Found[] {
 }
 
 function describe(owner: string, schemas: readonly (readonly [string, unknown])[]): readonly NonJsonSchema[] {
-  const found = schemas.flatMap(([field, schema]) => search(schema, field))
-  return [...new Map(found.map(one => [one.field, one])).values()].map(({ field, call, todo }) => ({
+  const unknown: string[] = []
+  const found = schemas.flatMap(([field, schema]) => search(schema, field, part => unknown.push(part)))
+  const refusing = [...new Map(found.map(one => [one.field, one])).values()].map(({ field, call, todo }) => ({
     field,
     what: `${owner}: ${call} in ${field} can never succeed, because the data arrives as JSON`,
     todo,
   }))
+  const [field] = unknown
+  if (field === undefined) return refusing
+  const what = `${owner}: this version of zod cannot be checked for types that JSON lacks, such as z.date()`
+  return [
+    ...refusing,
+    { field, what, todo: 'import z from glyn-node/zod, or upgrade glyn-node', isUnchecked: true },
+  ]
 }
 
 /** Health checks ask every few seconds. */

@@ -43,9 +43,9 @@ const checkSchemas = ({ aggregates, queries }: Release): readonly ReleaseFinding
     ...[...aggregates.values()].map(one => [one, nonJsonSchemasOfAggregate(one.definition)] as const),
     ...[...queries.values()].map(one => [one, nonJsonSchemasOfQuery(one.definition.definition)] as const),
   ].flatMap(([subject, found]) =>
-    found.map(({ what, todo }) =>
+    found.map(({ what, todo, isUnchecked }) =>
       finding(
-        'failed',
+        isUnchecked === true ? 'warning' : 'failed',
         'schema',
         subject,
         what.replace(`${subject.kind} ${subject.name}: `, ''),
