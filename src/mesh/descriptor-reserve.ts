@@ -14,6 +14,7 @@ const reportedForMs = 8000
 
 let limit = { count: Number.POSITIVE_INFINITY, readAtMs: Number.NEGATIVE_INFINITY }
 let refusedAtMs = Number.NEGATIVE_INFINITY
+let hasWarned = false
 
 type Accepted = Socket & { readonly server?: Server; readonly _handle?: { readonly fd: number } | null }
 
@@ -23,7 +24,7 @@ export function keepDescriptorReserve(server: Server, listener: keyof typeof sha
     const { socket } = message as { readonly socket: Accepted }
     const count = readLimit()
     const reserve = Math.min(count / 4, 256) * shares[listener]
-    if ((socket._handle?.fd ?? 0) < count - reserve) return
+    if (descriptorOf(socket) < count - reserve) return
     const port = (server.address() as AddressInfo | null)?.port
     if (socket.server !== server && (port === undefined || socket.localPort !== port)) return
     refusedAtMs = performance.now()
@@ -31,6 +32,16 @@ export function keepDescriptorReserve(server: Server, listener: keyof typeof sha
   }
   server.on('listening', () => subscribe('net.server.socket', onSocket))
   server.on('close', () => unsubscribe('net.server.socket', onSocket))
+}
+
+/** Node.js has no public way to get the descriptor of a socket. Returns 0 if it is unknown. */
+function descriptorOf({ _handle, destroyed }: Accepted): number {
+  if (_handle?.fd !== undefined || destroyed || hasWarned) return _handle?.fd ?? 0
+  hasWarned = true
+  process.emitWarning(
+    `Node.js ${process.versions.node} does not show the file descriptor of a socket, so connections can use up those that the store needs. Use Node.js 24, or upgrade glyn-node`,
+  )
+  return 0
 }
 
 /** Returns the limit of open files if a connection was refused a moment ago. */

@@ -7,10 +7,12 @@ import type { MessagePort } from 'node:worker_threads'
 import type { Cancel } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { realTimers, repeat } from '../time/waiting.ts'
+import { warnOperator } from './thread-output.ts'
 
 type Collect = (options: { readonly type: 'major' | 'minor'; readonly flavor?: 'last-resort' }) => void
 
 let collect: Collect | undefined
+let hasWarned = false
 
 const waitMs = 1000
 const attemptsMax = 100
@@ -112,5 +114,10 @@ function findCollector(): Collect | undefined {
     setFlagsFromString('--no-expose-gc')
     if (found !== undefined) return found
   }
+  if (!hasWarned)
+    warnOperator(
+      `V8 of Node.js ${process.versions.node} does not expose its garbage collector, so memory is released late, and garbage counts towards the memory limit of a thread. Use Node.js 24, or upgrade glyn-node`,
+    )
+  hasWarned = true
   return undefined
 }
