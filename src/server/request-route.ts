@@ -20,8 +20,8 @@ const labelField = Symbol('label')
 type RoutedRequest = FastifyRequest & { [routeField]?: RequestRoute; [labelField]?: string }
 
 const noRoute: RequestRoute = { url: undefined, key: '', operation: undefined, parameterNames: null }
-/** The keys are Fastify's `config` objects. Each method of each route has its own. */
-const routes = new WeakMap<object, RequestRoute>()
+/** The URLs in the keys are the patterns of routes, so their number is bounded. */
+const routes = new Map<string, RequestRoute>()
 
 export function routeOf(request: RoutedRequest): RequestRoute {
   request[routeField] ??= findRoute(request)
@@ -45,17 +45,17 @@ export function operationOf(request: FastifyRequest): Operation | undefined {
   throw new GlynError('INTERNAL', `src/api defines no operation, and therefore no permission, for ${key}`)
 }
 
-function findRoute({ method, routeOptions: { url, config } }: FastifyRequest): RequestRoute {
+function findRoute({ method, routeOptions: { url } }: FastifyRequest): RequestRoute {
   if (url === undefined) return noRoute
-  const known = routes.get(config)
-  if (known !== undefined) return known
   const key = `${method === 'HEAD' ? 'GET' : method} ${url}`
+  const known = routes.get(key)
+  if (known !== undefined) return known
   const operation = operations[key]
   const { parameters = [] } = operation ?? {}
   // Questions to a query accept any parameter name.
   const acceptsAny = !url.startsWith('/v1/') || parameters.some(({ schema }) => schema['type'] === 'object')
   const names = parameters.filter(parameter => parameter.in === undefined).map(({ name }) => name)
   const route = { url, key, operation, parameterNames: acceptsAny ? null : new Set(names) }
-  routes.set(config, route)
+  routes.set(key, route)
   return route
 }
