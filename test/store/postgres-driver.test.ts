@@ -34,9 +34,9 @@ t.test(
     t.equal(client.processID, 77)
     const answer = client.query('select 1').catch((error: Error) => toStoreError(error, 'db'))
     destroyConnection(client)
-  t.ok(client.connection.stream.destroyed)
-  // If that has failed, this ends the wait.
-  await client.end()
+    t.ok(client.connection.stream.destroyed)
+    // If that has failed, this ends the wait.
+    await client.end()
     t.match(await answer, { code: 'UNAVAILABLE', message: /the connection was lost/ })
     t.strictSame(warnings(), [])
   },
