@@ -19,7 +19,7 @@ const rows = lines.map(line => {
 
 t.test('each row names its code and a test, and those files exist', async t => {
   t.not(rows.length, 0)
-  const isTest = (path: string): boolean => /^test\/.*\.(test|system|long|edge)\.ts$/.test(path)
+  const isTest = (path: string): boolean => /^test\/.*\.(test|slow|system|long|edge)\.ts$/.test(path)
   const incomplete = rows.filter(
     ({ code, tests }) => code.length === 0 || tests.length === 0 || !tests.every(isTest),
   )
