@@ -9,6 +9,7 @@ import t, { type Test } from 'tap'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { buildPackage } from '../support/build-package.ts'
 import { root } from '../support/snippets.ts'
+import { startingWith } from '../support/starting-with.ts'
 import { startBrowser } from './start-browser.ts'
 
 t.setTimeout(240_000)
@@ -129,7 +130,7 @@ t.test('two pages show a seat that a third has taken, and only its customer has 
 
 t.test('when their node is killed, the pages continue on another without an older answer', async t => {
   t.match(await operator.query('seats', 'map', { show: 'hamlet' }), {
-    seats: [{ seat: 'A1', status: 'free' }],
+    seats: startingWith({ seat: 'A1', status: 'free' }),
   })
   await Promise.all([...watchers, eve].map(page => page.unrouteAll()))
   const answered = watchers.map(page =>

@@ -46,6 +46,7 @@ t.test('docs/connect/import-records.md', async t => {
   t.match(await client.loadEvents('bank_account', 'acc-1'), [
     { type: 'AccountOpened', time: '2026-01-05T00:00:00.000Z' },
     { type: 'CustomerDepositedCash', time: '2026-01-05T09:00:00.000Z', data: { amount: 100, balance: 100 } },
+    { type: 'CustomerDepositedCash', time: '2026-02-02T09:30:00.000Z', data: { amount: 250, balance: 350 } },
   ])
 
   await follow(t, project, stepsOf('docs/connect/history-sql.md'))

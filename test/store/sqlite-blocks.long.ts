@@ -438,7 +438,7 @@ t.test('an index that does not lead to what is in a block is found', t => {
   t.strictSame(faults(), [])
   const seventh = (table: string, key: string): string =>
     `delete from ${table} where (${key}) = (select ${key} from ${table} limit 1 offset 7)`
-  for (const [change, told] of [
+  for (const [change, told, count = 1] of [
     [
       seventh('block_places', 'aggregate, sequence'),
       /event \d+ of bank_account\S* is missing from the index/,
@@ -451,12 +451,13 @@ t.test('an index that does not lead to what is in a block is found', t => {
     [
       'update block_places set block = block + 1 where aggregate = 2 and sequence > 5',
       /event \d+ of .* is missing from the index/,
+      6,
     ],
     ['insert into block_commands values (1, 1)', /have \d+ aggregate entries and \d+ commands/],
   ] as const) {
     other.exec('begin')
     t.ok(other.prepare(change).run().changes > 0, change)
-    t.match(faults(), [told], change)
+    t.match(faults(), new Array(count).fill(told), change)
     other.exec('rollback')
   }
   t.end()

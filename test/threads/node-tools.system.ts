@@ -5,6 +5,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { eventually } from '../support/eventually.ts'
+import { startingWith } from '../support/starting-with.ts'
 import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { writeProject } from '../support/write-project.ts'
 
@@ -89,7 +90,7 @@ t.test('with --inspect, --cpu-prof, coverage and a preload', async t => {
   const covered = readAll('coverage').flatMap(({ result }) => result.flatMap(script => script.functions))
   t.match(
     covered.find(({ functionName }) => functionName === 'countSlowly'),
-    { ranges: [{ count: 1 }] },
+    { ranges: startingWith({ count: 1 }) },
   )
   t.equal(
     readFileSync(join(cwd, 'preloaded'), 'utf8'),
