@@ -3,6 +3,8 @@ import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { type AnyAggregate, checkAggregate } from '../core/aggregate.ts'
 import { GlynError } from '../core/errors.ts'
+import { hasUpcasters } from '../core/upcast.ts'
+import type { AggregateFile } from '../plugin/aggregate-files.ts'
 import { hashOfDefinition, hashOfFiles } from '../plugin/code-hash.ts'
 import { loadAggregates } from '../plugin/load-aggregates.ts'
 import type { CodePart } from '../plugin/plugin-parts.ts'
@@ -16,6 +18,8 @@ export interface LoadedAggregates {
   readonly problems: readonly string[]
   /** All files that were read, including their relative imports. */
   readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
+  /** The files that define the types in `bindings`, and those that failed to load. */
+  readonly files: readonly AggregateFile[]
 }
 
 /** Throws INVALID_ARGUMENT if an aggregate passed in code is malformed, or if two have the same type. */
@@ -39,12 +43,17 @@ export async function gatherAggregates(init: {
     const codeHash = hashOfDefinition(definition)
     bindings.set(definition.type, { definition, definitionId: `code:${sourceHash(definition)}`, codeHash })
   }
-  if (init.configDirectory === null) return { bindings, linked, problems, parts: [] }
+  if (init.configDirectory === null) return { bindings, linked, problems, parts: [], files: [] }
   const folder = await loadAggregates(join(init.configDirectory, 'aggregates'), {
     generation: init.generation,
   })
-  for (const { file, message } of folder.failed)
-    problems.push(message.includes(file) ? message : `${file}: ${message}`)
+  const files: AggregateFile[] = []
+  const partsOf = (file: string) => ({ file, parts: folder.partsByFile.get(file) ?? [] })
+  for (const { file, message } of folder.failed) {
+    const problem = message.includes(file) ? message : `${file}: ${message}`
+    problems.push(problem)
+    files.push({ ...partsOf(file), aggregateType: null, hasUpcasters: false, problem })
+  }
   for (const { file, definition, contentHash, linkedHash } of folder.loaded) {
     if (bindings.has(definition.type)) {
       problems.push(`${file}: aggregate type ${definition.type} is given in code too; the file is not used`)
@@ -52,9 +61,10 @@ export async function gatherAggregates(init: {
     }
     const codeHash = hashOfFiles({ contentHash, linkedHash })
     bindings.set(definition.type, { definition, definitionId: `file:${contentHash}`, codeHash })
+    files.push({ ...partsOf(file), aggregateType: definition.type, hasUpcasters: hasUpcasters(definition) })
     if (linkedHash !== '') linked.set(definition.type, { contentHash, linkedHash })
   }
-  return { bindings, linked, problems, parts: folder.parts }
+  return { bindings, linked, problems, parts: folder.parts, files }
 }
 
 /** The `steps` of a renamed type are nested one level deeper. */

@@ -27,6 +27,9 @@ export type Misfit = 'unknown-type' | 'unknown-version' | 'upcast-failed' | 'app
 export const currentVersion = (aggregate: AnyAggregate, eventType: string): number =>
   stepsOf(aggregate, eventType).length + 1
 
+export const hasUpcasters = ({ upcast = {} }: AnyAggregate): boolean =>
+  Object.keys(upcast as object).length > 0
+
 /** Returns the current names of an event type: the new one after a rename, and any number after a split. */
 export function currentTypes(aggregate: AnyAggregate, eventType: string): readonly string[] {
   const replacement = replacementOf(aggregate, eventType)

@@ -11,6 +11,7 @@ import { readCodeOnDisk, watchCode } from '../features/reload/index.ts'
 import { checkShareable } from '../features/shared-store/index.ts'
 import { type LoadedUsers, loadUsers } from '../features/users/index.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
+import type { AggregateFile } from '../plugin/aggregate-files.ts'
 import type { HostedHandler, HostedProcess } from '../readers/reaction-host/hosted-reactions.ts'
 import { loadReactions } from '../readers/reaction-host/load-reactions.ts'
 import type { SharedStore } from '../store/shared-store.ts'
@@ -28,6 +29,7 @@ export interface ApplicationCode {
   readonly users: LoadedUsers | undefined
   /** One line for each aggregate file that failed to load. */
   aggregateProblems(): readonly string[]
+  aggregateFiles(): readonly AggregateFile[]
   /** The number of handler files that could not even be read, and so have no thread. */
   readonly unreadableHandlers: number
   /** One line for each file that failed to load. A reload changes this array in place. */
@@ -63,6 +65,7 @@ export async function loadApplicationCode(
   const handlers = [...(options.handlers ?? []), ...files.handlers]
   const inCode = (options.processes ?? []).map(definition => ({ definition, file: null }))
   let aggregateProblems = loaded.problems
+  let aggregateFiles = loaded.files
   let reactionProblems: readonly string[] = files.problems
   const pluginProblems = [...loaded.problems, ...files.problems]
   const historyProblems: string[] = []
@@ -79,6 +82,7 @@ export async function loadApplicationCode(
     unloadedProcesses: files.unloaded,
     unreadableHandlers: files.problems.length - files.unloaded.length,
     aggregateProblems: () => aggregateProblems,
+    aggregateFiles: () => aggregateFiles,
     pluginProblems,
     historyProblems,
     async bindTo(store) {
@@ -104,8 +108,9 @@ export async function loadApplicationCode(
           reactionProblems = problems
           replaceAll(pluginProblems, [...aggregateProblems, ...problems])
         },
-        onProblems(problems) {
+        onAggregates({ problems, files: reloaded }) {
           aggregateProblems = problems
+          aggregateFiles = reloaded
           replaceAll(pluginProblems, [...problems, ...reactionProblems])
           checkHistory(context.store)
         },

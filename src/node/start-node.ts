@@ -418,6 +418,7 @@ async function createContext(
     readModels: ports.readModels,
     aggregates: code.aggregates,
     aggregateProblems: code.aggregateProblems,
+    aggregateFiles: code.aggregateFiles,
     store,
     keys,
     isNewMember,

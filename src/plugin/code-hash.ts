@@ -1,5 +1,5 @@
 // Hashes the code of a definition, so that members can compare what they run. No hash depends on the directory of the
-// files. The hashes are never stored, and decide nothing about snapshots or read models.
+// files. The hashes never discard a snapshot or a read model.
 import { createHash } from 'node:crypto'
 import { hashBytes } from './plugin-parts.ts'
 

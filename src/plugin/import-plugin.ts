@@ -11,8 +11,7 @@ import { importHint } from './import-hint.ts'
 import { inScope, noScope, type ScopeId } from './module-scope.ts'
 import { contentParameter, type PluginFile, plainStack } from './plugin-files.ts'
 import type { CodePart } from './plugin-parts.ts'
-import { installPluginResolution, markPlugin, partsLoadedFor, useTypeStripper } from './resolve-hook.ts'
-import type { TypeStripper } from './type-stripper.ts'
+import { installPluginResolution, markPlugin, partsLoadedFor } from './resolve-hook.ts'
 
 export const importTimeoutMsDefault = 10_000
 
@@ -26,17 +25,11 @@ export const importTimeoutMsDefault = 10_000
  */
 export async function importPlugin(
   plugin: PluginFile,
-  options: {
-    readonly timeoutMs?: number
-    /** The shared type stripper, for a thread or a scope that loads only this plugin. */
-    readonly types?: TypeStripper
-    readonly scope?: ScopeId
-  } = {},
+  options: { readonly timeoutMs?: number; readonly scope?: ScopeId } = {},
 ): Promise<unknown> {
   const { file } = plugin
   const { scope = noScope } = options
   installPluginResolution()
-  useTypeStripper(options.types, scope)
   const url = inScope(urlOf(plugin), scope)
   markPlugin(url, { isRenewed: plugin.generation !== undefined })
   const timeoutMs = options.timeoutMs ?? importTimeoutMsDefault
@@ -51,9 +44,6 @@ export async function importPlugin(
       `${file}: ${describeImportError(cause, file, partsOfImported(plugin, scope))}${cause instanceof Error ? importHint(cause, file) : ''}`,
       { cause },
     )
-  } finally {
-    useTypeStripper(undefined, scope)
-    options.types?.port.close()
   }
   if (!('default' in loaded)) {
     const names = Object.keys(loaded).join(', ')
@@ -79,9 +69,9 @@ export function checkDefinition<Definition>(file: string, kind: string, check: (
 }
 
 /** Puts the content hash into the URL, because that is the only way to bypass Node's module cache. */
-export function urlOf({ file, contentHash, generation }: PluginFile): string {
+export function urlOf({ file, contentHash, generation, isCompanion }: PluginFile): string {
   const url = pathToFileURL(file)
-  url.searchParams.set(contentParameter, (generation ?? contentHash).slice(0, 16))
+  if (isCompanion !== true) url.searchParams.set(contentParameter, (generation ?? contentHash).slice(0, 16))
   return url.href
 }
 

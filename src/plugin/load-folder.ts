@@ -24,6 +24,8 @@ export interface PluginFolder<Definition> {
   readonly ignored: readonly IgnoredFile[]
   /** All files that were read, including the imports of plugins, even of plugins that failed. */
   readonly parts: readonly CodePart[]
+  /** The same files by plugin. Each list begins with the plugin's own file. */
+  readonly partsByFile: ReadonlyMap<string, readonly CodePart[]>
 }
 
 export interface PluginFolderOptions<Definition> {
@@ -48,7 +50,7 @@ export async function loadPluginFolder<Definition>(
   const { files, failed: unreadable, ignored } = await listPluginFiles(directory)
   const failed: FailedFile[] = [...unreadable]
   const candidates: LoadedPlugin<Definition>[] = []
-  const read = new Map<string, CodePart>()
+  const partsByFile = new Map<string, readonly CodePart[]>()
   for (const file of files) {
     const plugin = generation === undefined ? file : { ...file, generation }
     try {
@@ -63,7 +65,7 @@ export async function loadPluginFolder<Definition>(
     } catch (error) {
       failed.push(toFailure(plugin.file, error))
     }
-    for (const part of partsOfImported(plugin)) read.set(part.file, part)
+    partsByFile.set(plugin.file, partsOfImported(plugin))
   }
   const byName = Map.groupBy(candidates, candidate => nameOf(candidate.definition))
   for (const [name, duplicates] of byName) {
@@ -75,7 +77,8 @@ export async function loadPluginFolder<Definition>(
     }
   }
   const loaded = candidates.filter(({ definition }) => byName.get(nameOf(definition))?.length === 1)
-  return { loaded, failed, ignored, parts: [...read.values()] }
+  const read = new Map([...partsByFile.values()].flat().map(part => [part.file, part]))
+  return { loaded, failed, ignored, parts: [...read.values()], partsByFile }
 }
 
 /** Uses the stack of the plugin's own error, if there is one. */

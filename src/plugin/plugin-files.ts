@@ -16,6 +16,8 @@ export interface PluginFile {
    * share those modules.
    */
   readonly generation?: string
+  /** Imports the file under its plain URL, so that a plugin that imports it too gets the same instance. */
+  readonly isCompanion?: boolean
 }
 
 export interface IgnoredFile {

@@ -124,6 +124,16 @@ export interface KeptCode {
   readonly parts: readonly PluginPart[]
   /** Maps each imported URL to the URL that it resolved to. */
   readonly requested: ReadonlyMap<string, string>
+  /** Absent in the code that releases up to 0.8.0 stored. */
+  readonly companions?: Companions | undefined
+}
+
+/** Files that a thread imports after its plugin. They are kept with its code, but are not part of its identity. */
+export interface Companions {
+  /** Real paths. */
+  readonly files: readonly string[]
+  /** Those files and their imports, unless they are parts of the plugin. */
+  readonly parts: readonly PluginPart[]
 }
 
 /**
@@ -132,13 +142,14 @@ export interface KeptCode {
  */
 export function recordParts(kept: KeptCode | null, scopeId: ScopeId = noScope): () => KeptCode {
   const scope = scopeOf(scopeId)
+  const keptParts = [...(kept?.parts ?? []), ...(kept?.companions?.parts ?? [])]
   const recording: Recorder = {
     parts: new Map(),
     requested: new Map(kept?.requested),
-    keptSources: new Map(kept?.parts.map(({ file, source }) => [file, source])),
+    keptSources: new Map(keptParts.map(({ file, source }) => [file, source])),
   }
   scope.recorder = recording
-  for (const { file, isLinked } of kept?.parts ?? []) if (!isLinked) scope.ownFiles.add(file)
+  for (const { file, isLinked } of keptParts) if (!isLinked) scope.ownFiles.add(file)
   return () => ({
     parts: [...recording.parts.values()].map(part => withLink(scope, part)),
     requested: recording.requested,

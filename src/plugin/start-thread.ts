@@ -61,6 +61,8 @@ export interface ThreadCode {
   readonly plugin: PluginFile
   /** If set, the thread loads this code instead of the files on disk. */
   readonly kept?: KeptCode | null
+  /** Data that the entry module needs for loading. */
+  readonly input?: unknown
   /** Defaults to the environment of the process. */
   readonly env?: NodeJS.ProcessEnv
   /** Connects a new thread to the node's preload, if it has one. */
@@ -72,6 +74,7 @@ export interface ThreadCode {
 export interface PluginLoad {
   readonly plugin: PluginFile
   readonly kept: KeptCode | null
+  readonly input: unknown
   readonly importTimeoutMs: number
   readonly types: TypeStripper
 }
@@ -120,12 +123,12 @@ export function startThread<ToThread, FromThread>(
 }
 
 /** The port of `load.types` must be transferred. Call `release` when the plugin has loaded or its thread has exited. */
-export function prepareLoad({ plugin, kept = null, limits }: ThreadCode): {
+export function prepareLoad({ plugin, kept = null, input, limits }: ThreadCode): {
   readonly load: PluginLoad
   readonly release: () => void
 } {
   const { types, release } = shareTypeStripper()
-  return { load: { plugin, kept, types, importTimeoutMs: limits.loadMsMax }, release }
+  return { load: { plugin, kept, input, types, importTimeoutMs: limits.loadMsMax }, release }
 }
 
 /** Starts a worker with a memory limit. Throws if the system has run out of threads. */

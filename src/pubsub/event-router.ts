@@ -30,9 +30,9 @@ export interface StoredPage extends RangeEnd {
 }
 
 /**
- * `events` are all the events that the reader wants with `afterIndex` < index <= `throughIndex`. They are decrypted and
- * upcast, and shared between readers. A reader whose position is below `afterIndex` must read the log up to there. A gap,
- * that is, a range that could not be routed, is therefore delivered as an empty range at its end.
+ * `events` are all the events that the reader wants with `afterIndex` < index <= `throughIndex`. They are decrypted,
+ * upcast unless the reader does that itself, and shared between readers. A reader whose position is below `afterIndex` must
+ * read the log up to there. A gap, that is, a range that could not be routed, is therefore delivered as an empty range at its end.
  */
 export interface Delivery extends RangeEnd {
   readonly partition: number
@@ -43,7 +43,9 @@ export interface Delivery extends RangeEnd {
 export interface RoutedReader {
   /** Omitted by a reader of all partitions. */
   readonly partition?: number
-  /** Receives the kind after decryption and upcasting. The result is cached until `invalidate` is called. */
+  /** Whether the reader has its own upcasters for this aggregate type, and so needs its events as stored. */
+  readonly takesStored?: ((aggregateType: string) => boolean) | undefined
+  /** Receives the kind as it would be delivered. The result is cached until `invalidate` is called. */
   wants(kind: EventKind): boolean
   /** Each delivery for a partition starts at or after the end of the previous one, unless the store has lost entries. */
   deliver(delivery: Delivery): void
@@ -86,8 +88,9 @@ export interface RouterSource {
 
 export interface EventRouterInit {
   readonly source: RouterSource
-  /** Decrypts and upcasts an event. Throws if it cannot be decrypted. */
-  open(row: StoredEvent): readonly StoredEvent[]
+  /** Throws if the event cannot be decrypted. */
+  decrypt(row: StoredEvent): StoredEvent
+  upcast(row: StoredEvent): readonly StoredEvent[]
   readonly renamed: RenamedTypes
   readonly clock: Clock
   readonly log: Log
@@ -289,26 +292,31 @@ class Router implements EventRouter {
     const matches = new Map<Subscription, StoredEvent[] | null>()
     for (const subscription of state.unverified) matches.set(subscription, null)
     state.unverified.clear()
+    const match = (event: StoredEvent, isStored: boolean): void => {
+      for (const subscription of state.kinds.get(event)) {
+        if ((subscription.reader.takesStored?.(event.aggregateType) === true) !== isStored) continue
+        const matched = matches.get(subscription)
+        if (matched === undefined) matches.set(subscription, [event])
+        else matched?.push(event)
+      }
+    }
     for (const row of events) {
-      const opened = this.#open(row)
-      if (opened === undefined)
+      const stored = this.#decrypt(row)
+      if (stored === undefined) {
         for (const kind of this.#possibleKinds(row))
           for (const subscription of state.kinds.get(kind)) matches.set(subscription, null)
-      for (const event of opened ?? []) {
-        for (const subscription of state.kinds.get(event)) {
-          const matched = matches.get(subscription)
-          if (matched === undefined) matches.set(subscription, [event])
-          else matched?.push(event)
-        }
+        continue
       }
+      match(stored, true)
+      for (const event of this.#init.upcast(stored)) match(event, false)
     }
     this.#deliver(state, { throughIndex, last }, matches)
   }
 
   /** Returns undefined if the event cannot be decrypted. Its readers then read it, and wait for the key or fail. */
-  #open(row: StoredEvent): readonly StoredEvent[] | undefined {
+  #decrypt(row: StoredEvent): StoredEvent | undefined {
     try {
-      return this.#init.open(row)
+      return this.#init.decrypt(row)
     } catch {
       return undefined
     }

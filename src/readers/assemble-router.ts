@@ -25,7 +25,8 @@ export function assembleEventRouter(init: {
   const { feed, sharedFeed, engine, erasure, upcaster, clock, log } = init
   const router = createEventRouter({
     source: sharedFeed === undefined ? replicatedSource(feed, engine) : sharedSource(sharedFeed),
-    open: row => upcaster.upcast([erasure.cipher.open(row)]),
+    decrypt: row => erasure.cipher.open(row),
+    upcast: row => upcaster.upcast([row]),
     renamed: upcaster.renamed,
     clock,
     log,

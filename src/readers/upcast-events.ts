@@ -9,7 +9,7 @@ import { messageOf } from '../core/errors.ts'
 import type { RenamedTypes } from '../core/event-filter.ts'
 import type { Log } from '../core/log.ts'
 import type { StoredEvent } from '../core/record.ts'
-import { renamedTypes, upcastRow } from '../core/upcast.ts'
+import { hasUpcasters, renamedTypes, upcastRow } from '../core/upcast.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import { nextTurn } from '../time/waiting.ts'
 
@@ -25,7 +25,7 @@ export interface EventUpcaster {
   /** Call this after the aggregates' code was reloaded, with the types whose code differs. */
   codeChanged(types?: readonly string[]): void
   /** Registers a listener that is called after `codeChanged` has updated `renamed`. */
-  onCodeChanged(listener: () => void): void
+  onCodeChanged(listener: (types: readonly string[]) => void): void
 }
 
 /** The page size after a page whose events were all dropped by upcasting. */
@@ -39,17 +39,14 @@ const warnedMax = 1000
  * handle it.
  */
 export function createEventUpcaster(init: {
-  readonly aggregates: ReadonlyMap<string, AggregateBinding>
-  readonly log: Log
+  readonly aggregates: ReadonlyMap<string, Pick<AggregateBinding, 'definition'>>
+  readonly log: Pick<Log, 'warn'>
   /** True if reloaded code may add a chain later. */
   readonly mayChange?: boolean | undefined
 }): EventUpcaster {
   const { aggregates, log } = init
   const isNeeded =
-    init.mayChange === true ||
-    [...aggregates.values()].some(
-      ({ definition }) => Object.keys((definition.upcast ?? {}) as object).length > 0,
-    )
+    init.mayChange === true || [...aggregates.values()].some(({ definition }) => hasUpcasters(definition))
   const renamed = new Map<string, ReadonlyMap<string, readonly string[]>>()
   const findRenamed = (): void => {
     renamed.clear()
@@ -58,7 +55,7 @@ export function createEventUpcaster(init: {
   }
   findRenamed()
   const warned = new Set<string>()
-  const listeners: (() => void)[] = []
+  const listeners: ((types: readonly string[]) => void)[] = []
   /** The number of changes of each aggregate type. */
   const revisions = new Map<string, number>()
 
@@ -90,7 +87,7 @@ export function createEventUpcaster(init: {
     codeChanged(types = []) {
       for (const type of types) revisions.set(type, (revisions.get(type) ?? 0) + 1)
       findRenamed()
-      for (const listener of listeners) listener()
+      for (const listener of listeners) listener(types)
     },
     onCodeChanged: listener => void listeners.push(listener),
   }

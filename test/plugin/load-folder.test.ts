@@ -97,6 +97,7 @@ t.test('a directory that is not there is empty, with a note', async t => {
     failed: [],
     ignored: [{ file: directory, why: 'the directory does not exist' }],
     parts: [],
+    partsByFile: new Map(),
   })
 })
 

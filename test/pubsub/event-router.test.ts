@@ -36,11 +36,12 @@ function setUp({ isLocal = true, canLose = false } = {}) {
     }
   const router = createEventRouter({
     source,
-    open(row) {
+    decrypt(row) {
       state.opened += 1
       if (!state.hasKeys && row.type === 'Secret') throw new Error('the key is missing')
-      return (renamed.get('order')?.get(row.type) ?? [row.type]).map(type => ({ ...row, type }))
+      return row
     },
+    upcast: row => (renamed.get('order')?.get(row.type) ?? [row.type]).map(type => ({ ...row, type })),
     renamed,
     clock,
     log: silentLog,

@@ -261,7 +261,14 @@ function withRouter({ isLocal = false } = {}) {
       return pageAfter(end.throughIndex)
     },
   }
-  const router = createEventRouter({ source, open: row => [row], renamed: new Map(), clock, log })
+  const router = createEventRouter({
+    source,
+    decrypt: row => row,
+    upcast: row => [row],
+    renamed: new Map(),
+    clock,
+    log,
+  })
   function subscribe(onDelivery = () => {}) {
     const seen = []
     const deliver = ({ afterIndex, throughIndex }) => onDelivery(seen.push(`${afterIndex}-${throughIndex}`))

@@ -5,11 +5,14 @@ import type { Clock } from '../../core/clock.ts'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { type EventFilter, formerNames, toStoredFilter } from '../../core/event-filter.ts'
 import type { StoredEvent } from '../../core/record.ts'
+import { hasUpcasters } from '../../core/upcast.ts'
+import { hashOfDefinition } from '../../plugin/code-hash.ts'
 import { budgetedFeed } from '../../pubsub/budgeted-feed.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { Feed } from '../../pubsub/feed.ts'
 import type { SharedFeed } from '../../pubsub/shared-feed.ts'
 import { decryptingFeed } from '../../readers/decrypt-events.ts'
+import { readsType, type UpcasterHashes } from '../../readers/query/own-upcasters.ts'
 import type { EventSource } from '../../readers/query/query.ts'
 import { type EventUpcaster, upcastingFeed } from '../../readers/upcast-events.ts'
 import type { KeyStore } from '../../store/key-store.ts'
@@ -40,7 +43,18 @@ function mayReadSubjects({ aggregates, keys }: EventSourceNeeds, { aggregateType
   )
 }
 
-/** A query's thread reads the database directly only if no event can need upcasting, since upcasters run on this thread. */
+/** The text of a file is not kept on this thread, so any change of its code counts. */
+export const hashesOf = (aggregates: EventSourceNeeds['aggregates'], filter: EventFilter): UpcasterHashes =>
+  new Map(
+    [...aggregates]
+      .filter(([type, { definition }]) => readsType(filter, type) && hasUpcasters(definition))
+      .map(([type, { definition, definitionId, codeHash = '' }]) => [
+        type,
+        definitionId.startsWith('file:') ? codeHash : hashOfDefinition(definition.upcast),
+      ]),
+  )
+
+/** A query's thread reads the database directly only if no event needs the upcasters of this thread. */
 export function eventSource(needs: EventSourceNeeds, databasePath: string | null): EventSource {
   const { sharedFeed, erasure, upcaster, order } = needs
   const hasBrokenFiles = (): boolean => needs.aggregateProblems().length > 0
@@ -53,6 +67,7 @@ export function eventSource(needs: EventSourceNeeds, databasePath: string | null
     isFetching: partition => needs.feed.isFetching?.(partition) === true,
     router: needs.eventRouter,
     renamed: upcaster.renamed,
+    upcasterHashes: filter => hashesOf(needs.aggregates, filter),
     ...(feed.onTruncated === undefined ? {} : { onTruncated: feed.onTruncated }),
     ...(order === undefined ? {} : { readCuts: order.readCuts }),
     async read(partition, { filter, ...asked }, options) {

@@ -30,6 +30,7 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
     return { ...problem, because: describeSlowLink(link), todo: slowLinkAdvice }
   }),
   ...queries.flatMap(query => findBuild(query) ?? []),
+  ...queries.flatMap(findOtherUpcasters),
   ...scrubs.flatMap(findErasedData),
   ...queries.flatMap(({ name, parked, held }) => {
     if (parked + held === 0) return []
@@ -43,6 +44,26 @@ const checkQueryHealth = ({ queries, slowLinks, scrubs }: QueryHealthSources): F
     ]
   }),
 ]
+
+/** Both are notes: the user has chosen when the query is rebuilt, and its new version ends the second one. */
+function findOtherUpcasters({ name, building, changedUpcasters, newerEvents }: QueryStatus): Finding[] {
+  const found: Finding[] = []
+  if (changedUpcasters !== undefined && building === null)
+    found.push({
+      id: `${name} upcasters`,
+      what: `query ${name} was not rebuilt after a change in the upcasters of ${changedUpcasters.join(', ')}, or in code that they can use`,
+      todo: `its earlier rows stay as they are; to update them, run \`glyn-node queries rebuild ${name}\` on each node`,
+      tone: 'note',
+    })
+  if (newerEvents !== undefined)
+    found.push({
+      id: `${name} newer events`,
+      what: `query ${name} answers with its old version, which may not understand ${newerEvents.join(', ')}`,
+      todo: 'its answers may be wrong until the new version takes over; to avoid that, change an event in two deployments',
+      tone: 'note',
+    })
+  return found
+}
 
 /** A pass over a large file takes long without any fault, so only one that is stuck is a problem. */
 function findErasedData({

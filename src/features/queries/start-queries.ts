@@ -1,6 +1,6 @@
 // Starts the queries (projections) of a node: the files in the config directory, and those passed in code.
 
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { checkPositive } from '../../api/check-arguments.ts'
 import { checkPartial, type QueriesApi } from '../../api/queries-api.ts'
 import type { Clock } from '../../core/clock.ts'
@@ -10,6 +10,7 @@ import type { QueryMessage } from '../../core/query-message.ts'
 import type { UnsentBytes } from '../../core/unsent-bytes.ts'
 import type { DataDirectory } from '../../platform/data-directory.ts'
 import { isTracing, traceBatch } from '../../platform/tracing.ts'
+import type { AggregateFile } from '../../plugin/aggregate-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
 import type { AnyQuery, AnyQueryFunction } from '../../readers/query/define-query.ts'
 import { loadQueries } from '../../readers/query/load-queries.ts'
@@ -25,7 +26,8 @@ import {
 } from '../placed-queries/index.ts'
 import { type SeedingNeeds, startSeeding } from '../seeding/index.ts'
 import { type CurrentHeadsNeeds, createCurrentHeads } from './current-heads.ts'
-import { type EventSourceNeeds, eventSource } from './event-source.ts'
+import { eventSource } from './event-source.ts'
+import { type FileSourceNeeds, fileSources } from './file-source.ts'
 import { createLargeAnswers } from './large-answers.ts'
 
 const askTimeoutMs = 10_000
@@ -59,10 +61,11 @@ export interface NodeQueries {
   close(): Promise<void>
 }
 
-export interface QueriesNeeds extends EventSourceNeeds, PlacedQueriesNeeds, Omit<CurrentHeadsNeeds, 'feed'> {
+export interface QueriesNeeds extends FileSourceNeeds, PlacedQueriesNeeds, Omit<CurrentHeadsNeeds, 'feed'> {
   readonly clock: Clock
   readonly log: Log
-  readonly options: {
+  aggregateFiles(): readonly AggregateFile[]
+  readonly options: FileSourceNeeds['options'] & {
     readonly configDirectory: string | null
     readonly queries?: readonly (AnyQuery | AnyQueryFunction)[]
     readonly answerMbMax?: number
@@ -92,16 +95,26 @@ export async function startQueries(needs: QueriesNeeds & SeedingNeeds): Promise<
     directory.path === null || readModels !== undefined || needs.sharedFeed !== undefined
       ? undefined
       : await startSeeding(needs, { dataDirectory: directory.path, closed: closing.signal })
+  const ofNode = { currentHeads: createCurrentHeads(needs, closing.signal), seed }
+  const createFileSource = fileSources(needs, directory.databasePath)
+  const typesInCode = (options.aggregates ?? []).map(({ type }) => type)
   const local = createQueryHost({
     queries: [...(folder?.queries ?? []), ...(options.queries ?? [])],
     dataDirectory: readModels?.directory ?? directory.path,
     ...(readModels === undefined ? {} : { connect: readModels.connect, remove: readModels.remove }),
     holdersOf: name => namesOf(needs.state(), needs.state().queryPlacements.get(name)?.holders ?? []),
-    source: {
-      ...eventSource(needs, directory.databasePath),
-      currentHeads: createCurrentHeads(needs, closing.signal),
-      seed,
-    },
+    source: { ...eventSource(needs, directory.databasePath), ...ofNode },
+    aggregates:
+      configDirectory === null
+        ? undefined
+        : {
+            folder: () => ({
+              directory: resolve(configDirectory, 'aggregates'),
+              files: needs.aggregateFiles(),
+              typesInCode,
+            }),
+            createSource: () => ({ ...createFileSource(), ...ofNode }),
+          },
     clock,
     log,
     history: needs.history,
@@ -111,6 +124,7 @@ export async function startQueries(needs: QueriesNeeds & SeedingNeeds): Promise<
       : { limits: { answerBytesMax: checkPositive('answerMbMax', answerMbMax) * 1024 ** 2 } }),
     tracing: { isOn: isTracing, batch: traceBatch },
   })
+  needs.upcaster.onCodeChanged(local.aggregatesReloaded)
   const placed = startPlacedQueries(needs, local, closing.signal)
   const { host } = placed
   try {

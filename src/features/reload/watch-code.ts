@@ -79,9 +79,9 @@ export interface ReloadNeeds extends ReplayNeeds {
   readonly check: (bindings: LoadedAggregates['bindings']) => void
   /** Called when the new code of a process is live. */
   readonly onProcess: (name: string) => void
-  /** Receives one line per aggregate file that fails to load. */
-  readonly onProblems: (problems: readonly string[]) => void
-  /** The same for the files of process managers, and for unreadable files of handlers. */
+  /** Called when new aggregates have replaced the bindings, before any other part of the node learns of that. */
+  readonly onAggregates: (loaded: Pick<LoadedAggregates, 'problems' | 'files'>) => void
+  /** Receives one line per problem with the files of process managers, and for unreadable files of handlers. */
   readonly onReactionProblems: (problems: readonly string[]) => void
 }
 
@@ -202,9 +202,9 @@ async function reloadAggregates(
   // The following updates must be synchronous, so that no command sees only some of them.
   bindings.clear()
   for (const [type, binding] of next.bindings) bindings.set(type, binding)
+  needs.onAggregates(next)
   needs.host.codeChanged(new Set(changed))
   needs.upcaster.codeChanged(changed)
-  needs.onProblems(next.problems)
   for (const problem of next.problems) log.error({}, problem)
   for (const type of changed) {
     const binding = bindings.get(type)

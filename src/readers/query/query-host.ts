@@ -31,6 +31,7 @@ import { type SpawnRunner, spawnInline, spawnInThread } from './host/spawn-runne
 import { openCodeStore } from './host/stored-code.ts'
 import type { BatchTracing, ClaimedPaths } from './host/supervisor-types.ts'
 import type { QueryPlugin } from './load-queries.ts'
+import type { AggregateFolder } from './own-upcasters.ts'
 import type { EventSource, QueryStatus, ScrubState } from './query.ts'
 import { createQueryCopies, type QueryCopies } from './query-copies.ts'
 import { type QueryLimits, queryLimits } from './query-limits.ts'
@@ -54,6 +55,14 @@ export interface QueryHostInit {
   /** Read models are stored as `<dataDirectory>/queries/<name>.db`. Null keeps them in memory. */
   readonly dataDirectory: string | null
   readonly source: EventSource
+  /** Lets each version of a query file bring its own upcasters. Undefined if there is no config directory. */
+  readonly aggregates?:
+    | {
+        folder(): AggregateFolder
+        /** Returns what one version of a query file reads instead of `source`. */
+        createSource(): EventSource
+      }
+    | undefined
   readonly clock: Clock
   readonly log: Log
   /** Identifies the event history (the cluster id). A read model from another history is rebuilt. */
@@ -136,6 +145,8 @@ export interface QueryHost {
    * removed ones stop. Queries passed in code are not affected. Resolves when the removed queries have stopped.
    */
   setFiles(files: readonly QueryPlugin[], disk: Disk): Promise<void>
+  /** Call this after the node has reloaded these aggregate types. The query files that read them load the new upcasters. */
+  aggregatesReloaded(types: readonly string[]): void
   /** The files that queries were loaded from. */
   parts(): readonly string[]
   /** Calls the listener when `parts` may have changed. There is at most one listener. */
@@ -147,7 +158,7 @@ export interface QueryHost {
 }
 
 export function createQueryHost(init: QueryHostInit): QueryHost {
-  const { source, clock, log, history = '' } = init
+  const { source, aggregates, clock, log, history = '' } = init
   const dataDirectory = init.dataDirectory === null ? null : resolve(init.dataDirectory)
   const folder = dataDirectory === null ? null : join(dataDirectory, 'queries')
   /** Simulated read models have no files. */
@@ -242,7 +253,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       codeStore,
       createVersion: (version, options) =>
         createQuerySupervisor({
-          ...(version === null ? (inline ?? missingPlan()) : planOf(version)),
+          ...(version === null ? (inline ?? missingPlan()) : planOf(version, options.isServing)),
           ...(knownName === undefined ? {} : { name: knownName }),
           ...options,
           onChange() {
@@ -255,7 +266,7 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
           // An inline query reads through the host, which already has a connection on this thread.
           mayReadLog: plugin !== null,
           turns: plugin === null ? null : (init.turns ?? startTurns),
-          source,
+          source: plugin === null ? source : (aggregates?.createSource() ?? source),
           headHistory,
           tracing: init.tracing,
           clock,
@@ -282,13 +293,19 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
     return lifecycle
   }
 
-  const planOf = (plugin: QueryPlugin): Plan => {
+  const planOf = (plugin: QueryPlugin, isServing: boolean): Plan => {
     const { name, file, contentHash } = plugin
+    const upcasters = aggregates && (() => ({ ...aggregates.folder(), canWait: !isServing }))
     return {
       name,
       file,
       contentHash,
-      spawn: spawnInThread(plugin, { dataDirectory, limits, startThread: init.startThread ?? startThread }),
+      spawn: spawnInThread(plugin, {
+        dataDirectory,
+        limits,
+        startThread: init.startThread ?? startThread,
+        upcasters,
+      }),
     }
   }
 
@@ -489,6 +506,13 @@ export function createQueryHost(init: QueryHostInit): QueryHost {
       return lifecycle.status()
     },
     setFiles: (files, disk) => serialize(() => applyFiles(files, disk)),
+    aggregatesReloaded(types) {
+      const reloaded = types.map(type => {
+        const loaded = aggregates?.folder().files.find(({ aggregateType }) => aggregateType === type)
+        return { type, file: loaded?.parts[0]?.file, hasUpcasters: loaded?.hasUpcasters === true }
+      })
+      for (const lifecycle of lifecycles) if (lifecycle.file !== null) lifecycle.aggregatesReloaded(reloaded)
+    },
     onLoaded(listener) {
       notifyLoaded = listener
     },

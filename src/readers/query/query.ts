@@ -10,6 +10,7 @@ import type { EventRouter } from '../../pubsub/event-router.ts'
 import type { EventKind } from '../../pubsub/kind-table.ts'
 import type { EventPage } from '../../store/event-page.ts'
 import type { ReaderCost } from '../../time/work-meter.ts'
+import type { OwnUpcasters, UpcasterHashes } from './own-upcasters.ts'
 
 /**
  * The read model of a query: a SQLite database. It is a named interface so that inferred types can be emitted in
@@ -297,6 +298,16 @@ export interface QueryStatus extends Partial<ReaderCost> {
    * the node started.
    */
   readonly failedAnswers?: readonly FailedAnswer[]
+  /**
+   * The aggregate types whose upcasters may have changed since the read model was built. Its earlier rows stay as they are
+   * until it is rebuilt. Omitted if there are none.
+   */
+  readonly changedUpcasters?: readonly string[]
+  /**
+   * While a new version is being built: the kinds of stored events that are newer than the code of the version that
+   * answers, such as `order/Held v2`. Omitted if there are none.
+   */
+  readonly newerEvents?: readonly string[]
 }
 
 /** What may keep erased values in the files of a read model. */
@@ -355,6 +366,17 @@ export interface EventSource {
   readonly router: EventRouter
   /** The renamed event types. The map changes when the aggregates are reloaded. */
   readonly renamed: RenamedTypes
+  /** The hashes of the upcasters that the source applies to the events of this filter. Absent if it never upcasts. */
+  upcasterHashes?(filter: EventFilter): UpcasterHashes
+  /** Present if the source serves one version of a query file, which brings its own upcasters. */
+  readonly own?: {
+    /** Whether the source leaves the events of this aggregate type to those upcasters. */
+    readonly takesStored: (aggregateType: string) => boolean
+    /** Must be called before any event is read, because a filter depends on the renamed types. */
+    learn(upcasters: OwnUpcasters): void
+    /** Lists the kinds of stored events that the node's aggregates can read, and these upcasters cannot. */
+    findNewer(filter: EventFilter): readonly string[]
+  }
   /** Whether only code that has failed to load could tell if the filter wants such events. `read` fails at them. */
   isUnclear(filter: EventFilter, kind: EventKind): boolean
   /** The number of forgotten subjects, or null if the filter admits no aggregate that has subjects. */

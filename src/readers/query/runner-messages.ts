@@ -2,10 +2,12 @@
 
 import type { ErrorBody } from '../../core/errors.ts'
 import type { EventFilter, RenamedTypes } from '../../core/event-filter.ts'
+import type { LogFields } from '../../core/log.ts'
 import type { EntryRef, StoredEvent } from '../../core/record.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
 import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { QueryReads } from './define-query.ts'
+import type { OwnUpcasters, UpcasterHashes } from './own-upcasters.ts'
 import type { ScrubState } from './query.ts'
 import type { BuildingMark } from './thread/building-mark.ts'
 import type { ParkedCounts, ParkedFailure } from './thread/parked-entries.ts'
@@ -44,6 +46,8 @@ export type ToRunner =
       readonly contentHash: string
       /** The hash of the linked parts of the code. */
       readonly linkedHash: string
+      /** All upcasters that the query's events pass through, on its thread or on the host. */
+      readonly upcasters: UpcasterHashes
       readonly history: string
       /** The number of parked entries in the read model that this one is built alongside, or null if there is none. */
       readonly parkedAlongside: number | null
@@ -151,6 +155,8 @@ export type FromRunner =
       readonly attempts: number
       /** Null for a definition passed in code. */
       readonly code: KeptCode | null
+      /** Undefined for a definition passed in code. */
+      readonly upcasters: OwnUpcasters | undefined
     }
   /** `code` holds what was loaded before the failure, and is empty if that is unknown. */
   | { readonly type: 'load-failed'; readonly error: ErrorText; readonly code?: KeptCode }
@@ -164,7 +170,11 @@ export type FromRunner =
       readonly parked: ParkedCounts
       /** Null if the read model is complete. */
       readonly mark: BuildingMark | null
+      /** The aggregate types whose earlier events may have passed through other upcasters. */
+      readonly changedUpcasters: readonly string[]
     }
+  /** One of the query's own upcasters has failed, so the query receives the event as stored. */
+  | { readonly type: 'not-upcast'; readonly fields: LogFields; readonly text: string }
   /** The building mark could not be removed from the file. The read model counts as complete until it is reopened. */
   | { readonly type: 'mark-failed'; readonly error: ErrorText }
   /** Deleted text could not be removed from the files of the read model. The runner retries. */

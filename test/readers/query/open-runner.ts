@@ -68,6 +68,7 @@ export async function openRunner(t: Test, { query = {}, settings = {}, openReade
     nextPath: null,
     contentHash: 'hash',
     linkedHash: '',
+    upcasters: new Map(),
     history: 'test',
     parkedAlongside: null,
     localLog: null,

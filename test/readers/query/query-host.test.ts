@@ -153,7 +153,10 @@ t.test(
       { file: 'own', hash: 'a' },
       { file: 'helper', hash: 'a' },
     ]
-    const loaded = linkedHash => ({ isLoaded: () => true, identity: { parts, contentHash: 'a', linkedHash } })
+    const loaded = linkedHash => ({
+      isLoaded: () => true,
+      identity: { parts, contentHash: 'a', linkedHash, upcasters: new Map() },
+    })
     const matches = hash =>
       isOnDisk(
         { supervisor: loaded('a') },

@@ -98,7 +98,14 @@ export class ScriptedRunner {
 
   open({ index = 1, ...fields } = {}): void {
     const positions = [...new Map().set(1, index).set(2, 1)]
-    this.report('opened', { positions, note: null, parked: { failed: 0, held: 0 }, mark: null, ...fields })
+    this.report('opened', {
+      positions,
+      note: null,
+      parked: { failed: 0, held: 0 },
+      mark: null,
+      changedUpcasters: [],
+      ...fields,
+    })
   }
 
   /** Commits one event, and waits until it is routed. */

@@ -56,6 +56,7 @@ async function supervised() {
       note: null,
       hasNext: false,
       mark: null,
+      changedUpcasters: [],
       parked: { failed: 0, held: 0 },
     })
     say({ type: 'idle' })

@@ -21,7 +21,7 @@ const askedWithinMs = 1000
 export interface QueryFeedInit {
   readonly source: Pick<
     EventSource,
-    'heads' | 'router' | 'renamed' | 'localLog' | 'isUnclear' | 'forgottenSubjects'
+    'heads' | 'router' | 'renamed' | 'own' | 'localLog' | 'isUnclear' | 'forgottenSubjects'
   >
   readonly mayReadLog: boolean
   readonly progress: Pick<QueryProgress, 'checkpointOf' | 'hasCaughtUp' | 'skipRange'>

@@ -1,6 +1,7 @@
 // The identity of one query version: its name, its code, and whether it is the serving version.
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
+import { noUpcasters, type OwnUpcasters, type UpcasterHashes } from '../own-upcasters.ts'
 import { hashFiles, type QueryFingerprint, selectionOf } from '../rebuild-rule.ts'
 
 export interface QueryIdentityInit {
@@ -22,6 +23,7 @@ export interface LoadedQuery extends QueryNames {
   readonly rebuildOn: QueryFingerprint['rebuildOn']
   readonly reads: QueryReads
   readonly code: KeptCode | null
+  readonly upcasters: OwnUpcasters | undefined
 }
 
 export interface QueryIdentity extends QueryNames {
@@ -35,6 +37,8 @@ export interface QueryIdentity extends QueryNames {
   readonly parts: CodeParts
   /** A copy of the loaded code. A crashed thread restarts with this copy, even if the files have changed. */
   readonly kept: KeptCode | null
+  /** The upcasters that its thread has loaded. */
+  readonly upcasters: UpcasterHashes
   /** False while this version is being built alongside the serving version. */
   readonly isServing: boolean
   /** Null until the query is loaded. */
@@ -72,6 +76,7 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
   let kept: KeptCode | null = null
   let isTrusted = false
   let linkedHash = ''
+  let upcasters = noUpcasters.hashes
   let reads: QueryReads | null = null
 
   const learnParts = (learned: CodeParts): void => {
@@ -106,6 +111,9 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
     get kept() {
       return kept
     },
+    get upcasters() {
+      return upcasters
+    },
     get isServing() {
       return isServing
     },
@@ -120,6 +128,7 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
       rebuildOn = loaded.rebuildOn
       reads = loaded.reads
       kept = loaded.code
+      upcasters = (loaded.upcasters ?? noUpcasters).hashes
       if (loaded.code === null) return
       learnParts(loaded.code.parts)
       const hashes = hashFiles(loaded.code.parts, loaded, loaded.reads.copies)

@@ -11,7 +11,13 @@ import type { QueryStatus, ScrubState } from '../query.ts'
 import { type AskOptions, isOperation } from './ask-queue.ts'
 import { FailedAnswers } from './failed-answers.ts'
 import { isChanging } from './lifecycle-state.ts'
-import { buildStatus, type Disk, isOnDisk, type VersionHost } from './query-version.ts'
+import {
+  buildStatus,
+  type Disk,
+  isOnDisk,
+  type ReloadedAggregate,
+  type VersionHost,
+} from './query-version.ts'
 import type { QuerySupervisor } from './supervisor-types.ts'
 import type { VersionChanges } from './version-changes.ts'
 import { VersionPlanner } from './version-planner.ts'
@@ -88,7 +94,9 @@ export class QueryLifecycle implements QueryNames {
     const serving = this.#serving.status()
     const { parked, held } = this.#blockedBuild?.status() ?? serving
     const failedAnswers = this.#failedAnswers.status(this.#serving.identity)
-    const status = { ...serving, ...this.#meter.read(), parked, held, building }
+    const newerEvents = building === null ? [] : this.#serving.newerEvents()
+    const newer = newerEvents.length === 0 ? {} : { newerEvents }
+    const status = { ...serving, ...this.#meter.read(), parked, held, building, ...newer }
     return failedAnswers.length === 0 ? status : { ...status, failedAnswers }
   }
 
@@ -184,6 +192,11 @@ export class QueryLifecycle implements QueryNames {
   /** Reports the current state of the query's files. */
   update(plugin: QueryPlugin, disk: Disk): void {
     this.#planner.update(plugin, disk)
+  }
+
+  /** Reports that the node has reloaded these aggregates. */
+  aggregatesReloaded(reloaded: readonly ReloadedAggregate[]): void {
+    this.#planner.aggregatesReloaded(reloaded)
   }
 
   rebuild(): void {

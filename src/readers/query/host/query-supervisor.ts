@@ -161,7 +161,14 @@ class Supervisor implements QuerySupervisor {
   }
 
   status(): VersionStatus {
-    return versionStatus(this.#aspects(), { parked: this.#reports.parked, messages: this.#messages })
+    const { parked, changedUpcasters } = this.#reports
+    const status = versionStatus(this.#aspects(), { parked, messages: this.#messages })
+    return changedUpcasters.length === 0 ? status : { ...status, changedUpcasters }
+  }
+
+  newerEvents(): readonly string[] {
+    const { reads } = this.identity
+    return reads === null ? [] : (this.#init.source.own?.findNewer(reads.filter) ?? [])
   }
 
   get scrub(): ScrubState | undefined {

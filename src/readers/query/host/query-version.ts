@@ -2,6 +2,7 @@
 
 import type { QueryNames } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
+import { differingTypes, readsType } from '../own-upcasters.ts'
 import type { QueryBuild } from '../query.ts'
 import { whyRebuilt } from '../rebuild-rule.ts'
 import type { CodeStore } from './stored-code.ts'
@@ -36,6 +37,8 @@ export interface QueryVersion {
   readonly startedAtMs: number
   /** Whether this version runs the code that was stored before the restart, because the files have changed. */
   isStored: boolean
+  /** Whether the node has reloaded an aggregate whose upcasters this version needs, and whose file it does not import. */
+  hasOldUpcasters: boolean
   /** For a version that is being built: resolves when its first load has succeeded or failed. */
   loaded?: Promise<void>
 }
@@ -58,6 +61,7 @@ export function isOnDisk(
   version: QueryVersion,
   { plugin, disk }: { readonly plugin: QueryPlugin; readonly disk: Disk },
 ): boolean {
+  if (version.hasOldUpcasters) return false
   const { supervisor } = version
   const [own, ...others] = supervisor.identity.parts
   const isUnchanged =
@@ -69,11 +73,29 @@ export function isOnDisk(
   return version.helpersHash === disk.helpersHash
 }
 
-/** Whether `other` is loaded and has the same code. */
+/** An aggregate type whose code the node has replaced, as `dev` does. */
+export interface ReloadedAggregate {
+  readonly type: string
+  /** The real path of its file. Undefined if no file defines it any more. */
+  readonly file: string | undefined
+  readonly hasUpcasters: boolean
+}
+
+/** A version that imports the file needs no notice, because the watcher of the queries sees the change. */
+export function needsReloaded(
+  { identity }: QuerySupervisor,
+  { type, file, hasUpcasters }: ReloadedAggregate,
+): boolean {
+  if (identity.parts.some(part => part.file === file)) return false
+  return identity.upcasters.has(type) || (hasUpcasters && readsType(identity.reads?.filter ?? {}, type))
+}
+
+/** Whether `other` is loaded and has the same code and upcasters. */
 export const isSame = (one: QuerySupervisor, other: QuerySupervisor): boolean =>
   other.isLoaded() &&
   one.identity.contentHash === other.identity.contentHash &&
-  one.identity.linkedHash === other.identity.linkedHash
+  one.identity.linkedHash === other.identity.linkedHash &&
+  differingTypes(one.identity.upcasters, other.identity.upcasters).length === 0
 
 /** Whether the code of `next` can continue with the read model of `old`. */
 export const canContinue = (next: QuerySupervisor, old: QuerySupervisor): boolean =>

@@ -10,7 +10,7 @@ import type { EventSource } from '../query.ts'
 import { type Head, routedCharactersMax, routedEventsMax } from '../runner-messages.ts'
 
 export interface RoutedQueueInit {
-  readonly source: Pick<EventSource, 'heads' | 'router' | 'renamed' | 'isUnclear'>
+  readonly source: Pick<EventSource, 'heads' | 'router' | 'renamed' | 'own' | 'isUnclear'>
   readonly filter: EventFilter
   /** The index up to which the runner may read the log file. */
   readableOf(partition: number): number
@@ -44,6 +44,7 @@ export class RoutedQueue {
     const { source, filter } = init
     source.router.flush()
     this.#route = source.router.subscribe({
+      takesStored: source.own?.takesStored,
       wants: kind => wants(filter, kind, source.renamed) || source.isUnclear(filter, kind),
       deliver: delivery => this.#add(delivery),
       discard: () => {

@@ -59,6 +59,7 @@ export class RunnerReports {
   hasNext = false
   isTruncated = false
   parked: ParkedCounts = { failed: 0, held: 0 }
+  changedUpcasters: readonly string[] = []
   /** Undefined until the current runner has reported something. */
   scrub: ScrubState | undefined
   /** Limits how long questions wait for the initial catch-up. */
@@ -129,6 +130,9 @@ export class RunnerReports {
       case 'mark-failed':
         this.#log('warn', `its read model cannot be marked as complete: ${message.error.message}`)
         return
+      case 'not-upcast':
+        this.#init.log.warn({ ...identity.fields(), ...message.fields }, message.text)
+        return
       case 'scrub-state':
         this.scrub = message.state
         return
@@ -182,6 +186,7 @@ export class RunnerReports {
     const { identity, asks, messages, thread, failures } = this.#parts
     const { source } = this.#init
     identity.learn(message)
+    if (message.upcasters !== undefined) source.own?.learn(message.upcasters)
     if (message.reads.order === 'cluster' && source.readCuts === undefined) {
       this.#parts.fail(noOrder)
       return
@@ -216,7 +221,7 @@ export class RunnerReports {
 
   /**
    * Only a read model that depends on nothing but the events and the hashed files can come from another node. That
-   * excludes messages, the side effects of a function query, and the variables that a query given in code captures.
+   * excludes messages, the side effects of a function query, the variables that a query given in code captures, and upcasters.
    */
   #seed(
     { reads, takesMessages, formerly }: Extract<FromRunner, { type: 'loaded' }>,
@@ -226,6 +231,7 @@ export class RunnerReports {
     const { source, history } = this.#init
     if (!identity.isServing || identity.file === null || takesMessages || reads.form === 'function')
       return undefined
+    if (identity.upcasters.size > 0) return undefined
     const wanted = { ...identity.fingerprint(), name: identity.name, history }
     return source.seed?.({
       path,
@@ -242,11 +248,13 @@ export class RunnerReports {
     thread.expectOpen(limits.openMsMax, 'did not open its read model')
     this.#path = paths.path
     const { localLog } = source
+    const filter = identity.reads?.filter ?? {}
     return {
       type: 'open',
       ...paths,
       contentHash: identity.contentHash,
       linkedHash: identity.linkedHash,
+      upcasters: new Map([...identity.upcasters, ...(source.upcasterHashes?.(filter) ?? [])]),
       history,
       parkedAlongside: this.#init.parkedAlongside(),
       localLog:
@@ -260,16 +268,18 @@ export class RunnerReports {
       batchMs: limits.batchMs,
       parkedMax: limits.parkedMax,
       answerBytesMax: limits.answerBytesMax,
-      readsSubjects: source.forgottenSubjects(identity.reads?.filter ?? {}) !== null,
+      readsSubjects: source.forgottenSubjects(filter) !== null,
       cacheBytes: Math.round(
         Math.min(limits.cacheBytesPerQueryMax, limits.cacheBytesMax / this.#init.count()),
       ),
     }
   }
 
-  #onOpened({ positions, note, parked, hasNext, mark }: Extract<FromRunner, { type: 'opened' }>): void {
+  #onOpened(opened: Extract<FromRunner, { type: 'opened' }>): void {
+    const { positions, note, parked, hasNext, mark } = opened
     const { identity, completion, progress, asks, messages, feed, holds, thread, failures } = this.#parts
     this.hasNext = hasNext
+    this.changedUpcasters = opened.changedUpcasters
     this.parked = parked
     if (note === null) this.#init.log.debug(identity.fields(), `${identity.label()} runs`)
     else this.#log('warn', note)

@@ -7,6 +7,7 @@ import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import type { StartThread, ThreadEvents, ThreadHandle } from '../../../plugin/start-thread.ts'
 import { nativeImmediate, nativeMicrotask } from '../../../time/native-timers.ts'
 import type { NormalQuery } from '../define-query.ts'
+import type { UpcasterRequest } from '../own-upcasters.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import type { ConnectReadModel } from '../thread/read-model.ts'
 import { startQueryRunner } from '../thread/start-query-runner.ts'
@@ -34,14 +35,17 @@ export function spawnInThread(
     readonly dataDirectory: string | null
     readonly limits: ThreadLimits
     readonly startThread: StartThread
+    /** Undefined if the node has no aggregate folder. */
+    readonly upcasters: (() => UpcasterRequest) | undefined
   },
 ): SpawnRunner {
   const { dataDirectory, limits, startThread } = init
   return (events, kept) => {
     const { GLYN_DATA_DIR: _, ...inherited } = process.env as Readonly<Record<string, string | undefined>>
     const env = dataDirectory === null ? inherited : { ...inherited, GLYN_DATA_DIR: dataDirectory }
+    const input = init.upcasters?.()
     const thread = startThread<readonly ToRunner[], readonly FromRunner[]>(
-      { name: 'glyn-query', entry: 'readers/query/thread/query-worker', plugin, kept, env, limits },
+      { name: 'glyn-query', entry: 'readers/query/thread/query-worker', plugin, kept, input, env, limits },
       {
         ...events,
         onMessage(reports) {

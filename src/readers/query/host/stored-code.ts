@@ -15,7 +15,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { messageOf } from '../../../core/errors.ts'
 import type { Log } from '../../../core/log.ts'
 import { urlOf } from '../../../plugin/import-plugin.ts'
-import { hashBytes } from '../../../plugin/plugin-parts.ts'
+import { hashBytes, type PluginPart } from '../../../plugin/plugin-parts.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import type { QueryNames } from '../define-query.ts'
 import type { QueryPlugin } from '../load-queries.ts'
@@ -49,9 +49,20 @@ export interface CodeStore {
 
 /** Paths are relative to the folder of the query's file, because each release may be unpacked somewhere else. */
 interface Content extends Omit<ServingCode, 'code'> {
-  /** The query's own file comes first. `source` is base64. */
-  readonly parts: readonly { readonly path: string; readonly source: string; readonly isLinked: boolean }[]
+  /** The query's own file comes first. */
+  readonly parts: readonly StoredPart[]
   readonly imports: readonly (readonly [requested: RelativeUrl, resolved: RelativeUrl])[]
+  /** The aggregates that have the query's upcasters. Releases up to 0.8.0 neither write nor read this field. */
+  readonly companions?:
+    | { readonly paths: readonly string[]; readonly parts: readonly StoredPart[] }
+    | undefined
+}
+
+interface StoredPart {
+  readonly path: string
+  /** Base64. */
+  readonly source: string
+  readonly isLinked: boolean
 }
 
 interface RelativeUrl {
@@ -128,13 +139,19 @@ function toContent({ code, ...rest }: ServingCode): Content {
     path: relative(base, fileURLToPath(url)),
     search: new URL(url).search,
   })
+  const toStored = ({ file, source, isLinked }: PluginPart): StoredPart => ({
+    path: relative(base, file),
+    source: Buffer.from(source).toString('base64'),
+    isLinked,
+  })
+  const { companions } = code
   return {
     ...rest,
-    parts: code.parts.map(({ file, source, isLinked }) => ({
-      path: relative(base, file),
-      source: Buffer.from(source).toString('base64'),
-      isLinked,
-    })),
+    parts: code.parts.map(toStored),
+    companions: companions && {
+      paths: companions.files.map(file => relative(base, file)),
+      parts: companions.parts.map(toStored),
+    },
     imports: [...code.requested]
       .filter(([requested]) => requested.startsWith('file:'))
       .map(([requested, resolved]) => [toRelative(requested), toRelative(resolved)]),
@@ -142,19 +159,27 @@ function toContent({ code, ...rest }: ServingCode): Content {
 }
 
 /** Places the stored files where the query's file is now, so that they find the installed packages. */
-function toVersion({ name, formerly, parts: stored, imports }: Content, current: QueryPlugin): StoredVersion {
+function toVersion(content: Content, current: QueryPlugin): StoredVersion {
+  const { name, formerly, imports } = content
   const ownFile = realpathSync(current.file)
   const base = dirname(ownFile)
   const toUrl = ({ path, search }: RelativeUrl): string =>
     `${pathToFileURL(resolve(base, path)).href}${search}`
-  const parts = stored.map(({ path, source: encoded, isLinked }, index) => {
+  const toPart = ({ path, source: encoded, isLinked }: StoredPart): PluginPart => {
     const source = Buffer.from(encoded, 'base64')
-    return { file: index === 0 ? ownFile : resolve(base, path), hash: hashBytes(source), source, isLinked }
-  })
+    return { file: resolve(base, path), hash: hashBytes(source), source, isLinked }
+  }
+  const parts = content.parts
+    .map(toPart)
+    .map((part, index) => (index === 0 ? { ...part, file: ownFile } : part))
+  const companions = content.companions && {
+    files: content.companions.paths.map(path => resolve(base, path)),
+    parts: content.companions.parts.map(toPart),
+  }
   const [own] = parts
   if (own === undefined) throw new Error('it has no files')
   const plugin = { ...current, contentHash: own.hash }
   const requested = new Map(imports.map(([from, to]) => [toUrl(from), toUrl(to)]))
   requested.set(urlOf(plugin), urlOf({ ...plugin, file: ownFile }))
-  return { name, formerly, plugin, code: { parts, requested } }
+  return { name, formerly, plugin, code: { parts, requested, companions } }
 }

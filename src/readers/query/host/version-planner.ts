@@ -11,7 +11,9 @@ import {
   type Disk,
   isOnDisk,
   isSame,
+  needsReloaded,
   type QueryVersion,
+  type ReloadedAggregate,
   type VersionHost,
 } from './query-version.ts'
 import type { ClaimedPaths, SupervisorInit } from './supervisor-types.ts'
@@ -69,6 +71,13 @@ export class VersionPlanner {
     this.#reconcile()
   }
 
+  aggregatesReloaded(reloaded: readonly ReloadedAggregate[]): void {
+    const { serving, next } = this.changes.state
+    for (const version of next === null ? [serving] : [serving, next])
+      version.hasOldUpcasters ||= reloaded.some(one => needsReloaded(version.supervisor, one))
+    this.#reconcile()
+  }
+
   rebuild({ plugin }: QueryVersion): void {
     this.changes.build(this.#create(plugin, 'rebuild'))
   }
@@ -99,7 +108,10 @@ export class VersionPlanner {
 
   #logChanged(what: string): void {
     const { file } = this.#host
-    this.changes.log('info', `${file === null ? 'its code' : basename(file)} has changed: ${what}`)
+    const { serving, next } = this.changes.state
+    const code = file === null ? 'its code' : basename(file)
+    const subject = (next ?? serving).hasOldUpcasters ? 'an aggregate with upcasters' : code
+    this.changes.log('info', `${subject} has changed: ${what}`)
   }
 
   #create(plugin: QueryPlugin | null, purpose: 'serve' | 'build' | 'rebuild'): QueryVersion {
@@ -122,6 +134,7 @@ export class VersionPlanner {
       isRebuild: purpose === 'rebuild',
       startedAtMs: this.#host.clock.now(),
       isStored: false,
+      hasOldUpcasters: false,
     }
     return version
   }
@@ -212,12 +225,16 @@ export class VersionPlanner {
       // Its files moved, it was renamed, or an irrelevant file changed.
       serving.plugin = next.plugin
       serving.isStored = false
+      serving.hasOldUpcasters = false
       serving.supervisor.identity.follow(next.supervisor.identity)
       this.#maybeSaveCode()
       return
     }
+    serving.hasOldUpcasters = false
     this.changes.changeCode(() => {
       const version = this.#create(next.plugin, 'serve')
+      // The aggregates may have been reloaded again meanwhile.
+      version.hasOldUpcasters = serving.hasOldUpcasters
       version.supervisor.identity.follow(next.supervisor.identity)
       return version
     })

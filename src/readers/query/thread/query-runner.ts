@@ -7,6 +7,7 @@ import { cutsPartition, type Reach } from '../../../core/event-order.ts'
 import { toErrorText } from '../../../plugin/error-text.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import { withDiagnosis } from '../../../store/diagnose-file.ts'
+import { createEventUpcaster } from '../../upcast-events.ts'
 import type { NormalQuery } from '../define-query.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, RunnerPort, ToRunner } from '../runner-messages.ts'
@@ -14,6 +15,7 @@ import type { FullRun } from './apply-batch.ts'
 import type { Batch } from './batch.ts'
 import { type BuildLimits, BuildTransaction } from './build-transaction.ts'
 import { type ClusterOrder, createClusterOrder, turnsMax } from './cluster-order.ts'
+import type { UpcastingAggregate } from './load-upcasters.ts'
 import type { ConnectReadModel, ReadModel } from './read-model.ts'
 import { RoutedPages } from './routed-pages.ts'
 import { type AskMessage, createRunnerAsks, type RunnerAsks } from './runner-asks.ts'
@@ -29,6 +31,8 @@ export interface RunnerInit {
   load(): Promise<NormalQuery>
   /** Returns the source files that `load` has loaded. */
   code?(): KeptCode
+  /** Returns the aggregates whose upcasters `load` has loaded. Absent for a definition in code, whose host upcasts. */
+  aggregates?(): readonly UpcastingAggregate[]
   /** Runs the action after pending messages and I/O have been processed. */
   soon(action: () => void): void
   after(delayMs: number, action: () => void): Cancel
@@ -118,6 +122,12 @@ export class QueryRunner {
       routed: this.#routed,
       eventsMax: settings.batchEventsMax,
       filter: query.definition?.filter,
+      upcaster:
+        init.aggregates &&
+        createEventUpcaster({
+          aggregates: new Map(init.aggregates().map(one => [one.definition.type, one])),
+          log: { warn: (fields, text) => post({ type: 'not-upcast', fields, text }) },
+        }),
     })
     if (query.definition?.order === 'cluster')
       this.#order = createClusterOrder({

@@ -4,10 +4,12 @@ import { diskOf } from '../../../platform/disk-space.ts'
 import { type InsideThread, runPlugins } from '../../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../../plugin/release-memory.ts'
 import { normalizeQuery } from '../define-query.ts'
+import type { UpcasterRequest } from '../own-upcasters.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import { returnFreedMemory } from './build-settings.ts'
 import { deliverGroup } from './deliver-group.ts'
+import { loadUpcasters, type UpcastingAggregate } from './load-upcasters.ts'
 import { createReportBuffer } from './report-buffer.ts'
 import { startQueryRunner } from './start-query-runner.ts'
 
@@ -18,6 +20,8 @@ runPlugins(runQuery)
 
 function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[]>): void {
   const code = thread.recordCode()
+  const request = thread.input as UpcasterRequest | undefined
+  let aggregates: readonly UpcastingAggregate[] = []
   let handled = 0
   let hasBeenIdle = false
 
@@ -42,8 +46,13 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
         else if (message.type === 'idle') onIdle()
       },
     },
-    load: () => thread.load('query', normalizeQuery),
+    load: () =>
+      thread.load('query', normalizeQuery, async ({ definition }, loader) => {
+        if (request !== undefined) aggregates = await loadUpcasters(request, definition?.filter ?? {}, loader)
+        return aggregates.map(({ file }) => file)
+      }),
     code,
+    aggregates: () => aggregates,
     soon: action => void setImmediate(action),
     after(delayMs, action) {
       const timer = setTimeout(action, delayMs)

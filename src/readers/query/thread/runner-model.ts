@@ -13,6 +13,7 @@ import {
   replaceDamaged,
 } from './read-model.ts'
 import { moveReadModel, settleReadModels } from './read-model-files.ts'
+import { recordUpcasters } from './used-upcasters.ts'
 
 export interface RunnerModelInit {
   readonly query: NormalQuery
@@ -22,6 +23,7 @@ export interface RunnerModelInit {
     | 'nextPath'
     | 'contentHash'
     | 'linkedHash'
+    | 'upcasters'
     | 'history'
     | 'cacheBytes'
     | 'parkedAlongside'
@@ -59,11 +61,20 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
   const identity = { name, version, rebuildOn, selection, contentHash, linkedHash, history }
   let model: ReadModel | undefined
   let hasNext = false
+  let changedUpcasters: readonly string[] = []
   let currentPath = init.settings.path
 
   const reportOpened = (opened: ReadModel, note: string | null): void => {
     const positions = [...opened.positions]
-    post({ type: 'opened', positions, note, parked: opened.parked.counts(), hasNext, mark: opened.mark })
+    post({
+      type: 'opened',
+      positions,
+      note,
+      parked: opened.parked.counts(),
+      hasNext,
+      mark: opened.mark,
+      changedUpcasters,
+    })
   }
 
   const activate = (opened: OpenedReadModel): void => {
@@ -72,6 +83,9 @@ export function createRunnerModel(init: RunnerModelInit): RunnerModel {
       if (init.settings.readsSubjects) opened.model.db.pragma('secure_delete = on')
       query.definition?.init?.(opened.model.db)
       opened.model.recordIdentity()
+      // A function query has no rows that could be outdated.
+      if (query.definition !== null)
+        changedUpcasters = recordUpcasters(opened.model.db, init.settings.upcasters)
     } catch (error) {
       opened.model.close()
       throw error

@@ -7,6 +7,7 @@ import { HistoryOffloaded } from '../../../core/history-offloaded.ts'
 import type { EntryRef, StoredEvent } from '../../../core/record.ts'
 import { toEventEnvelope } from '../../../store/event-envelope.ts'
 import { createKeptPages } from '../../../store/kept-pages.ts'
+import type { EventUpcaster } from '../../upcast-events.ts'
 import type { LogFileReader } from '../query.ts'
 import type { FromRunner, ToRunner } from '../runner-messages.ts'
 import type { Batch } from './batch.ts'
@@ -81,9 +82,15 @@ export function createRunnerReads(init: {
   readonly eventsMax: number
   /** Of the query: what it keeps out need not be read. */
   readonly filter?: EventFilter | undefined
+  /** The query's own upcasters. Every batch passes through them, wherever its events come from. */
+  readonly upcaster: Pick<EventUpcaster, 'upcast' | 'renamed'> | undefined
 }): RunnerReads {
-  const { filter } = init
-  const stored = filter && toStoredFilter(filter)
+  const { filter, upcaster } = init
+  const stored = filter && toStoredFilter(filter, upcaster?.renamed)
+  const upcast = (range: Range): Range =>
+    upcaster === undefined
+      ? range
+      : { ...range, events: upcaster.upcast(range.events), renamed: range.renamed ?? upcaster.renamed }
   const size = createBatchSize({ eventsMax: init.eventsMax })
   const waiting = new Map<number, { resolve(range: Range): void; reject(error: unknown): void }>()
   const kept = createKeptPages()
@@ -138,13 +145,13 @@ export function createRunnerReads(init: {
           : await kept.take(partition, { ...range, ...turn, limit }, () =>
               readMore(partition, { ...range, limit: keptLimit }),
             )
-      const batch = toBatch({ partition, afterIndex: range.afterIndex }, found, limit)
+      const batch = toBatch({ partition, afterIndex: range.afterIndex }, upcast(found), limit)
       if (batch.throughIndex > range.afterIndex) return batch
       throw new Error(`nothing beyond ${range.afterIndex} can be read, though more is committed`)
     },
     readRouted(partition, { afterIndex, limit }) {
       const page = init.routed.take(partition, afterIndex, limit)
-      return page && toBatch({ partition, afterIndex }, page, limit)
+      return page && toBatch({ partition, afterIndex }, upcast(page), limit)
     },
     eventsMax: size.limit,
     readCuts(afterIndex) {

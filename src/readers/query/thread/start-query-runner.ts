@@ -4,6 +4,7 @@ import { toErrorText } from '../../../plugin/error-text.ts'
 import { findDefinitionFields } from '../../definition-fields.ts'
 import type { NormalQuery } from '../define-query.ts'
 import { describeQuestions } from './answer-question.ts'
+import { describeUpcasters } from './load-upcasters.ts'
 import { QueryRunner, type RunnerInit } from './query-runner.ts'
 
 /** Loads the query and sends `loaded` or `load-failed`. It then waits for `open`, and runs until `close`. */
@@ -37,7 +38,15 @@ export function startQueryRunner(init: RunnerInit): void {
       }
       const declared = { name, formerly, version, rebuildOn, questions, onError, attempts }
       const code = init.code?.() ?? null
-      port.post({ type: 'loaded', ...declared, takesMessages: onMessage !== undefined, reads, code })
+      const upcasters = init.aggregates && describeUpcasters(init.aggregates())
+      port.post({
+        type: 'loaded',
+        ...declared,
+        takesMessages: onMessage !== undefined,
+        reads,
+        code,
+        upcasters,
+      })
     },
     error => {
       const code = init.code?.()

@@ -1,0 +1,99 @@
+// Imports the aggregates whose upcasters a query file needs, on its thread and right after the query itself. The node's own
+// aggregates cannot serve, because they may belong to another release than this version of the query.
+import { type AnyAggregate, checkAggregate } from '../../../core/aggregate.ts'
+import { GlynError, messageOf } from '../../../core/errors.ts'
+import type { EventFilter } from '../../../core/event-filter.ts'
+import { currentVersion, hasUpcasters, renamedTypes } from '../../../core/upcast.ts'
+import { isUnchanged, mentionsUpcast, realPathOf } from '../../../plugin/aggregate-files.ts'
+import { checkDefinition } from '../../../plugin/import-plugin.ts'
+import type { CompanionLoader } from '../../../plugin/inside-thread.ts'
+import { listPluginFiles } from '../../../plugin/plugin-files.ts'
+import { type OwnUpcasters, readsType, type UpcasterRequest } from '../own-upcasters.ts'
+import { hashUpcasters } from './hash-upcasters.ts'
+
+export interface UpcastingAggregate {
+  /** The real path. */
+  readonly file: string
+  readonly definition: AnyAggregate
+  readonly hash: string
+}
+
+/** Returns the aggregates that have upcasters and pass the filter. Throws PLUGIN_FAILED if some of those are missing. */
+export async function loadUpcasters(
+  request: UpcasterRequest,
+  filter: EventFilter,
+  loader: CompanionLoader,
+): Promise<readonly UpcastingAggregate[]> {
+  const loaded: Omit<UpcastingAggregate, 'hash'>[] = []
+  if (loader.kept === undefined) loaded.push(...(await loadFromDisk(request, filter, loader)))
+  for (const file of loader.kept ?? []) loaded.push({ file, definition: await importAggregate(file, loader) })
+  return loaded
+    .filter(({ definition }) => hasUpcasters(definition))
+    .map(one => ({ ...one, hash: hashUpcasters(one.definition, loader.partsOf(one.file)) }))
+}
+
+export const describeUpcasters = (aggregates: readonly UpcastingAggregate[]): OwnUpcasters => ({
+  hashes: new Map(aggregates.map(({ definition, hash }) => [definition.type, hash])),
+  renamed: renamedTypes(aggregates.map(({ definition }) => definition)),
+  versions: new Map(aggregates.map(({ definition }) => [definition.type, versionsOf(definition)])),
+})
+
+const versionsOf = (aggregate: AnyAggregate): ReadonlyMap<string, number> =>
+  new Map(Object.keys(aggregate.upcast as object).map(type => [type, currentVersion(aggregate, type)]))
+
+/** What the node knows about a file spares its import, unless the file has upcasters or has changed. */
+async function loadFromDisk(
+  { directory, files, typesInCode, canWait }: UpcasterRequest,
+  filter: EventFilter,
+  loader: CompanionLoader,
+): Promise<readonly Omit<UpcastingAggregate, 'hash'>[]> {
+  const isWanted = (type: string): boolean => readsType(filter, type) && !typesInCode.includes(type)
+  const loaded = new Map<string, Omit<UpcastingAggregate, 'hash'>>()
+  const defined = new Set(typesInCode)
+  /** The problems of the files that seem to have upcasters, and whose types are unknown. */
+  const unknown: string[] = []
+  for (const { file: path } of (await listPluginFiles(directory)).files) {
+    const known = files.find(one => one.file === path)
+    const knownType = known?.aggregateType ?? null
+    if (knownType !== null && !isWanted(knownType)) continue
+    const file = realPathOf(path)
+    const isImported = loader.partsOf(file).length > 0
+    if (known?.hasUpcasters === false && !isImported && isUnchanged(known)) {
+      if (known.aggregateType !== null) defined.add(known.aggregateType)
+      else if (mentionsUpcast(known.parts.map(part => part.file))) unknown.push(known.problem)
+      continue
+    }
+    let definition: AnyAggregate
+    try {
+      definition = await importAggregate(file, loader)
+    } catch (error) {
+      const mayUpcast = mentionsUpcast([file, ...loader.partsOf(file).map(part => part.file)])
+      if (known?.hasUpcasters === true || (mayUpcast && knownType !== null)) throw missing(messageOf(error))
+      if (mayUpcast) unknown.push(messageOf(error))
+      continue
+    }
+    if (!isWanted(definition.type)) continue
+    const other = loaded.get(definition.type)
+    if (other !== undefined && [other.definition, definition].some(hasUpcasters))
+      throw missing(`${other.file} and ${file} both define ${definition.type}`)
+    loaded.set(definition.type, { file, definition })
+    defined.add(definition.type)
+  }
+  for (const one of files)
+    if (one.hasUpcasters && isWanted(one.aggregateType) && !defined.has(one.aggregateType))
+      throw missing(`no file in ${directory} defines ${one.aggregateType} any more`)
+  const isEachDefined = filter.aggregateTypes?.every(type => defined.has(type)) === true
+  if (canWait && !isEachDefined && unknown[0] !== undefined) throw missing(unknown[0])
+  return [...loaded.values()]
+}
+
+async function importAggregate(file: string, loader: CompanionLoader): Promise<AnyAggregate> {
+  const value = await loader.import(file)
+  return checkDefinition(file, 'aggregate', () => {
+    checkAggregate(value)
+    return value
+  })
+}
+
+const missing = (why: string): GlynError =>
+  new GlynError('PLUGIN_FAILED', `the upcasters of its events cannot be loaded: ${why}`)
