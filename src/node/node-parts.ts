@@ -35,6 +35,7 @@ import type { Detours } from '../mesh/detours.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { SlowLinks } from '../mesh/transfer-watch.ts'
+import type { AggregateFile } from '../plugin/aggregate-files.ts'
 import type { StartThread } from '../plugin/start-thread.ts'
 import type { assemblePubsub } from '../pubsub/assemble-pubsub.ts'
 import type { EventRouter } from '../pubsub/event-router.ts'
@@ -105,6 +106,7 @@ export interface NodePartsInit {
   readonly aggregates: ReadonlyMap<string, AggregateBinding>
   /** One line per aggregate file that failed to load. */
   readonly aggregateProblems?: () => readonly string[]
+  readonly aggregateFiles?: () => readonly AggregateFile[]
   /** Counts the files of aggregates, handlers and process managers that have not loaded. */
   readonly unloadedFiles: () => number
   /** True if `aggregates` may be reloaded while the node runs. */

@@ -311,6 +311,7 @@ async function startParts(
     oldEvents: oldEventsOfNode(options, store, start.settings?.partitions),
     aggregates: code.aggregates,
     aggregateProblems: code.aggregateProblems,
+    aggregateFiles: code.aggregateFiles,
     unloadedFiles: (): number => countUnloadedFiles(start, parts),
     codeMayChange: options.reload === true,
     handlers: code.handlers,

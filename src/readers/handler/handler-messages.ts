@@ -2,6 +2,7 @@
 
 import type { ErrorCode } from '../../core/errors.ts'
 import type { ErrorText } from '../../plugin/error-text.ts'
+import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import type { CallResult } from '../activity/activity-result.ts'
 import type { RetryAdvice } from '../reactions/call-errors.ts'
 import type { HandlerSettings } from './define-handler.ts'
@@ -18,7 +19,12 @@ export type ToHandler =
   | { readonly type: 'read-failed'; readonly id: number; readonly code: ErrorCode; readonly message: string }
 
 export type FromHandler =
-  | { readonly type: 'loaded'; readonly facts: HandlerSettings; readonly codeHash: string }
+  | {
+      readonly type: 'loaded'
+      readonly facts: HandlerSettings
+      readonly codeHash: string
+      readonly code: KeptCode
+    }
   | { readonly type: 'load-failed'; readonly error: ErrorText }
   /** The handler sent a command to an aggregate of this type. */
   | { readonly type: 'sent'; readonly aggregateType: string }

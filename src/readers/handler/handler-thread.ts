@@ -13,6 +13,7 @@ import {
 } from '../../plugin/error-text.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import { createPluginThread, type PluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
+import type { KeptCode } from '../../plugin/resolve-hook.ts'
 import { type StartThread, startThread } from '../../plugin/start-thread.ts'
 import { startTurns } from '../../plugin/start-turns.ts'
 import { codeDeadlines } from '../../time/code-deadlines.ts'
@@ -71,7 +72,7 @@ export function createHandlerThread(init: {
   readonly log: Log
   /** Defaults to a worker thread. */
   readonly startThread?: StartThread | undefined
-  /** Throws if the name is taken, in which case the handler does not run. */
+  /** Throws if the handler must not run, for example because its name is taken. */
   readonly onLoaded: (settings: HandlerSettings) => void
   /** Called when the handler sends a command to an aggregate of this type. */
   readonly onSent: (handler: string, aggregateType: string) => void
@@ -88,6 +89,8 @@ export function createHandlerThread(init: {
   const lastError = createErrorMemory(clock)
   let settings: HandlerSettings | undefined
   let codeHash: string | undefined
+  /** A new thread runs the same code, because the files may now belong to a release with other upcasters and commands. */
+  let kept: KeptCode | null = null
   let unhandled: UnhandledRejections | undefined
   let lastId = 0
   /** Counts the threads that have ended. Each numbers its reads from 1, so it must not get the answers for another. */
@@ -100,7 +103,7 @@ export function createHandlerThread(init: {
   const thread = createPluginThread<ToHandler, FromHandler>({
     owner: { file, label, fields: () => ({ handler: name(), file }) },
     failure: 'PLUGIN_FAILED',
-    start: events => (init.startThread ?? startThread)({ ...code, limits: threadLimits }, events),
+    start: events => (init.startThread ?? startThread)({ ...code, kept, limits: threadLimits }, events),
     turns: startTurns,
     limits: threadLimits,
     leftBehindMax,
@@ -139,6 +142,7 @@ export function createHandlerThread(init: {
         }
         settings = message.facts
         codeHash = message.codeHash
+        kept = message.code
         thread.becomeOpen()
         dispatchNext()
         return
@@ -176,7 +180,7 @@ export function createHandlerThread(init: {
     }
   }
 
-  /** Each new thread rereads the file, and another name or version would need another checkpoint. */
+  /** A reload reads the file again, and another name or version would need another checkpoint. */
   function checkSameIdentity(loaded: HandlerSettings): void {
     if (settings !== undefined && (settings.activity === undefined) !== (loaded.activity === undefined))
       throw new GlynError(
@@ -302,7 +306,10 @@ export function createHandlerThread(init: {
       })
     },
     start: () => thread.start(),
-    reload: () => thread.reload(),
+    reload() {
+      kept = null
+      thread.reload()
+    },
     async close(callError) {
       const reason = new GlynError('SHUTTING_DOWN', 'the node is stopping')
       const closed = thread.stop(reason)

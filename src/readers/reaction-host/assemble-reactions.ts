@@ -10,6 +10,7 @@ import type { AggregateKey } from '../../core/command.ts'
 import { toStoredFilter } from '../../core/event-filter.ts'
 import type { Log } from '../../core/log.ts'
 import { traced } from '../../platform/tracing.ts'
+import type { AggregateFile } from '../../plugin/aggregate-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
 import { budgetedFeed } from '../../pubsub/budgeted-feed.ts'
 import type { EventRouter } from '../../pubsub/event-router.ts'
@@ -72,6 +73,7 @@ export function assembleReactions(init: {
   readonly aggregates: Pick<ReadonlyMap<string, unknown>, 'has'>
   /** One line per aggregate file that failed to load. */
   readonly aggregateProblems?: () => readonly string[]
+  readonly aggregateFiles?: () => readonly AggregateFile[]
   readonly level: () => number
   readonly activeVersions: ActiveVersions
   readonly router: Router
@@ -94,6 +96,7 @@ export function assembleReactions(init: {
     startThread: init.startThread,
     activeVersions: init.activeVersions,
     isDevelopment: init.codeMayChange === true,
+    aggregateFiles: init.aggregateFiles,
     readProgress: createProgressReader({
       members: init.members,
       clock,

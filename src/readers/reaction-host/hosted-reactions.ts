@@ -7,6 +7,7 @@ import type { EventEnvelope } from '../../core/event.ts'
 import { type EventFilter, passesFilter } from '../../core/event-filter.ts'
 import { createPairCounts, createTimings, type PairCounts, type Timings } from '../../core/timings.ts'
 import { createSeenFields, type OwnedFields } from '../../core/unknown-fields.ts'
+import type { AggregateFile } from '../../plugin/aggregate-files.ts'
 import { type DefinitionCode, hashOfDefinition } from '../../plugin/code-hash.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
@@ -18,6 +19,7 @@ import { consumersAggregate } from '../consumer/consumer.ts'
 import { parkedAggregate } from '../dead-letters/parked-events.ts'
 import { refusedAggregate } from '../dead-letters/refused-commands.ts'
 import { findDefinitionFields } from '../definition-fields.ts'
+import { checkUpcastersAreCurrent } from '../handler/check-upcasters.ts'
 import type { HandlerSettings } from '../handler/define-handler.ts'
 import { type AnyHandler, type AnyHandlerFunction, normalizeHandler } from '../handler/define-handler.ts'
 import { handlerKey, handlerReaction } from '../handler/handler-reaction.ts'
@@ -149,6 +151,7 @@ export function createHostedReactions(init: {
   readonly activeVersions: ActiveVersions
   readonly startThread?: StartThread | undefined
   readonly isDevelopment: boolean
+  readonly aggregateFiles?: (() => readonly AggregateFile[]) | undefined
   /** Called once a file has reported its handler's name and version. */
   readonly onHandlerLoaded: (info: HandlerSettings, file: string) => void
 }): HostedReactions {
@@ -219,6 +222,9 @@ export function createHostedReactions(init: {
       startThread: init.startThread,
       read,
       onLoaded(info) {
+        // Under `dev`, the node reloads the aggregates too.
+        if (thread.settings() === undefined && !init.isDevelopment)
+          checkUpcastersAreCurrent(init.aggregateFiles?.() ?? [], info.filter)
         claim('handler', info, thread.file)
         index('handler', info, handlerKey(info))
         init.onHandlerLoaded(info, thread.file)

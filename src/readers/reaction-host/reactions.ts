@@ -1,6 +1,7 @@
 // The node's view of its handlers and process managers. It joins their definitions with the partitions that it leads.
 
 import { GlynError } from '../../core/errors.ts'
+import type { AggregateFile } from '../../plugin/aggregate-files.ts'
 import type { LastError } from '../../plugin/error-text.ts'
 import type { PluginFile } from '../../plugin/plugin-files.ts'
 import type { StartThread } from '../../plugin/start-thread.ts'
@@ -56,6 +57,8 @@ export interface ReactionsInit {
   readonly readProgress: ReadProgress
   /** Whether the node runs as `dev`, which points out more mistakes. */
   readonly isDevelopment: boolean
+  /** The aggregate files that the node has loaded. Defaults to none. */
+  readonly aggregateFiles?: (() => readonly AggregateFile[]) | undefined
   /** Starts the thread of a handler file. Defaults to a worker thread. */
   readonly startThread?: StartThread | undefined
   /** Returns the processes that have steps in a local log. Defaults to none. */

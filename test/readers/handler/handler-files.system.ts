@@ -162,25 +162,3 @@ t.test('an event that ends the thread costs no other event its attempts', async 
   t.equal(skipped().length, 1)
   t.match(skipped()[0]?.message, /counter\/poison\/1/)
 })
-
-t.test('a thread that is started again reads the file as it is now, under the same name only', async t => {
-  const place = createPlace(t)
-  const exiting = (name: string): string => `export default { name: '${name}', handle() { process.exit(3) } }`
-  place.write({ 'handlers/cured.ts': exiting('cured'), 'handlers/moves.ts': exiting('moves') })
-  const node = await place.start({ partitions: 1 })
-  for (const name of ['cured', 'moves']) {
-    // A start does not wait for files that load slowly.
-    await eventually(async () => (await reactionOf(node, name))?.state === 'running', `${name} is loaded`)
-  }
-  place.write({ 'handlers/cured.ts': noting('cured'), 'handlers/moves.ts': noting('moved') })
-  await add(node, 'a')
-  await eventually(() => place.notes('cured').length === 1, 'what was cured goes on')
-  const isRefused = async (): Promise<boolean> =>
-    /moves\.ts: its name is moved now/.test((await reactionOf(node, 'moves'))?.lastError?.message ?? '')
-  await eventually(isRefused, 'another name is refused')
-  // What was cured notes first, and tells its node afterwards.
-  const isCured = async (): Promise<boolean> => (await reactionOf(node, 'cured'))?.state === 'running'
-  await eventually(isCured, 'what was cured runs')
-  t.equal((await reactionOf(node, 'moves'))?.state, 'failed')
-  t.strictSame(place.notes('moved'), [])
-})
