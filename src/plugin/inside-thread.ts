@@ -28,12 +28,13 @@ export interface CompanionLoader {
 export interface InsideThread<ToThread, FromThread> extends PluginChannel<ToThread, FromThread> {
   /**
    * Imports the plugin and returns its normalized definition. `normalize` throws for an invalid one, and `kind` names
-   * the expected kind in messages. `loadCompanions` returns the files that are to be kept with the plugin's code.
+   * the expected kind in messages. `loadCompanions` returns the files that are to be kept with the plugin's code,
+   * or null if the next load must choose them again.
    */
   load<Definition>(
     kind: string,
     normalize: (value: unknown, name: string) => Definition,
-    loadCompanions?: (definition: Definition, loader: CompanionLoader) => Promise<readonly string[]>,
+    loadCompanions?: (definition: Definition, loader: CompanionLoader) => Promise<readonly string[] | null>,
   ): Promise<Definition>
   /** The `input` of the thread's code. */
   readonly input: unknown
@@ -110,7 +111,8 @@ function loaderOf(
         separated = own
         const files = await loadCompanions(definition, loader)
         // The recorder keeps the order of loading.
-        separated = { ...own, companions: { files, parts: recordedParts().slice(own.parts.length) } }
+        if (files !== null)
+          separated = { ...own, companions: { files, parts: recordedParts().slice(own.parts.length) } }
         return definition
       } finally {
         useTypeStripper(undefined, scope)

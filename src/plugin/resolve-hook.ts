@@ -124,7 +124,7 @@ export interface KeptCode {
   readonly parts: readonly PluginPart[]
   /** Maps each imported URL to the URL that it resolved to. */
   readonly requested: ReadonlyMap<string, string>
-  /** Absent in the code that releases up to 0.8.0 stored. */
+  /** Absent if they are still to be chosen, as in the code that releases up to 0.8.0 stored. */
   readonly companions?: Companions | undefined
 }
 

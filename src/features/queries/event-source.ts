@@ -55,12 +55,16 @@ export const hashesOf = (aggregates: EventSourceNeeds['aggregates'], filter: Eve
   )
 
 /** A query's thread reads the database directly only if no event needs the upcasters of this thread. */
-export function eventSource(needs: EventSourceNeeds, databasePath: string | null): EventSource {
+export function eventSource(
+  needs: EventSourceNeeds,
+  databasePath: string | null,
+  files: AggregateFiles = needs,
+): EventSource {
   const { sharedFeed, erasure, upcaster, order } = needs
-  const hasBrokenFiles = (): boolean => needs.aggregateProblems().length > 0
+  const hasBrokenFiles = (): boolean => files.aggregateProblems().length > 0
   const feed = upcastingFeed(decryptingFeed(budgetedFeed(needs), erasure.cipher), upcaster)
   return {
-    isUnclear: (filter, kind) => isUnclear(needs, filter, kind),
+    isUnclear: (filter, kind) => isUnclear(files, filter, kind),
     forgottenSubjects: filter => (mayReadSubjects(needs, filter) ? needs.keys.countForgotten() : null),
     heads: feed.heads,
     onAdvance: feed.onAdvance,
@@ -76,7 +80,7 @@ export function eventSource(needs: EventSourceNeeds, databasePath: string | null
       const { renamed } = upcaster
       const { eventTypes: _, ...anyType } = filter
       const stored = { ...range, filter: hasBrokenFiles() ? anyType : toStoredFilter(filter, renamed) }
-      const page = untilUnclear(needs, filter, await feed.read(partition, stored, options))
+      const page = untilUnclear(files, filter, await feed.read(partition, stored, options))
       // An event that could not be upcast keeps its former type name.
       const isFormer = ({ aggregateType, type }: StoredEvent): boolean =>
         renamed.get(aggregateType)?.has(type) === true

@@ -1,14 +1,15 @@
 // Supplies one version of a query file with events. Its thread upcasts them, except for the aggregates that are defined in code.
 import type { AggregateBinding } from '../../aggregates/aggregate-host.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
-import { passesSinceRenamed } from '../../core/event-filter.ts'
+import { type EventFilter, passesSinceRenamed } from '../../core/event-filter.ts'
 import type { Log } from '../../core/log.ts'
-import { currentVersion } from '../../core/upcast.ts'
-import { noUpcasters } from '../../readers/query/own-upcasters.ts'
+import { currentVersion, hasUpcasters } from '../../core/upcast.ts'
+import { noUpcasters, readsType } from '../../readers/query/own-upcasters.ts'
 import type { EventSource } from '../../readers/query/query.ts'
 import { createEventUpcaster } from '../../readers/upcast-events.ts'
 import type { EventKind, LocalStore } from '../../store/store.ts'
 import { type EventSourceNeeds, eventSource, hashesOf } from './event-source.ts'
+import type { AggregateFiles } from './unclear-events.ts'
 
 export interface FileSourceNeeds extends EventSourceNeeds {
   readonly options: { readonly aggregates?: readonly AnyAggregate[]; readonly reload?: boolean }
@@ -27,7 +28,25 @@ export function fileSources(needs: FileSourceNeeds, databasePath: string | null)
 
   return () => {
     const renamed = new Map(upcaster.renamed)
+    const typesAtStart = new Set(aggregates.keys())
     let own = noUpcasters
+    let ownFilter: EventFilter = {}
+
+    /** A reload may add or repair an aggregate. For this version, its file counts as broken until a successor has its upcasters. */
+    function isMissed(type: string): boolean {
+      const definition = aggregates.get(type)?.definition
+      if (definition === undefined || typesAtStart.has(type) || own.hashes.has(type)) return false
+      return hasUpcasters(definition) && readsType(ownFilter, type)
+    }
+    const files: AggregateFiles = {
+      aggregates: { has: type => aggregates.has(type) && !isMissed(type) },
+      aggregateProblems: () => [
+        ...needs.aggregateProblems(),
+        ...[...aggregates.keys()]
+          .filter(isMissed)
+          .map(type => `the upcasters of ${type} are still being loaded`),
+      ],
+    }
 
     /** Whether the event has a version, or a name from a rename or a split, that only the node's aggregate knows. */
     function isNewer({ aggregateType, eventType, version }: EventKind): boolean {
@@ -42,12 +61,17 @@ export function fileSources(needs: FileSourceNeeds, databasePath: string | null)
     }
 
     return {
-      ...eventSource({ ...needs, upcaster: { ...upcaster, renamed } }, databasePath),
+      ...eventSource(
+        { ...needs, upcaster: { ...upcaster, renamed } },
+        databasePath,
+        options.reload === true ? files : needs,
+      ),
       upcasterHashes: filter => hashesOf(inCode, filter),
       own: {
         takesStored: aggregateType => !inCode.has(aggregateType),
-        learn(upcasters) {
+        learn(upcasters, filter) {
           own = upcasters
+          ownFilter = filter
           renamed.clear()
           for (const [type, names] of [...upcasters.renamed, ...upcaster.renamed]) renamed.set(type, names)
         },

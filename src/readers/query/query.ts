@@ -373,7 +373,7 @@ export interface EventSource {
     /** Whether the source leaves the events of this aggregate type to those upcasters. */
     readonly takesStored: (aggregateType: string) => boolean
     /** Must be called before any event is read, because a filter depends on the renamed types. */
-    learn(upcasters: OwnUpcasters): void
+    learn(upcasters: OwnUpcasters, filter: EventFilter): void
     /** Lists the kinds of stored events that the node's aggregates can read, and these upcasters cannot. */
     findNewer(filter: EventFilter): readonly string[]
   }

@@ -186,7 +186,7 @@ export class RunnerReports {
     const { identity, asks, messages, thread, failures } = this.#parts
     const { source } = this.#init
     identity.learn(message)
-    if (message.upcasters !== undefined) source.own?.learn(message.upcasters)
+    if (message.upcasters !== undefined) source.own?.learn(message.upcasters, message.reads.filter)
     if (message.reads.order === 'cluster' && source.readCuts === undefined) {
       this.#parts.fail(noOrder)
       return

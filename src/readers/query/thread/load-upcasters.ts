@@ -18,18 +18,34 @@ export interface UpcastingAggregate {
   readonly hash: string
 }
 
-/** Returns the aggregates that have upcasters and pass the filter. Throws PLUGIN_FAILED if some of those are missing. */
+interface Loaded<Aggregate> {
+  readonly aggregates: readonly Aggregate[]
+  /** False if a file that does not load may have further upcasters for the query. */
+  readonly isComplete: boolean
+}
+
+type Imported = Omit<UpcastingAggregate, 'hash'>
+
+/** Returns the aggregates that have upcasters and pass the filter. Throws PLUGIN_FAILED if the query must wait for one. */
 export async function loadUpcasters(
   request: UpcasterRequest,
   filter: EventFilter,
   loader: CompanionLoader,
-): Promise<readonly UpcastingAggregate[]> {
-  const loaded: Omit<UpcastingAggregate, 'hash'>[] = []
-  if (loader.kept === undefined) loaded.push(...(await loadFromDisk(request, filter, loader)))
-  for (const file of loader.kept ?? []) loaded.push({ file, definition: await importAggregate(file, loader) })
-  return loaded
+): Promise<Loaded<UpcastingAggregate>> {
+  const { aggregates, isComplete } =
+    loader.kept === undefined
+      ? await loadFromDisk(request, filter, loader)
+      : await loadKept(loader.kept, loader)
+  const hashed = aggregates
     .filter(({ definition }) => hasUpcasters(definition))
     .map(one => ({ ...one, hash: hashUpcasters(one.definition, loader.partsOf(one.file)) }))
+  return { aggregates: hashed, isComplete }
+}
+
+async function loadKept(files: readonly string[], loader: CompanionLoader): Promise<Loaded<Imported>> {
+  const aggregates: Imported[] = []
+  for (const file of files) aggregates.push({ file, definition: await importAggregate(file, loader) })
+  return { aggregates, isComplete: true }
 }
 
 export const describeUpcasters = (aggregates: readonly UpcastingAggregate[]): OwnUpcasters => ({
@@ -46,9 +62,9 @@ async function loadFromDisk(
   { directory, files, typesInCode, canWait }: UpcasterRequest,
   filter: EventFilter,
   loader: CompanionLoader,
-): Promise<readonly Omit<UpcastingAggregate, 'hash'>[]> {
+): Promise<Loaded<Imported>> {
   const isWanted = (type: string): boolean => readsType(filter, type) && !typesInCode.includes(type)
-  const loaded = new Map<string, Omit<UpcastingAggregate, 'hash'>>()
+  const loaded = new Map<string, Imported>()
   const defined = new Set(typesInCode)
   /** The problems of the files that seem to have upcasters, and whose types are unknown. */
   const unknown: string[] = []
@@ -83,8 +99,9 @@ async function loadFromDisk(
     if (one.hasUpcasters && isWanted(one.aggregateType) && !defined.has(one.aggregateType))
       throw missing(`no file in ${directory} defines ${one.aggregateType} any more`)
   const isEachDefined = filter.aggregateTypes?.every(type => defined.has(type)) === true
-  if (canWait && !isEachDefined && unknown[0] !== undefined) throw missing(unknown[0])
-  return [...loaded.values()]
+  const [problem] = isEachDefined ? [] : unknown
+  if (canWait && problem !== undefined) throw missing(problem)
+  return { aggregates: [...loaded.values()], isComplete: problem === undefined }
 }
 
 async function importAggregate(file: string, loader: CompanionLoader): Promise<AnyAggregate> {

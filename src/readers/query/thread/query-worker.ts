@@ -48,8 +48,10 @@ function runQuery(thread: InsideThread<readonly ToRunner[], readonly FromRunner[
     },
     load: () =>
       thread.load('query', normalizeQuery, async ({ definition }, loader) => {
-        if (request !== undefined) aggregates = await loadUpcasters(request, definition?.filter ?? {}, loader)
-        return aggregates.map(({ file }) => file)
+        if (request === undefined) return []
+        const loaded = await loadUpcasters(request, definition?.filter ?? {}, loader)
+        aggregates = loaded.aggregates
+        return loaded.isComplete ? aggregates.map(({ file }) => file) : null
       }),
     code,
     aggregates: () => aggregates,
