@@ -197,6 +197,8 @@ export interface QueryBuild {
    * has retried or dropped them. Until then, the query's `parked`, `held` and dead letters are those of this version.
    */
   readonly hasTooManyParked?: true
+  /** See {@link QueryStatus}. */
+  readonly violatesConstraint?: true
 }
 
 /** A read model that is still being built. Its questions wait, unless the caller accepts a partial answer. */
@@ -260,6 +262,8 @@ export interface QueryStatus extends Partial<ReaderCost> {
   readonly state: QueryState
   /** The error that blocks the query in the states `retrying`, `failed` and `stopped`. Omitted otherwise. */
   readonly reason?: string
+  /** Present while a query without `order` retries an entry that violates a constraint of its tables. */
+  readonly violatesConstraint?: true
   /** The number of committed entries that the query has not processed yet, across all partitions. @count */
   readonly lag: number
   /** The approximate age of the oldest unprocessed event, or 0 if there is none. */

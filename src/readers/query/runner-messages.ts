@@ -232,6 +232,8 @@ export type FromRunner =
       readonly partition: number
       /** `handler` means that one entry failed. `read-model` means a full disk or too many dead letters. */
       readonly by: 'handler' | 'source' | 'read-model'
+      /** Present if a query without an order has violated a constraint. */
+      readonly violatesConstraint?: true
       readonly error: ErrorText
     }
   /**

@@ -66,6 +66,8 @@ export interface QueryFailures {
   skipBackoff(partition: number, action: 'retry' | 'park'): boolean
   /** The most recent failure among the failing partitions, or null if none is failing. */
   last(): LastError | null
+  /** Whether a partition is failing on a constraint, in a query without an order. */
+  violatesConstraint(): boolean
   /** See {@link PartitionRetries.suspects}. */
   suspects(): ReturnType<PartitionRetries['suspects']>
   /** Resumes retries after the thread has opened. `before` holds the checkpoints that the host knew until now. */
@@ -85,6 +87,8 @@ class Failures implements QueryFailures {
   readonly #watchdog: Watchdog
   /** Calls into the plugin that have started and not returned. */
   readonly #begun = new Map<number, Culprit & { readonly cancel: Cancel }>()
+  /** The partitions whose last reported failure was a constraint. */
+  readonly #violating = new Set<number>()
   /** The number of the runner's reads that the host is serving. */
   #reads = 0
   /** When the runner last reported its busy time, or began to work after being idle. */
@@ -152,13 +156,15 @@ class Failures implements QueryFailures {
     this.#busySinceMs = this.#init.clock.now()
   }
 
-  failed({ partition, by, error }: Extract<FromRunner, { type: 'failed' }>): void {
+  failed({ partition, by, error, violatesConstraint }: Extract<FromRunner, { type: 'failed' }>): void {
     const { identity, lastError, clock, log } = this.#init
     const { time } = lastError.remember(error)
     if (by === 'handler' && this.#policy.onError === 'stop') {
       this.#stop(error)
       return
     }
+    if (violatesConstraint === true) this.#violating.add(partition)
+    else this.#violating.delete(partition)
     const { attempt, delayMs, isGivenUp } = this.#retries.add(partition, {
       ...error,
       time,
@@ -211,6 +217,11 @@ class Failures implements QueryFailures {
   progressed(partition: number, index: number): void {
     this.#watchdog.moved()
     this.#retries.forget(partition, index)
+    this.#violating.delete(partition)
+  }
+
+  violatesConstraint(): boolean {
+    return this.#violating.size > 0
   }
 
   watch(): void {

@@ -162,8 +162,11 @@ class Supervisor implements QuerySupervisor {
 
   status(): VersionStatus {
     const { parked, changedUpcasters } = this.#reports
-    const status = versionStatus(this.#aspects(), { parked, messages: this.#messages })
-    return changedUpcasters.length === 0 ? status : { ...status, changedUpcasters }
+    return {
+      ...versionStatus(this.#aspects(), { parked, messages: this.#messages }),
+      ...(changedUpcasters.length === 0 ? {} : { changedUpcasters }),
+      ...(this.#failures.violatesConstraint() ? { violatesConstraint: true } : {}),
+    }
   }
 
   newerEvents(): readonly string[] {

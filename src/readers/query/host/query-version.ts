@@ -105,7 +105,8 @@ export const canContinue = (next: QuerySupervisor, old: QuerySupervisor): boolea
 
 /** Returns the status of a version that is being built. */
 export function buildStatus(supervisor: QuerySupervisor): QueryBuild {
-  const { version, state, reason, lag, ratePerSecond, lastError, positions } = supervisor.status()
+  const { version, state, reason, lag, ratePerSecond, lastError, positions, violatesConstraint } =
+    supervisor.status()
   const { identity, completion } = supervisor
   const contentHash = identity.parts.length === 0 && identity.file !== null ? null : identity.contentHash
   const done = Object.values(positions).reduce((sum, index) => sum + index, 0)
@@ -113,5 +114,13 @@ export function buildStatus(supervisor: QuerySupervisor): QueryBuild {
     ? { state, reason: reason ?? completion.describeParked(), hasTooManyParked: true as const }
     : { state, ...(reason === undefined ? {} : { reason }) }
   const progress = { done, total: done + lag }
-  return { version, contentHash, ...standing, ratePerSecond, progress, lastError }
+  return {
+    version,
+    contentHash,
+    ...standing,
+    ratePerSecond,
+    progress,
+    lastError,
+    ...(violatesConstraint && { violatesConstraint }),
+  }
 }

@@ -88,8 +88,11 @@ const stalledStates: ReadonlySet<QueryState> = new Set(['stopped', 'failed', 're
 /** Whether the query is not processing events, in at least one partition. */
 export const isQueryStalled = ({ state }: Pick<QueryStatus, 'state'>): boolean => stalledStates.has(state)
 
+const orderAdvice =
+  "if a row needs one from another aggregate, add `order: 'cluster'` to the query; otherwise "
+
 /** Describes a stalled query and what to do about it. Returns null if the query is running or soon will be. */
-export function describeQueryStall({ name, state, reason, lag, building }: QueryStatus): {
+export function describeQueryStall({ name, state, reason, lag, building, violatesConstraint }: QueryStatus): {
   readonly what: string
   readonly because: string | undefined
   readonly todo: string
@@ -110,7 +113,7 @@ export function describeQueryStall({ name, state, reason, lag, building }: Query
     return {
       what: `query ${name}: its new version is stalled`,
       because: building.reason,
-      todo: 'the old one keeps answering; correct the file',
+      todo: `the old one keeps answering; ${building.violatesConstraint ? orderAdvice : ''}correct the file`,
     }
   const is = (what: string, todo: string) => ({ what: `query ${name} ${what}`, because: reason, todo })
   switch (state) {
@@ -122,7 +125,7 @@ export function describeQueryStall({ name, state, reason, lag, building }: Query
       if (isArchiveWait(reason)) return is('is waiting for the archive', archiveWaitAdvice)
       return is(
         'is retrying',
-        'correct its code, or fix what it depends on; it then continues from its checkpoint',
+        `${violatesConstraint ? orderAdvice : ''}correct its code, or fix what it depends on; it then continues from its checkpoint`,
       )
     case 'paused':
       return is(

@@ -272,6 +272,7 @@ export class QueryRunner {
       if (this.#isClosed) return
     }
     this.#isPumping = false
+    if (!this.#isHeld) this.#writes.failStuck()
     this.#noteForgotten()
     // What is left belongs to partitions that have failed or are done. Only the global order waits with routed events.
     if (this.#order === undefined) this.#routed.clear()

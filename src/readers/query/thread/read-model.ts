@@ -147,6 +147,12 @@ export const isReadModelFailure = (error: unknown): boolean =>
   error instanceof Sqlite.SqliteError &&
   /^SQLITE_(FULL|IOERR|CORRUPT|NOTADB|CANTOPEN|READONLY|NOMEM|BUSY|PROTOCOL)/.test(error.code)
 
+/** Whether a row has violated a constraint. An event of another partition may change that. */
+export const isConstraintError = (error: unknown): boolean =>
+  [error, error instanceof Error ? error.cause : undefined].some(
+    one => one instanceof Sqlite.SqliteError && one.code.startsWith('SQLITE_CONSTRAINT'),
+  )
+
 /** Opens a database. The default opens a file, and the simulator substitutes its own. */
 export type ConnectReadModel = (path: string) => Database
 

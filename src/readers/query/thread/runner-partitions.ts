@@ -14,6 +14,12 @@ export interface RunnerPartitionsInit {
   positionOf(partition: number): number
 }
 
+export interface DeferredEntry {
+  /** The wall time of its events. */
+  readonly timeMs: number
+  readonly error: unknown
+}
+
 export interface RunnerPartitions {
   /** Records the heads that changed. */
   learn(heads: readonly Head[]): void
@@ -39,6 +45,15 @@ export interface RunnerPartitions {
   /** Suspends a failed partition until `wake`. It then starts with one entry. */
   backOff(partition: number): void
   wake(partition: number): void
+  /** Makes the partition's next batch a single entry. */
+  shrink(partition: number): void
+  /** Suspends a partition whose next entry may depend on another partition. It is due again after the others have advanced. */
+  defer(partition: number, entry: DeferredEntry): void
+  /**
+   * Call this when nothing is due. Returns the deferred entry that must count as failed: the oldest, because the others may
+   * depend on it. Returns undefined while a partition backs off, because they may depend on that one.
+   */
+  findStuck(): (DeferredEntry & { readonly partition: number }) | undefined
   /** Wakes the partition. If the entry after this index is next, it will be parked instead of handled. */
   park(partition: number, afterIndex: number, failure: ParkedFailure): void
   /** Returns the failure for which the partition's next entry is to be parked, if any. */
@@ -60,20 +75,39 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
   const batchEvents = new Map<number, number>()
   const suspects = new Map(init.suspects)
   const toPark = new Map<number, ParkedFailure>()
+  /** `total` is the sum of all checkpoints when the entry failed. */
+  const deferred = new Map<number, DeferredEntry & { readonly partition: number; readonly total: number }>()
+  /** The deferred partitions that are being retried within their backoff. Another deferral is not reported again. */
+  const retriedEarly = new Set<number>()
   /** The round-robin cursor. */
   let lastPartition = -1
   let turns = 0
 
   const backOff = (partition: number): void => {
     backingOff.add(partition)
+    retriedEarly.delete(partition)
     batchEvents.set(partition, 1)
+  }
+  const wake = (partition: number): void => {
+    for (const suspended of [backingOff, deferred, retriedEarly]) suspended.delete(partition)
+  }
+  const totalPosition = (): number => heads.keys().reduce((sum, partition) => sum + positionOf(partition), 0)
+
+  /** Each retry needs progress since the last one, so a poison entry cannot spin. */
+  function retryDeferred(): void {
+    const total = totalPosition()
+    for (const [partition, entry] of deferred) {
+      if (entry.total === total) continue
+      deferred.delete(partition)
+      if (backingOff.delete(partition)) retriedEarly.add(partition)
+    }
   }
   const eventsOf = (partition: number): number => batchEvents.get(partition) ?? batchEventsMax
 
   for (const partition of init.resting) backOff(partition)
 
   const isDue = ({ partition, index }: Head): boolean =>
-    index > positionOf(partition) && !backingOff.has(partition)
+    index > positionOf(partition) && !backingOff.has(partition) && !deferred.has(partition)
 
   const hasLocalBacklog = (head: Head): boolean =>
     isDue(head) && head.readable - positionOf(head.partition) > backlogMin
@@ -92,6 +126,7 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
       }
     },
     next() {
+      if (deferred.size > 0 && !heads.values().some(isDue)) retryDeferred()
       turns += 1
       // A new node is still copying the other partitions, and reads them faster once they have arrived.
       let prefersLocal = turns % remoteTurnEvery === 0 ? false : undefined
@@ -127,16 +162,24 @@ export function createRunnerPartitions(init: RunnerPartitionsInit): RunnerPartit
       return eventsOf(partition)
     },
     grow(partition) {
+      retriedEarly.delete(partition)
       const doubled = 2 * eventsOf(partition)
       if (doubled < batchEventsMax) batchEvents.set(partition, doubled)
       else batchEvents.delete(partition)
     },
     backOff,
-    wake: partition => void backingOff.delete(partition),
+    wake,
+    shrink: partition => void batchEvents.set(partition, 1),
+    defer(partition, entry) {
+      deferred.set(partition, { ...entry, partition, total: totalPosition() })
+      if (retriedEarly.delete(partition)) backingOff.add(partition)
+    },
+    findStuck: () =>
+      backingOff.size > 0 ? undefined : [...deferred.values()].sort((a, b) => a.timeMs - b.timeMs)[0],
     park(partition, afterIndex, failure) {
       // Only the entry that failed may be parked.
       if (afterIndex === positionOf(partition)) toPark.set(partition, failure)
-      backingOff.delete(partition)
+      wake(partition)
     },
     toPark: partition => toPark.get(partition),
     forgetToPark: partition => void toPark.delete(partition),

@@ -11,7 +11,7 @@ import { type Batch, type BatchFailure, handledOf, traceparentsOf } from './batc
 import type { BuildTransaction } from './build-transaction.ts'
 import type { ParkedFailure } from './parked-entries.ts'
 import { nameOf } from './parked-operations.ts'
-import type { ReadModel } from './read-model.ts'
+import { isConstraintError, type ReadModel } from './read-model.ts'
 import type { RunnerModel } from './runner-model.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
 
@@ -65,7 +65,8 @@ export class RunnerWrites {
     if (failure !== null && !this.#init.build.commit(failure.error)) return
     if (db.open && parked.counts().held !== held) this.reportParked()
     if (failure === null) for (const id of reached.keys()) this.#init.partitions.grow(id)
-    else this.failAt(lastPartition, failure)
+    else if (!this.#waitsForOthers(run.model, lastPartition, first, failure))
+      this.failAt(lastPartition, failure)
   }
 
   async apply(model: ReadModel, batch: Batch): Promise<void> {
@@ -84,7 +85,31 @@ export class RunnerWrites {
       this.#report([batch], partition, index, begunAt)
     if (model.db.open && model.parked.counts().held !== held) this.reportParked()
     if (failure === null) this.#init.partitions.grow(partition)
-    else this.failAt(partition, failure)
+    else if (!this.#waitsForOthers(model, partition, batch, failure)) this.failAt(partition, failure)
+  }
+
+  /**
+   * A build reads the partitions in another order than their events happened, so a row may arrive before the row that it
+   * refers to. That is no failure yet. Returns false if the failure must be reported.
+   */
+  #waitsForOthers(model: ReadModel, partition: number, { events }: Batch, { error }: BatchFailure): boolean {
+    const { partitions } = this.#init
+    if (model.mark === null || !model.db.open || !this.#mayDependOnOrder(error)) return false
+    // A deferred constraint fails only at the commit, so the entry is not known until it fails alone.
+    if (partitions.limitOf(partition) > 1) partitions.shrink(partition)
+    else partitions.defer(partition, { timeMs: Date.parse(events[0]?.time ?? this.#init.time()), error })
+    return true
+  }
+
+  #mayDependOnOrder(error: unknown): boolean {
+    const { definition } = this.#init.query
+    return definition !== null && definition.order === undefined && isConstraintError(error)
+  }
+
+  /** Call this when nothing is due. It reports an entry that no other partition has helped. */
+  failStuck(): void {
+    const stuck = this.#init.partitions.findStuck()
+    if (stuck !== undefined) this.fail(stuck.partition, { by: 'handler', error: stuck.error })
   }
 
   /** Parks the next entry, on which the handler keeps failing, as a dead letter. */
@@ -152,7 +177,8 @@ export class RunnerWrites {
   fail(partition: number, { by, error }: { by: 'handler' | 'source' | 'read-model'; error: unknown }): void {
     if (by === 'handler') reportToPreload(error)
     this.#init.partitions.backOff(partition)
-    this.#init.post({ type: 'failed', partition, by, error: toErrorText(error) })
+    const cause = this.#mayDependOnOrder(error) ? { violatesConstraint: true as const } : {}
+    this.#init.post({ type: 'failed', partition, by, error: toErrorText(error), ...cause })
   }
 
   reportParked(note: string | null = null): void {
