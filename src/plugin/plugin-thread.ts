@@ -35,8 +35,9 @@ export const threadLimits: ThreadLimits = {
   closeMsMax: 2000,
 }
 
-/** No change of a file announces the end of a machine's fault, so that load is retried sooner. */
+/** No change of a file announces the end of a machine's fault or overload, so that load is retried sooner. */
 const machineBackoffShare = 1 / 6
+const busyMissesMax = 2
 
 /** Identifies the plugin in messages and logs. */
 export interface ThreadOwner {
@@ -97,6 +98,8 @@ export interface PluginMoves<ToThread> {
  */
 export type ThreadPhase = 'loading' | 'open' | 'restarting' | 'failed' | 'stopped'
 
+type BeforeRetry = (cancelled: AbortSignal) => Promise<void>
+
 export interface PluginThread<ToThread> {
   readonly phase: ThreadPhase
   /** The state for status reports. During a reload after a failure, it still shows that failure. A move does not show. */
@@ -129,7 +132,7 @@ export interface PluginThread<ToThread> {
    * Terminates the thread because it does not load, and retries after the long backoff, or sooner if the machine is the
    * cause. `beforeRetry` runs when the thread has exited, and the backoff begins when it has finished.
    */
-  failToLoad(error: ErrorText, beforeRetry?: (cancelled: AbortSignal) => Promise<void>): void
+  failToLoad(error: ErrorText, beforeRetry?: BeforeRetry): void
   /** Retries a failed load now. */
   retryNow(): void
   /** Terminates the thread, whatever it is doing, and loads the current contents of its file. */
@@ -157,6 +160,8 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
   #phase: ThreadPhase = 'loading'
   #trouble: 'retrying' | 'failed' | undefined
   #crashes = 0
+  /** The deadlines that loads have missed since the thread was last open. */
+  #missedDeadlines = 0
   /** Set from the start of a move until the plugin has opened again, or has failed to. */
   #move: Move | undefined
   #handle: ThreadHandle<ToThread> | undefined
@@ -205,13 +210,17 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#openDeadline = codeDeadlines(this.#init.clock).after(waitMs, () => {
       const { file } = this.#init.owner
       const where = file === null ? '' : `${file}: `
-      this.failToLoad({ message: `${where}${failureText} within ${waitMs} ms`, stack: null })
+      this.#missedDeadlines += 1
+      // A busy machine explains a few misses. A file that loops would miss every deadline, and occupy a core meanwhile.
+      const mayBeBusy = this.#missedDeadlines <= busyMissesMax
+      this.#fail({ message: `${where}${failureText} within ${waitMs} ms`, stack: null }, { mayBeBusy })
     })
   }
 
   becomeOpen(): void {
     this.#openDeadline?.()
     this.#phase = 'open'
+    this.#missedDeadlines = 0
     this.#move = undefined
     this.#trouble = undefined
     this.#firstLoad.resolve()
@@ -241,13 +250,23 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     this.#startWhen(this.#end(), delayMs)
   }
 
-  failToLoad(error: ErrorText, beforeRetry?: (cancelled: AbortSignal) => Promise<void>): void {
+  failToLoad(error: ErrorText, beforeRetry?: BeforeRetry): void {
+    this.#fail(error, { mayBeBusy: false, beforeRetry })
+  }
+
+  #fail(
+    error: ErrorText,
+    {
+      mayBeBusy,
+      beforeRetry,
+    }: { readonly mayBeBusy: boolean; readonly beforeRetry?: BeforeRetry | undefined },
+  ): void {
     const isOfMachine = machineFaultOf(error.message) !== undefined
     if (!isOfMachine && this.#phase === 'loading' && this.#handle?.retryAlone?.(error) === true) return
     const { owner, lastError, log, limits } = this.#init
     const isNewError = this.#trouble === undefined || lastError.last?.message !== error.message
     lastError.remember(error)
-    const delayMs = limits.loadBackoffMs * (isOfMachine ? machineBackoffShare : 1)
+    const delayMs = limits.loadBackoffMs * (isOfMachine || mayBeBusy ? machineBackoffShare : 1)
     const text = `${owner.label()}: ${error.message}${beforeRetry ? '' : `; retrying in ${delayMs} ms`}`
     log[isNewError ? 'error' : 'debug']({ ...owner.fields(), stack: error.stack }, text)
     this.#trouble = 'failed'

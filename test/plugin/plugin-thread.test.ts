@@ -118,3 +118,16 @@ t.test('nothing is heard of a thread that was', async t => {
   t.strictSame(heard, ['now'])
   t.equal(thread.state, 'loading')
 })
+
+t.test('a load that misses its deadline is retried soon, but only twice in a row', async t => {
+  const { clock, thread, started } = setting()
+  const { loadMsMax, loadBackoffMs } = threadLimits
+  void thread.start()
+  for (const starts of [2, 3, 3]) {
+    await clock.advance(loadMsMax)
+    await clock.advance(loadBackoffMs / 6)
+    t.equal(started.length, starts)
+  }
+  await clock.advance(loadBackoffMs - loadBackoffMs / 6)
+  t.equal(started.length, 4)
+})

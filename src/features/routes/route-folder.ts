@@ -30,6 +30,7 @@ export async function openRouteFolder(
   const threads = new Set<RouteThread>()
   let files: readonly RouteFile[] = []
   let unreadable: readonly string[] = []
+  let isLoading = false
   let isClosed = false
 
   const partsOf = ({ newest }: RouteFile) => newest.loaded()?.code.parts ?? []
@@ -55,7 +56,9 @@ export async function openRouteFolder(
       threads.add(newest)
       return created
     })
+    isLoading = next.some(({ file }) => !files.some(one => one.file === file))
     await Promise.all(next.map(({ newest }) => newest.started))
+    isLoading = false
     if (isClosed) return
     const before = files
     const isUnreadable = ({ file }: RouteFile): boolean => view.failed.some(one => file.startsWith(one.file))
@@ -127,6 +130,7 @@ export async function openRouteFolder(
         return text === null ? [] : [{ name: stemOf(file), text, isServed: serving?.problem() === null }]
       }),
     ],
+    isLoading: () => isLoading,
     whenIdle: () => Promise.all([...threads].map(thread => thread.loaded()?.host.whenIdle())),
     async close() {
       isClosed = true

@@ -25,6 +25,7 @@ export function hostRoutesInCode(routes: readonly NamedRoute[], clock: Clock): R
   return {
     served: () => served,
     problems: () => [],
+    isLoading: () => false,
     whenIdle: () => Promise.all(served.map(({ host }) => host.whenIdle())),
     async close() {
       served = served.map(route => ({ ...route, isOpen: false }))

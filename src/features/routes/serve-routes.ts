@@ -39,6 +39,8 @@ export interface RouteSource {
   /** No two of them overlap. */
   served(): readonly ServedRoute[]
   problems(): readonly RouteProblem[]
+  /** Whether a new file is being loaded for the first time. */
+  isLoading(): boolean
   /** Resolves when no request is in progress. */
   whenIdle(): Promise<unknown>
   close(): Promise<void>

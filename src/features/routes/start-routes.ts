@@ -46,7 +46,9 @@ export async function startRoutes({ from, ...needs }: RoutesNeeds): Promise<Runn
   return {
     attach(called) {
       attached = called
-      return { match, timings, hasMissing: () => source.problems().some(({ isServed }) => !isServed) }
+      const hasMissing = (): boolean =>
+        source.isLoading() || source.problems().some(({ isServed }) => !isServed)
+      return { match, timings, hasMissing }
     },
     health: () => ({ routes: status(), problems: source.problems() }),
     code: () => Object.fromEntries(source.served().map(({ host, hash }) => [host.name, hash])),

@@ -127,7 +127,7 @@ async function findFile(folder: string, wanted: string): Promise<Found | undefin
 }
 
 /**
- * A script, an image or a `fetch` must get 404 instead of HTML. Clients such as curl do not say what they want, and may
+ * A script, an image or a `fetch` must get an error instead of HTML. Clients such as curl do not say what they want, and may
  * mean a route whose file has not loaded.
  */
 const asksForPage = ({ headers }: FastifyRequest, name: string, node: NodeApi): boolean =>

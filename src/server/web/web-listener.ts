@@ -4,6 +4,7 @@ import type { RequestListener } from 'node:http'
 import { resolve } from 'node:path'
 import type { SecureContextOptions } from 'node:tls'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { routesOf } from '../../api/routes-api.ts'
 import { GlynError, hasCode, toErrorBody } from '../../core/errors.ts'
 import { checkUserOrigin, isProbe } from '../access.ts'
 import { bearerOf } from '../browsers/ticket-requests.ts'
@@ -41,8 +42,14 @@ export async function createWebApp(
   async function serveApplication(reply: FastifyReply, path: string): Promise<void> {
     const node = context.node()
     if (await serveRoute(reply, path, { node, users })) return
-    if (!(await serveFile?.(reply, path, node)))
-      await notFound(reply, 'there is no route or file at this path')
+    if (await serveFile?.(reply, path, node)) return
+    // The sender of a webhook retries after 503, but gives up after 404.
+    if (routesOf(node)?.hasMissing() === true)
+      throw new GlynError(
+        'UNAVAILABLE',
+        'this node does not serve all of its routes at the moment. Retry later',
+      )
+    await notFound(reply, 'there is no route or file at this path')
   }
 
   function divert(reply: FastifyReply): Promise<void> | undefined {

@@ -94,7 +94,7 @@ t.test(
     t.match(atStart, /one\.js: its path \/same\/:id overlaps \/same\/\* in \S+two\.js/)
     t.match(atStart, /api\.js: .*path is "\/v1\/mine"; allowed: a path outside \/v1/)
     t.match(atStart, /private\.js: the route is for signed-in users, but the node has none/)
-    t.same([await ask('/same/1'), await ask('/private'), await ask('/a')], [404, 404, 'first'])
+    t.same([await ask('/same/1'), await ask('/private'), await ask('/a')], [503, 503, 'first'])
 
     const running = hold('/a')
     await until('a request runs', async () => (await inProgress('a')) === 1)
@@ -247,10 +247,12 @@ t.test('anonymous requests at ten times their bound fail no user, page or other 
 t.test('while a route has not loaded, only a browser gets the page in its place', async t => {
   const { ask, save, until } = await start(t, { 'a.js': 'broken {' })
   const get = (path, accept) => ask(path, { headers: { accept } })
-  t.equal(await get('/a', '*/*'), 404)
+  t.equal(await get('/a', '*/*'), 503)
+  t.equal(await ask('/a', { method: 'POST' }), 503, 'the sender of a webhook retries')
   t.equal(await get('/', '*/*'), 'page')
   t.equal(await get('/tickets', 'text/html'), 'page')
   save('a.js', says('/a', 'a'))
   await until('it has loaded', async () => (await get('/a', '*/*')) === 'a')
   t.equal(await get('/tickets', '*/*'), 'page')
+  t.equal(await ask('/b', { method: 'POST' }), 404)
 })
