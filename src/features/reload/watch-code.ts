@@ -101,16 +101,11 @@ export function watchCode(needs: ReloadNeeds): () => Promise<void> {
   const warned = new Set<string>()
 
   /** Warns once per file. */
-  function warnOutdated(files: readonly string[]): void {
-    for (const file of files) {
-      if (warned.has(file)) continue
-      warned.add(file)
-      const advice = 'restart the node, or develop with `glyn-node dev`'
-      needs.log.warn(
-        {},
-        `${file} has changed since this node started, and the change is not loaded: ${advice}`,
-      )
-    }
+  function warnOutdated(file: string, what: string): void {
+    if (warned.has(file)) return
+    warned.add(file)
+    const advice = 'restart the node, or develop with `glyn-node dev`'
+    needs.log.warn({}, `${file} ${what} since this node started, and the change is not loaded: ${advice}`)
   }
 
   const watches = [...folders.map(folder => watchFolder(needs, folder, warnOutdated)), watchSkipped(needs)]
@@ -137,7 +132,7 @@ function watchSkipped({ configDirectory: directory, clock, log }: ReloadNeeds): 
 function watchFolder(
   { options, configDirectory, onDisk, clock, log }: ReloadNeeds,
   folder: CodeFolder,
-  warnOutdated: (files: readonly string[]) => void,
+  warnOutdated: (file: string, what: string) => void,
 ): FolderWatch {
   let { parts } = folder
   let loaded = onDisk[folder.name]
@@ -149,7 +144,10 @@ function watchFolder(
       const changed = findChanged(loaded, view, parts)
       if (changed.length === 0) return
       if (options.reload !== true) {
-        warnOutdated(changed)
+        for (const file of changed) {
+          const what = describeChange(file, { before: loaded, now: view, parts })
+          if (what !== null) warnOutdated(file, what)
+        }
         return
       }
       reloads += 1
@@ -179,6 +177,17 @@ function findChanged(before: FolderView, now: FolderView, parts: Files): readonl
   )
   const outdated = parts.filter(({ file, hash }) => now.hashes.get(file) !== hash)
   return [...new Set([...edited, ...outdated.map(({ file }) => keys.get(file) ?? file)])]
+}
+
+/** Returns null for a file that is only imported for the first time. It may be untouched, and its importer has changed anyway. */
+function describeChange(
+  file: string,
+  { before, now, parts }: { readonly before: FolderView; readonly now: FolderView; readonly parts: Files },
+): string | null {
+  if (before.sources.has(file) !== now.sources.has(file))
+    return now.sources.has(file) ? 'has been added' : 'has been deleted'
+  const wasImported = [...before.sources.values()].some(own => own.has(file))
+  return wasImported || parts.some(part => part.file === file) ? 'has changed' : null
 }
 
 async function reloadAggregates(

@@ -107,11 +107,19 @@ export class VersionPlanner {
   }
 
   #logChanged(what: string): void {
-    const { file } = this.#host
+    this.changes.log('info', `${this.#nameChanged()} has changed: ${what}`)
+  }
+
+  /** The query's own file is named only if it differs from that of the newest version. */
+  #nameChanged(): string {
     const { serving, next } = this.changes.state
-    const code = file === null ? 'its code' : basename(file)
-    const subject = (next ?? serving).hasOldUpcasters ? 'an aggregate with upcasters' : code
-    this.changes.log('info', `${subject} has changed: ${what}`)
+    const { supervisor, plugin, hasOldUpcasters } = next ?? serving
+    const onDisk = this.#latest?.plugin ?? this.#host.plugin
+    if (onDisk === null) return 'its code'
+    if (onDisk.contentHash !== (supervisor.identity.parts[0]?.hash ?? plugin?.contentHash))
+      return basename(onDisk.file)
+    if (hasOldUpcasters) return 'an aggregate with upcasters'
+    return supervisor.isLoaded() || serving.isStored ? 'a file that it imports' : 'a file that it may import'
   }
 
   #create(plugin: QueryPlugin | null, purpose: 'serve' | 'build' | 'rebuild'): QueryVersion {
