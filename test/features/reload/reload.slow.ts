@@ -171,7 +171,7 @@ for (const reload of [true, false])
           'handlers/early.ts: the new code is live',
           'process early: the new code is live',
         ]
-      : ['aggregates', 'handlers', 'processes'].map(folder => `${join(folder, 'early.ts')} has changed`)
+      : ['aggregates', 'handlers', 'processes'].map(folder => `${join(folder, 'early.ts')} has been added`)
     for (const text of texts) await told(text)
     t.notMatch(lines.join('\n'), /(counter|teller|copier)\.ts/, 'the files of the start do not count as new')
   })

@@ -70,6 +70,7 @@ function createQueries(count: number) {
     })
     thread.onMessage({
       type: 'opened',
+      changedUpcasters: [],
       positions: [],
       note: null,
       hasNext: false,

@@ -65,7 +65,7 @@ export class RunnerWrites {
     if (failure !== null && !this.#init.build.commit(failure.error)) return
     if (db.open && parked.counts().held !== held) this.reportParked()
     if (failure === null) for (const id of reached.keys()) this.#init.partitions.grow(id)
-    else if (!this.#waitsForOthers(run.model, lastPartition, first, failure))
+    else if (!this.#waitsForOthers(run.model, lastPartition, undefined, failure))
       this.failAt(lastPartition, failure)
   }
 
@@ -85,19 +85,26 @@ export class RunnerWrites {
       this.#report([batch], partition, index, begunAt)
     if (model.db.open && model.parked.counts().held !== held) this.reportParked()
     if (failure === null) this.#init.partitions.grow(partition)
-    else if (!this.#waitsForOthers(model, partition, batch, failure)) this.failAt(partition, failure)
+    else if (!this.#waitsForOthers(model, partition, isAlone ? batch : undefined, failure))
+      this.failAt(partition, failure)
   }
 
   /**
    * A build reads the partitions in another order than their events happened, so a row may arrive before the row that it
-   * refers to. That is no failure yet. Returns false if the failure must be reported.
+   * refers to. That is no failure yet. `alone` is the batch if it has one entry. Returns false if the failure must be reported.
    */
-  #waitsForOthers(model: ReadModel, partition: number, { events }: Batch, { error }: BatchFailure): boolean {
+  #waitsForOthers(
+    model: ReadModel,
+    partition: number,
+    alone: Batch | undefined,
+    { error }: BatchFailure,
+  ): boolean {
     const { partitions } = this.#init
     if (model.mark === null || !model.db.open || !this.#mayDependOnOrder(error)) return false
     // A deferred constraint fails only at the commit, so the entry is not known until it fails alone.
-    if (partitions.limitOf(partition) > 1) partitions.shrink(partition)
-    else partitions.defer(partition, { timeMs: Date.parse(events[0]?.time ?? this.#init.time()), error })
+    partitions.shrink(partition)
+    if (alone !== undefined)
+      partitions.defer(partition, { timeMs: Date.parse(alone.events[0]?.time ?? this.#init.time()), error })
     return true
   }
 
