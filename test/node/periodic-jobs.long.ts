@@ -36,6 +36,7 @@ const minuteMs = 60_000
 const dayMs = 24 * 60 * minuteMs
 /** Every job has a round in this time, or after a jump of the clock. */
 const idleMs = 2 * minuteMs
+const sliceMs = 5000
 /** The smaller size already fills a reader's page of 50 events, and the list of 200 blocked removals. */
 const [small, large] = [50, 200]
 const exempt = [
@@ -51,7 +52,7 @@ const exempt = [
 ]
 /** The archive's hourly check must cover everything, too. */
 const ofArchiveCheck = /^(s3:\/\/archive\.list|features\/archive\/(format\/|writer\/archive-health))/
-/** Jitter moves a round into or out of the measured time. A cost that follows the data grows fourfold. */
+/** Jitter moves a frequent round into or out of the measured time. A cost that follows the data grows fourfold. */
 const allowedOf = cost => 1.25 * cost + 20
 
 const placed = { aggregateTypes: ['order'], eventTypes: ['Placed'] }
@@ -165,6 +166,17 @@ function metered(name, port, costs) {
 
 /** The rare jobs compare times, so a jump makes them due without the cost of the hours in between. */
 const jumping = (clock, jumped) => ({ ...clock, now: () => clock.now() + jumped.ms })
+/** A jump looks like a stall, after which a node would refuse whichever requests happen to arrive next. */
+const forJumps = { refusesLateRequests: false }
+
+/** Jumps once the nodes have done nothing for longer than any call takes, because a call in flight would time out. */
+async function jumpWhenQuiet(world, jumped, ms) {
+  const ofTimers = /^(time\/|core\/priority-queue)/
+  const isQuiet = async () =>
+    [...(await costsOf(() => world.advance(20)))].every(([file, cost]) => cost === 0 || ofTimers.test(file))
+  await world.until(isQuiet, 'no call is in flight', { withinMs: 5000, everyMs: 1 })
+  jumped.ms += ms
+}
 
 /** Adds the costs of the code to those that the ports report during the work. */
 async function costsOf(work, costs = new Map()) {
@@ -172,6 +184,21 @@ async function costsOf(work, costs = new Map()) {
   takeCodeCosts()
   await work()
   return new Map([...costs, ...takeCodeCosts()])
+}
+
+/**
+ * Measures for twice `windowMs`, and returns the cost of each name in its costliest window. A fixed window would hold
+ * one round more or less of a job, depending on when its first round happened to be.
+ */
+async function peakCostsOf(world, windowMs, costs) {
+  const [slices, peaks, length] = [[], new Map(), windowMs / sliceMs]
+  while (slices.length < 2 * length) slices.push(await costsOf(() => world.advance(sliceMs), costs))
+  for (const name of new Set(slices.flatMap(slice => [...slice.keys()])))
+    for (let first = 0; first <= length; first += 1) {
+      const cost = slices.slice(first, first + length).reduce((sum, slice) => sum + (slice.get(name) ?? 0), 0)
+      peaks.set(name, Math.max(peaks.get(name) ?? 0, cost))
+    }
+  return peaks
 }
 
 function compareCosts(t, few, many, ignored = []) {
@@ -202,7 +229,7 @@ async function idleCosts(t, engine, size) {
         ({ name, args }) =>
           void costs.set(`database.${name}`, (costs.get(`database.${name}`) ?? 0) + 1 + sizeOf(args)),
       )
-      const tuning = { blocks: { charactersMin: 2000 }, newestEntries: 10 }
+      const tuning = { ...forJumps, blocks: { charactersMin: 2000 }, newestEntries: 10 }
       const offloading = engine === 'raft' ? { compressAfter: 0, keepLocalMs: 5000, archiveAlone: true } : {}
       const node = await world.start(
         'a',
@@ -216,10 +243,18 @@ async function idleCosts(t, engine, size) {
         async () => (await node.status()).queries.every(({ lag }) => !lag),
         'the queries have caught up',
       )
-      await world.advance(1.5 * minuteMs)
-      rounds.frequent = await costsOf(() => world.advance(idleMs), costs)
-      jumped.ms += 61 * minuteMs
-      rounds.rare = await costsOf(() => world.advance(20_000), costs)
+      await world.advance(minuteMs / 2)
+      // The larger size takes longer to add. After an hour, that no longer decides which problems are reported, or whether
+      // retention records the partition's age, which it does at doubling intervals.
+      await jumpWhenQuiet(world, jumped, 61 * minuteMs)
+      world.turnCalendar(61 * minuteMs)
+      await world.advance(minuteMs)
+      // The nodes started at time 0. At both sizes, the next jump then falls between two rounds of the half-minute timers.
+      await world.advance(minuteMs - ((world.clock.now() - 35_000) % minuteMs))
+      const ofMinute = await peakCostsOf(world, minuteMs, costs)
+      rounds.frequent = new Map([...ofMinute].map(([name, cost]) => [name, (cost * idleMs) / minuteMs]))
+      await jumpWhenQuiet(world, jumped, 61 * minuteMs)
+      rounds.rare = await peakCostsOf(world, 20_000, costs)
       // A virtual node has no directory, and so would never measure its disk use.
       const [store, { feed }] = [metered('store', world.diskOf('b').store, costs), world.partsOf('b')]
       const disk = createDiskWatch({
@@ -371,7 +406,7 @@ async function withAgedArchive(t, count, measure) {
     for await (const [name, bytes] of objectsAfter(last, bucket.objects.get(last), count))
       bucket.objects.set(name, bytes)
     const start = (name, changeClock) =>
-      world.start(name, { ...ledger, timing: application.timing }, {}, ({ clock }) => ({
+      world.start(name, { ...ledger, timing: application.timing }, forJumps, ({ clock }) => ({
         clock: changeClock(clock),
       }))
     result = await measure({ world, bucket, start, count })
@@ -386,10 +421,10 @@ t.test('between two hourly checks, members cost the same with four times the arc
     await start('b', clock => jumping(clock, jumped))
     await world.advance(5000)
     // This lets the leaderships settle, because a new writer lists everything.
-    jumped.ms += minuteMs
+    await jumpWhenQuiet(world, jumped, minuteMs)
     await world.advance(30_000)
     t.ok((await statusOf(node)).increments >= count)
-    jumped.ms += 11 * minuteMs
+    await jumpWhenQuiet(world, jumped, 11 * minuteMs)
     return await costsOf(() => world.advance(20_000))
   }
   const few = await withAgedArchive(t, fewObjects, measure)
