@@ -1,6 +1,6 @@
 // Decides what `/readyz` reports. Orchestrators use it to pace rolling replacements, and proxies use it to route
 // requests. A node must not be ready before it holds its assigned replicas, or while another node could serve requests
-// that it cannot.
+// that it cannot. A grace period only bridges an outage of something that this run has seen working.
 
 import type { Readiness } from '../api/node-api.ts'
 import { members, replicaIdOfNode } from '../cluster/cluster-state.ts'
@@ -51,20 +51,25 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
   const { clock, log, store } = needs
   /** Once ready, the node stays ready while replicas move or queries lag, because other nodes would do no better. */
   let wasReady = isReadyBefore(store)
-  let lastServedAt = clock.now()
+  let lastServedAt = Number.NEGATIVE_INFINITY
+  /** Whether this run has ever passed the checks of its engine and its quorum. */
+  let hasServed = false
   let known = { revision: -1, areMostServed: false }
   const rollout = createRolloutGate(needs, () => reason() === null)
 
   const isServed = (partition: number): boolean =>
     needs.table.leaderOf(partition).leader !== null && needs.missingOf(partition)?.hasMajority !== false
 
-  function poll(): void {
+  function reviewPartitions(): void {
     const revision = needs.revision()
     if (revision !== known.revision) {
       const partitions = needs.dataPartitions()
       known = { revision, areMostServed: 2 * partitions.filter(isServed).length >= partitions.length }
     }
     if (known.areMostServed) lastServedAt = clock.now()
+  }
+
+  function poll(): void {
     if (reason() !== null || wasReady) return
     wasReady = true
     rememberReady(store).catch((error: unknown) =>
@@ -73,14 +78,17 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
   }
 
   function reason(): string | null {
+    reviewPartitions()
     if (needs.failure() !== undefined || !needs.isServing()) return 'it is stopping'
     if (needs.membership.refusal() !== null) return 'it created a second cluster by mistake'
     // Other nodes may still reach the store. If none does, monitoring must not see them as healthy.
     if (needs.isStoreDown()) return 'it cannot write to the shared store'
-    const ofEngine = needs.engineHealth.whyUnready({ replacesLostNode: () => !wasReady && hasLostNamesake() })
+    const replacesLostNode = (): boolean => !wasReady && hasLostNamesake()
+    const ofEngine = needs.engineHealth.whyUnready({ hasServed, replacesLostNode })
     if (ofEngine !== null) return ofEngine
     if (clock.now() - lastServedAt >= leaderlessMsMax)
       return `it cannot reach a ${needs.engine.advice.quorum} for most partitions`
+    hasServed = true
     return (wasReady ? null : (missingReplicasReason() ?? laggingQueriesReason())) ?? rollout.reason()
   }
 

@@ -36,8 +36,8 @@ export interface EngineHealth {
   leaderless(): Pick<Finding, 'todo' | 'gracePeriodMs'>
   /** Says which nodes hold a partition, and why. */
   explainCopies(state: ClusterState, ranking: Explanation['ranking']): string[]
-  /** Returns the engine's reason why this node is not ready, or null. */
-  whyUnready(node: { replacesLostNode(): boolean }): string | null
+  /** Returns the engine's reason why this node is not ready, or null. Until `hasServed`, no grace period applies. */
+  whyUnready(node: { readonly hasServed: boolean; replacesLostNode(): boolean }): string | null
   /** Whether this member is absent on purpose, and is not needed back. */
   isScaledDown?(sources: StatusSources, peerId: string): boolean
   statusFields?(): Pick<NodeStatus, 'database'>

@@ -14,6 +14,8 @@ export interface CommitWatch {
   succeeded(work: Work): void
   /** Records a failed statement of this node, or a failed attempt to lead one partition. */
   failed(work: Work | LogGroup, error: unknown): void
+  /** Whether a commit has succeeded since the start. It is always true on a query node, which needs none. */
+  hasCommitted(): boolean
   /** Whether an empty commit must show that commits still work. */
   isProbeDue(): boolean
   /** A blocked node takes no partition. */
@@ -44,6 +46,7 @@ export function createCommitWatch(init: {
   const unanswered = `store ${init.location}: it confirms heartbeats, but no commit`
   const waits = new Map<Work | LogGroup, Wait>()
   let aloneBeats = 0
+  let hasCommitted = !init.commits
 
   const beatsOf = (work: Work): number => waits.get(work)?.beats ?? 0
   const isBlocked = (): boolean => Math.max(beatsOf('commit'), beatsOf('read')) >= blockedBeats
@@ -57,7 +60,11 @@ export function createCommitWatch(init: {
       }
       aloneBeats = isBlocked() && hasAbleMember ? aloneBeats + 1 : 0
     },
-    succeeded: work => void waits.delete(work),
+    succeeded(work) {
+      waits.delete(work)
+      if (work === 'commit') hasCommitted = true
+    },
+    hasCommitted: () => hasCommitted,
     failed: (work, error) =>
       void waits.set(work, { beats: waits.get(work)?.beats ?? 0, message: messageOf(error) }),
     isProbeDue: () => beatsOf('commit') >= probeBeats,

@@ -81,6 +81,10 @@ export interface LogEngine extends PartitionEngine {
   isCurrent(): boolean
   /** Throws UNAVAILABLE with the reason, unless {@link isCurrent}. */
   checkCurrent(): void
+  /** Whether a commit has succeeded since the start. It is always true on a query node. */
+  hasCommitted(): boolean
+  /** Whether this node is connected to a live member, or needs none because no other node may lead. */
+  reachesLeaders(): boolean
   readonly notes: LeaderNotes
 }
 
@@ -246,7 +250,8 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
     currency.confirmed(view, startedAt)
     liveness.observe(view, own)
     watch.beat(view.nodes.some(({ id }) => id !== self && liveness.canCommit(id)))
-    if (watch.isProbeDue()) committer.probe()
+    // Readiness waits for the first commit.
+    if (watch.isProbeDue() || !watch.hasCommitted()) committer.probe()
     if (view.halt !== null) leadership.stepDown('the cluster is halted')
     for (const row of view.partitions) {
       const group = groups.get(row.partition)
@@ -265,6 +270,11 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
     announcements.probe()
     mirrorMembers()
     if (controller().isLeader()) void database.useLevel?.(clusterId, controller().state().level)
+  }
+
+  function reachesLeaders(): boolean {
+    const others = [...liveness.nodes().keys()].filter(id => id !== self && liveness.isAlive(id))
+    return others.some(id => mesh.isConnected(peerIdOf(id))) || !others.some(liveness.mayLead)
   }
 
   function openGroup(partition: number, lastIndex: number): void {
@@ -331,6 +341,8 @@ export function createLogEngine(init: LogEngineInit): LogEngine {
     isServerUnconfirmed: serverCheck.isUnconfirmed,
     isCurrent: currency.isCurrent,
     checkCurrent: currency.check,
+    hasCommitted: watch.hasCommitted,
+    reachesLeaders,
     notes: createLeaderNotes(context),
     touch(partition) {
       const group = groups.get(partition)

@@ -116,7 +116,13 @@ function checkServerLimits(database: DatabaseHealth, { keyExposure }: StatusSour
   return found
 }
 
-export const databaseHealth = ({ database, isServerUnconfirmed, isCurrent }: LogEngine): EngineHealth => ({
+export const databaseHealth = ({
+  database,
+  isServerUnconfirmed,
+  isCurrent,
+  hasCommitted,
+  reachesLeaders,
+}: LogEngine): EngineHealth => ({
   checks: {
     database: sources => [
       ...checkDatabase(database(), sources),
@@ -135,10 +141,14 @@ export const databaseHealth = ({ database, isServerUnconfirmed, isCurrent }: Log
     return { todo: 'fix the problem of the database; the partitions then get leaders automatically' }
   },
   explainCopies: () => ['The database holds the log, and every full node caches it.'],
-  whyUnready() {
+  whyUnready({ hasServed }) {
     const { problem } = database()
     if (problem !== null) return descriptions[problem.kind].unready
-    return isCurrent() ? null : 'it is catching up with the database'
+    if (!isCurrent()) return 'it is catching up with the database'
+    if (hasServed) return null
+    // Blocked commits take seconds to become a problem, and the database names leaders that this node may not reach.
+    if (!hasCommitted()) return 'it has not committed to the database yet'
+    return reachesLeaders() ? null : 'it has not reached another member yet'
   },
   // A stopped node takes nothing with it. A member that started later has missed its goodbye.
   isScaledDown({ shutdownReasonOf }, peerId) {
