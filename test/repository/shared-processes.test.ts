@@ -17,6 +17,7 @@ t.test(
     const sharing = [...groupFiles(systemFiles).shared.values()].flat()
     t.ok(sharing.includes('test/sim/order.long.ts'))
     t.ok(sharing.includes('test/cli/doctor.system.ts'))
+    t.ok(sharing.includes('test/store/sqlite-store.slow.ts'))
     t.strictSame(
       sharing.filter(file => /\.edge\.ts$|^test\/manual\/|second-engine/.test(file)),
       [],
@@ -25,7 +26,7 @@ t.test(
 )
 
 t.test('a few system tests are spread over several processes', async t => {
-  const files = systemFiles.filter(file => file.startsWith('test/sim/'))
+  const files = findTestFiles('.long.ts').filter(file => file.startsWith('test/sim/'))
   t.strictSame(groupFiles(files.slice(0, 4)).alone, files.slice(0, 4))
   t.equal(groupFiles(files.slice(0, 8)).shared.size, 4)
 })

@@ -26,7 +26,8 @@ registerHooks({
     const { parentURL = '' } = context
     if (specifier !== 'tap' || !subtests.has(parentURL)) return next(specifier, context)
     const source = `import { subtests } from ${JSON.stringify(import.meta.url)}
-        export default subtests.get(${JSON.stringify(parentURL)})`
+      export * from ${JSON.stringify(next(specifier, context).url)}
+      export default subtests.get(${JSON.stringify(parentURL)})`
     return { url: `data:text/javascript,${encodeURIComponent(source)}`, shortCircuit: true }
   },
 })
