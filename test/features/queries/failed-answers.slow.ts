@@ -35,7 +35,7 @@ t.test('broken SQL is logged once, and is a problem on every node until it has n
     const b = await world.start('b', options)
     for (let call = 0; call < 30; call += 1) t.equal(await ask(a, 'overview'), 'QUERY_FAILED')
     t.match(await failedOn(a), [
-      { question: 'overview', state: 'failing', failures: 30, lastError: { stack: /failed-answers\.test/ } },
+      { question: 'overview', state: 'failing', failures: 30, lastError: { stack: /failed-answers\.slow/ } },
     ])
     t.equal(await failedOn(b), undefined)
     const logged = world.logs.filter(line => line.includes('the answer to overview failed: no such column'))
