@@ -2,6 +2,7 @@
 # Configure it with GLYN_… variables. Mount your aggregates and queries at /app/config, or extend this image:
 #   FROM glyn-node
 #   COPY config config
+#   COPY dist public                            (for GLYN_WEB=0.0.0.0:3000 and GLYN_WEB_STATIC=public)
 #   RUN npm install @aws-sdk/client-s3          (for GLYN_ARCHIVE=s3://bucket/prefix)
 FROM node:24-bookworm-slim AS build
 WORKDIR /build

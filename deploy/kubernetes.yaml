@@ -76,6 +76,7 @@ spec:
             - { name: GLYN_EXPECT, value: "3" }
             - { name: GLYN_HTTP, value: "0.0.0.0:8080" }
             - { name: GLYN_HTTP_TOKEN_FILE, value: /etc/glyn/http-token }
+            # For a web application, also set GLYN_WEB to 0.0.0.0:3000 and GLYN_WEB_STATIC, and expose only that port to visitors.
             - name: GLYN_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
           ports:

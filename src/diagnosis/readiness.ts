@@ -43,6 +43,7 @@ export interface ReadinessNeeds extends RolloutGateNeeds {
   /** The number of partitions with an unknown head. Until it is 0, no query counts as caught up. */
   readonly unknownHeads: () => number
   readonly isServing: () => boolean
+  readonly isAboutToStop: () => boolean
   /** Whether the shared store is unreachable or rejects writes. */
   readonly isStoreDown: () => boolean
 }
@@ -79,7 +80,7 @@ export function watchReadiness(needs: ReadinessNeeds): ReadinessWatch {
 
   function reason(): string | null {
     reviewPartitions()
-    if (needs.failure() !== undefined || !needs.isServing()) return 'it is stopping'
+    if (needs.failure() !== undefined || !needs.isServing() || needs.isAboutToStop()) return 'it is stopping'
     if (needs.membership.refusal() !== null) return 'it created a second cluster by mistake'
     // Other nodes may still reach the store. If none does, monitoring must not see them as healthy.
     if (needs.isStoreDown()) return 'it cannot write to the shared store'

@@ -80,6 +80,7 @@ async function startAndServe(options: StartOptions): Promise<GlynNode> {
           }),
     },
     signal: options.signal,
+    stopDelayMs: options.stopDelayMs,
     create: ({ signal, onProgress, ...ofServer }) =>
       startNode({
         ...options,

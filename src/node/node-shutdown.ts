@@ -18,6 +18,8 @@ export interface NodeShutdown {
   readonly signal: AbortSignal
   /** True from the end of startup until a graceful close or a removal. */
   isServing(): boolean
+  /** True during `stopDelayMs`, when the node serves as usual but is not ready. */
+  isAboutToStop(): boolean
   /** Registers a resource. It is closed after all resources that were registered later. Then it calls `throwIfFailed`. */
   onClose(close: () => Promise<void> | void): void
   /** A fatal error closes the node at once, even while it starts. The start therefore calls this after its waits. */
@@ -36,12 +38,15 @@ export interface NodeShutdown {
   whenClosed(): Promise<void>
 }
 
-export function createNodeShutdown({
-  log,
-  signal,
-  onFatal,
-  onLeft,
-}: Pick<CompleteNodeOptions, 'log' | 'signal' | 'onFatal' | 'onLeft'>): NodeShutdown {
+type ShutdownOptions = Pick<
+  CompleteNodeOptions,
+  'log' | 'signal' | 'stopDelayMs' | 'onStopping' | 'onFatal' | 'onLeft'
+>
+
+export function createNodeShutdown(
+  { log, signal, stopDelayMs = 0, onStopping, onFatal, onLeft }: ShutdownOptions,
+  clock: Clock,
+): NodeShutdown {
   const failed = new AbortController()
   const cancelled = linkSignal([failed.signal, signal])
   const closers: (() => Promise<void> | void)[] = [cancelled.unlink]
@@ -49,6 +54,8 @@ export function createNodeShutdown({
   let finish: (() => Promise<void>) | undefined
   let isStopping = false
   let closing: Promise<void> | undefined
+  /** Set during the stop delay. A node that has failed or was removed cannot serve, so that ends the delay. */
+  let delay: AbortController | undefined
 
   /** Resolves when everything is closed, even if another caller began closing. */
   const closeAll = (): Promise<void> => {
@@ -59,9 +66,18 @@ export function createNodeShutdown({
   const logCloseError = (error: unknown): void =>
     log.error({ error: String(error) }, 'node: some parts could not be closed')
 
+  async function delayStop(): Promise<void> {
+    log.info({}, `node: no longer ready; serving for another ${stopDelayMs / 1000} s before it stops`)
+    delay = new AbortController()
+    await pause(clock, stopDelayMs, delay.signal)
+    delay = undefined
+  }
+
   async function close(): Promise<void> {
-    // After a fatal error, there is nothing left to hand over or finish.
-    if (failed.signal.aborted) return await closeAll()
+    if (stopDelayMs > 0 && !failed.signal.aborted) await delayStop()
+    onStopping?.()
+    // After a fatal error, or a removal during the delay, there is nothing left to hand over or finish.
+    if (failed.signal.aborted || isStopping) return await closeAll()
     isStopping = true
     log.info({}, 'node: stopping')
     await finish?.()
@@ -72,6 +88,7 @@ export function createNodeShutdown({
   return {
     signal: cancelled.signal,
     isServing: () => finish !== undefined && !isStopping,
+    isAboutToStop: () => delay !== undefined,
     onClose(close) {
       closers.push(close)
       failed.signal.throwIfAborted()
@@ -83,6 +100,7 @@ export function createNodeShutdown({
         'node: stopping immediately because of a fatal error',
       )
       failed.abort(error)
+      delay?.abort()
       void closeAll()
         .catch(logCloseError)
         .then(() => onFatal?.(error))
@@ -95,6 +113,7 @@ export function createNodeShutdown({
       if (hasLeft) log.info({}, 'node: left the cluster; stopping')
       else log.error({ error: error.message }, 'node: removed from the cluster; stopping')
       isStopping = true
+      delay?.abort()
       // No handover is possible, because the other members now ignore this node.
       closing ??= closeAll()
       void closing.catch(logCloseError).then(() => (hasLeft ? onLeft?.() : onFatal?.(error)))

@@ -128,7 +128,7 @@ async function attemptStart(
   checkKeepLocal(chosen, shared)
   const options = { ...chosen, bootstrap: chosen.bootstrap.map(ports.parseContactAddress) }
   const startedAt = ports.clock.now()
-  const shutdown = createNodeShutdown(options)
+  const shutdown = createNodeShutdown(options, ports.clock)
   // Filling a cache leaves as much garbage as a burst of commands does.
   if (options.ownProcess === true) limitHeapGrowth()
   try {
@@ -489,6 +489,7 @@ function serve(
   )
   const isStoreDown = (): boolean => gate !== undefined && gate.problem() !== null
   const { readiness, stop } = watchReadiness({
+    isAboutToStop: shutdown.isAboutToStop,
     ...context,
     queries: queries.status,
     undeployedQueries: queries.host.undeployed,

@@ -13,6 +13,8 @@ export interface StartOptions extends NodeOptions {
   readonly unknownOptions?: () => readonly OwnedFields[]
   /** Describes a proxied request that the HTTP server has accepted without an access token, for `status`. */
   readonly proxyNote?: () => string | null
+  /** Called when `stopDelayMs` has passed, so that the HTTP server refuses calls from then on. */
+  readonly onStopping?: () => void
 }
 
 /** The node options with defaults applied. */

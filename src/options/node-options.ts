@@ -193,6 +193,11 @@ export interface NodeOptions {
   readonly onFatal?: (error: Error) => void
   /** Called when the node has left the cluster and closed itself. The `leave` request may predate a restart. */
   readonly onLeft?: () => void
+  /**
+   * How long a stopping node first reports that it is not ready, and keeps serving, so that a load balancer can take it out
+   * of rotation. `close` takes that much longer. At most ten minutes, and 0 by default.
+   */
+  readonly stopDelayMs?: number
   /** Cancels startup. The promise rejects with the signal's reason, and all resources are closed. */
   readonly signal?: AbortSignal
 }

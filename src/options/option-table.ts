@@ -9,6 +9,8 @@ import type { NodeOptions } from './node-options.ts'
 import type { ValueKinds } from './setting-values.ts'
 import { connectionValues, type SettingValue } from './text-values.ts'
 
+const stopDelayMsMax = 600_000
+
 /** The headings under which `--help` and docs/reference/settings.md list the flags, in their order. */
 export const settingGroups = [
   'Everyday',
@@ -539,6 +541,26 @@ export const optionTable = {
       group: 'Node',
       flag: ['--name <name>', 'a human-readable name for this node (default: the end of the peer id)'],
       value: ({ label }) => label,
+    },
+  },
+  stopDelayMs: {
+    check(delayMs) {
+      if (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= stopDelayMsMax) return
+      throw new GlynError(
+        'INVALID_ARGUMENT',
+        `stopDelayMs is ${delayMs}; allowed: a number of milliseconds from 0 to ${stopDelayMsMax}, or left out`,
+      )
+    },
+    setting: {
+      group: 'Node',
+      flag: [
+        '--stop-delay <time>',
+        'how long a stopping node fails /readyz but keeps serving, so that a load balancer can notice (default: 0)',
+      ],
+      value: ({ duration }) => ({
+        schema: duration.refine(ms => ms <= stopDelayMsMax).optional(),
+        allowed: '0, or a time of at most 10m, such as 5s',
+      }),
     },
   },
   log: {

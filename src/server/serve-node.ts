@@ -14,7 +14,7 @@ export interface ServedNode<Node> {
   /** The URL of the public listener, if there is one. */
   readonly web: string | undefined
   /**
-   * Refuses new calls at once. The node transfers its leaderships and finishes calls in flight before it closes.
+   * Refuses new calls, at once or after the stop delay. The node transfers its leaderships and finishes calls in flight before it closes.
    * Idempotent.
    */
   close(): Promise<void>
@@ -27,15 +27,18 @@ export interface ServedNode<Node> {
 export async function serveNode<Node extends NodeApi>(init: {
   readonly server: Omit<ControlServerOptions, 'node'>
   readonly signal: AbortSignal | undefined
+  /** The node's option of that name. */
+  readonly stopDelayMs: number | undefined
   readonly create: (hooks: {
     readonly signal: AbortSignal
     readonly onProgress: (text: string) => void
     /** Returns the expiry of the server's certificate, for the node's status. */
     readonly certificateEnds: () => Date | null
     readonly proxyNote: ControlServer['proxyNote']
+    readonly onStopping: () => void
   }) => Promise<Node>
 }): Promise<ServedNode<Node>> {
-  const { server: options, signal, create } = init
+  const { server: options, signal, stopDelayMs = 0, create } = init
   const failed = new AbortController()
   let opening: Promise<ControlServer> | null = null
   let opened: ControlServer | null = null
@@ -48,7 +51,8 @@ export async function serveNode<Node extends NodeApi>(init: {
   const close = async (): Promise<void> => {
     // A failure to listen has already been reported.
     const server = await opening?.catch(() => null)
-    server?.refuseCalls()
+    // A node with a delay calls `onStopping` when that has passed.
+    if (stopDelayMs === 0) server?.refuseCalls()
     await node?.close()
     await server?.close()
   }
@@ -62,6 +66,7 @@ export async function serveNode<Node extends NodeApi>(init: {
         ),
       certificateEnds: () => opened?.certificateEnds() ?? null,
       proxyNote: () => opened?.proxyNote() ?? null,
+      onStopping: () => opened?.refuseCalls(),
     })
     const server = await open()
     opened = server

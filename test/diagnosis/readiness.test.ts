@@ -59,6 +59,7 @@ function watch(t: Test, store = createMemoryStore()) {
     looks: 0,
   }
   const { readiness, stop } = watchReadiness({
+    isAboutToStop: () => false,
     clock,
     log: silentLog,
     store,

@@ -193,6 +193,7 @@ async function runNode(
             }),
       },
       signal: end.signal,
+      stopDelayMs: options.stopDelayMs,
       create: ({ signal, onProgress, ...ofServer }) =>
         run.createNode({
           ...options,
