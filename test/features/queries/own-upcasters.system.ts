@@ -335,3 +335,31 @@ t.test('a version that ran beside a broken aggregate skips no renamed event afte
   node = await restart({ 'aggregates/order.ts': renaming, 'queries/names.ts': `${names} // changed` })
   t.strictSame((await ask(node, 'names')).rows, [40, 20])
 })
+
+t.test('a query node and a placed copy are built through the upcasters on disk', async t => {
+  const options = { partitions: 1, listen: ['/ip4/127.0.0.1/tcp/0'] }
+  const { place, node: voter } = await setUp(
+    t,
+    { 'aggregates/order.ts': order() },
+    { ...options, name: 'voter' },
+  )
+  const dataDirectory = join(place.folder, 'reader')
+  const reader = await place.start({
+    ...options,
+    name: 'reader',
+    role: 'query',
+    dataDirectory,
+    bootstrap: voter.addresses(),
+  })
+  place.write({
+    'aggregates/order.ts': order(inCents),
+    'queries/names.ts': query('names', 'cents'),
+    'queries/placed.ts': query('placed', 'cents', { fields: 'copies: 1,' }),
+  })
+  await hold(voter, 20)
+  for (const node of [voter, reader])
+    for (const name of ['names', 'placed']) {
+      await untilField(node, name, 'cents')
+      t.strictSame((await ask(node, name)).rows, [40, 20], name)
+    }
+})
