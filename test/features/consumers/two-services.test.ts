@@ -75,7 +75,7 @@ t.test('each event takes effect once, although both services are killed before t
 
 t.test('a member with other aggregates explains that services need separate clusters', t =>
   onVirtualTime(t, async world => {
-    const a = await world.start('a', { aggregates: [order] })
+    const a = await world.start('a', { aggregates: [order], partitions: 16 })
     await t.rejects(a.execute('stock', 'widget', place), {
       message: 'no aggregate type "stock"; allowed: order',
     })
@@ -84,6 +84,8 @@ t.test('a member with other aggregates explains that services need separate clus
       async () => (await a.status()).partitions.some(({ id, leader }) => id > 0 && leader === 'b'),
       'b leads a partition',
     )
+    // These are enough to reach every partition, whichever ones the seed gives to b.
+    const ids = Array.from({ length: 100 }, (_, number) => `order-${number}`)
     const results = await Promise.allSettled(ids.map(id => a.execute('order', id, place)))
     t.match(results.find(({ status }) => status === 'rejected').reason, {
       code: 'UNKNOWN_AGGREGATE_TYPE',
