@@ -394,8 +394,8 @@ export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonAp
    */
   resumeReactions(): Promise<void>
   /**
-   * Confirms that this cluster was started beside an older one on purpose, so that it accepts commands again. Throws
-   * INVALID_ARGUMENT if it already accepts them.
+   * Confirms that this cluster was started beside an older one on purpose, so that it accepts commands again. It also ends
+   * this node's note about earlier clusters in its archive. Throws INVALID_ARGUMENT if there is nothing to confirm.
    */
   keepCluster(): Promise<void>
   /**

@@ -13,6 +13,7 @@ import type { LocalStore } from '../store/store.ts'
 import { pause } from '../time/waiting.ts'
 import type { ClusterSettings, ClusterState } from './cluster-state.ts'
 import { type ControllerLog, isTransientClusterError } from './controller-log.ts'
+import { uncheckedArchiveRow } from './earlier-clusters.ts'
 import type { PromiseRecord } from './forming.ts'
 import type { Membership } from './membership.ts'
 import {
@@ -55,7 +56,16 @@ export interface EntryOptions {
   /** Omitted if the nodes store the events. */
   readonly storeMode?: 'shared' | undefined
   readonly expect?: number | undefined
+  readonly joinOnly?: boolean | undefined
+  readonly archive?: string | undefined
 }
+
+/** `why` says what the node has found instead of a cluster, and `check` what the operator should check first. */
+export const joinOnlyError = (why: string, check: string): GlynError =>
+  new GlynError(
+    'INVALID_CONFIGURATION',
+    `${why}, and --join-only forbids forming a cluster. ${check}. To form a new cluster, start once without --join-only`,
+  )
 
 export async function formCluster(
   parts: EntryNeeds,
@@ -69,6 +79,11 @@ export async function formCluster(
       'role is query, but there is no bootstrap address. A query node cannot form a cluster, so start it with --bootstrap',
     )
   }
+  if (options.joinOnly === true)
+    throw joinOnlyError(
+      'the data directory belongs to no cluster',
+      'Check that its volume is mounted. If the data is lost, join a cluster with --bootstrap, or run glyn-node restore',
+    )
   const { storeMode } = options
   const clusterId = await chooseId()
   const settings: ClusterSettings = {
@@ -88,6 +103,7 @@ export async function formCluster(
   await parts.raft.bootstrap(groups, {
     ...clusterSettingsRow(settings),
     ...(isAlone ? formedAloneRow : {}),
+    ...(options.archive === undefined ? {} : uncheckedArchiveRow),
   })
   return settings
 }
@@ -105,7 +121,7 @@ export async function joinCluster(
   const { topic, scope, storeMode, bootstrap, expect, role } = options
   if (bootstrap.length > 0) options.onProgress?.(`joining through ${bootstrap.join(', ')}`)
   const forming =
-    expect === undefined || role === 'query'
+    expect === undefined || role === 'query' || options.joinOnly === true
       ? undefined
       : {
           expect,

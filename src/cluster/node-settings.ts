@@ -62,8 +62,9 @@ export async function writeClusterSettings(
   store: LocalStore,
   settings: ClusterSettings,
   nodes: readonly ClusterNode[] = [],
+  otherRows: Readonly<Record<string, string>> = {},
 ): Promise<void> {
-  const rows = { ...clusterSettingsRow(settings), [contactsSetting]: JSON.stringify(nodes) }
+  const rows = { ...clusterSettingsRow(settings), [contactsSetting]: JSON.stringify(nodes), ...otherRows }
   await store.write({ partitions: [], snapshots: [], settings: rows })
 }
 

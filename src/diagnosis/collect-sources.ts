@@ -86,7 +86,10 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly heldUp: () => NonNullable<StatusSources['blockedRemovals']>
   /** Returns null if this node has no archive. */
   readonly archive: () => ArchiveState | null
-  readonly archiveHealth: () => Pick<StatusSources, 'missingLocations' | 'unappliedErasures'>
+  readonly archiveHealth: () => Pick<
+    StatusSources,
+    'missingLocations' | 'earlierClusters' | 'unappliedErasures'
+  >
   readonly ownCode: () => MemberCode | null
   readonly ownCopy: () => CopyProgress | null
   /** Problems with the files that were loaded at startup. */

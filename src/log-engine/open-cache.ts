@@ -1,6 +1,8 @@
 // The start of a node, before its first heartbeat: it finds or forms the cluster, and makes its data directory a warm
 // cache of the database. Every member is therefore warm.
 import type { ClusterNode, ClusterSettings, ClusterState } from '../cluster/cluster-state.ts'
+import { uncheckedArchiveRow } from '../cluster/earlier-clusters.ts'
+import { joinOnlyError } from '../cluster/enter-cluster.ts'
 import { foldController } from '../cluster/fold-controller.ts'
 import { readClusterSettings, readRemoval, writeClusterSettings } from '../cluster/node-settings.ts'
 import { counted } from '../core/counted.ts'
@@ -34,6 +36,9 @@ export interface OpenCacheInit extends LogStoreContext {
   readonly role: ClusterNode['role']
   /** The settings of the cluster if this node forms it. */
   readonly wanted: Pick<ClusterSettings, 'topic' | 'scope' | 'partitions' | 'replicas'>
+  /** The node options of these names. */
+  readonly joinOnly?: boolean | undefined
+  readonly archive?: string | undefined
   readonly createClusterId: () => string
   /** The highest level that this release can read. */
   readonly understood: number
@@ -59,10 +64,14 @@ export const firstEntry = (): Entry => bootstrapEntry({ configuration: emptyConf
 export async function openCache(init: OpenCacheInit): Promise<OpenedCache> {
   const { database, store } = init
   const known = readClusterSettings(store)
-  const cluster = await whenAvailable(init, () => findCluster(init, known))
+  // An attempt whose reply was lost may have formed the cluster.
+  const proposedIds = new Set<string>()
+  const cluster = await whenAvailable(init, () => findCluster(init, known, proposedIds))
   const { settings } = cluster
   checkSettings(init, settings)
-  if (known === undefined) await writeClusterSettings(store, settings)
+  const checksArchive = proposedIds.has(settings.clusterId) && init.archive !== undefined
+  if (known === undefined)
+    await writeClusterSettings(store, settings, [], checksArchive ? uncheckedArchiveRow : {})
   try {
     const { view, members } = await fill(init, settings)
     const listed = members.get(init.peerId)
@@ -101,7 +110,11 @@ function reportProgress({ log, onProgress }: LogStoreContext, text: string): voi
   else onProgress(text)
 }
 
-async function findCluster(init: OpenCacheInit, known: ClusterSettings | undefined): Promise<ClusterRow> {
+async function findCluster(
+  init: OpenCacheInit,
+  known: ClusterSettings | undefined,
+  proposedIds: Set<string>,
+): Promise<ClusterRow> {
   const { database, wanted } = init
   const found = await database.cluster()
   // A start never uploads a cache, so a directory with data does not form a cluster.
@@ -113,7 +126,13 @@ async function findCluster(init: OpenCacheInit, known: ClusterSettings | undefin
       'UNAVAILABLE',
       `store ${database.location}: it has no cluster yet, and a query node cannot form one. Start a full node first`,
     )
+  if (init.joinOnly === true)
+    throw joinOnlyError(
+      `store ${database.location}: it has no cluster`,
+      'Check the database and the schema in its URL',
+    )
   const settings: ClusterSettings = { clusterId: init.createClusterId(), ...wanted, engine: 'database' }
+  proposedIds.add(settings.clusterId)
   const formed = await database.form(settings, firstEntry())
   if (formed.settings.clusterId === settings.clusterId)
     init.onProgress?.(

@@ -97,6 +97,8 @@ export async function startLog(
     peerId,
     role,
     wanted: { topic, scope, partitions, replicas },
+    joinOnly: options.joinOnly,
+    archive: options.archive,
     createClusterId: ports.createClusterId,
     understood: (tuning.release ?? thisRelease).understood,
   })

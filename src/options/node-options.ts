@@ -56,6 +56,11 @@ export interface NodeOptions {
    * joins it instead. Ignored if the node already belongs to a cluster.
    */
   readonly expect?: number
+  /**
+   * Forbids forming a cluster, so that a missing volume cannot start a second history. An empty node can still join a
+   * cluster, and a restored directory still starts.
+   */
+  readonly joinOnly?: boolean
   /** Data partitions, 1 to `limits.partitionsMax`. Fixed when the cluster forms. */
   readonly partitions?: number
   /**

@@ -336,6 +336,20 @@ export const optionTable = {
       value: ({ label }) => label,
     },
   },
+  joinOnly: {
+    check(isSet) {
+      if (typeof isSet === 'boolean') return
+      throw new GlynError('INVALID_ARGUMENT', `joinOnly is ${JSON.stringify(isSet)}; allowed: true, false`)
+    },
+    setting: {
+      group: 'Cluster',
+      flag: [
+        '--join-only',
+        'never form a cluster, so that a missing volume cannot start a second history (default: false)',
+      ],
+      value: ({ toggle }) => toggle,
+    },
+  },
   holdLevel: {
     setting: {
       group: 'Cluster',

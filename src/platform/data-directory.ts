@@ -138,7 +138,7 @@ async function openKeys(
     throw new GlynError(
       'STORE_CORRUPT',
       `${path} has no keys.db, but its glyn.db was written with it: encrypted events cannot be read without their keys. ` +
-        'Put keys.db and keys.bin back, or let this node rejoin with an empty data directory, because the other nodes have all keys',
+        'Put keys.db and keys.bin back. If the cluster has other nodes, which keep all keys, this node can instead rejoin with an empty data directory',
     )
   }
   const hadKeyFiles = hasKeyFiles(path)
@@ -165,7 +165,7 @@ async function identityOf(
   if (owner !== undefined && !found.hasKey) {
     throw new GlynError(
       'IDENTITY_MISMATCH',
-      `${path} has no identity.key, and its glyn.db belongs to ${owner}. Put the key back, or start with an empty directory`,
+      `${path} has no identity.key, and its glyn.db belongs to ${owner}. Put the key back. If the cluster has other nodes, you can instead start with an empty directory`,
     )
   }
   const identity = await loadOrCreateIdentity(found.keyPath)

@@ -10,7 +10,8 @@ export const raftAdvice: EngineAdvice = {
   leaderNeeds: 'a majority of its replicas must be up',
   whenReplaced: 'once the setting replace-after has passed',
   spaceFlag: '--keep-local',
-  failedStore: 'fix the disk and restart the node; the other replicas have the acknowledged events',
+  failedStore:
+    'fix the disk and restart the node; if the cluster has other nodes, their replicas have the acknowledged events',
   isolatedNode: `Start them, or check the network. If they ${ifReplaced}`,
   lostMember: (peerId, effect) =>
     `restart the node. If it is permanently lost, run glyn-node members remove ${peerId}${effect}`,

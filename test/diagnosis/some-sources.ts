@@ -138,6 +138,7 @@ export function sources(
     running: [],
     hasKeys: false,
     missingLocations: { archive: null, keys: null },
+    earlierClusters: null,
     unappliedErasures: null,
     certificateExpiresMs: null,
     proxyNote: null,

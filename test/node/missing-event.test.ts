@@ -27,7 +27,7 @@ t.test('an aggregate with a missing event takes no command, and the others go on
   t.teardown(() => node.close())
   await t.rejects(node.execute('account', 'a', { type: 'Use', data: {} }), {
     code: 'STORE_CORRUPT',
-    message: /event 1 of account\/a is missing, 2 follows\. Other replicas have it/,
+    message: /event 1 of account\/a is missing, 2 follows\. If other replicas have it/,
   })
   t.match(await node.execute('account', 'b', { type: 'Use', data: {} }), { sequence: 3 })
   const { problems } = await node.status()

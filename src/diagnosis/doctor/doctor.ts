@@ -8,6 +8,7 @@ import { gatherAggregates, type LoadedAggregates } from '../../aggregates/loaded
 import { nameLinkedCode } from '../../aggregates/name-linked-code.ts'
 import type { NodeStatus } from '../../api/node-api.ts'
 import type { ClusterNode } from '../../cluster/cluster-state.ts'
+import { describeEarlierClusters } from '../../cluster/earlier-clusters.ts'
 import { foldController } from '../../cluster/fold-controller.ts'
 import { readClusterSettings, readRemoval } from '../../cluster/node-settings.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
@@ -93,6 +94,7 @@ async function checkStore(
       ...checkCoverage(store, { bindings, options }),
       checkClock(store, Date.now()),
       ...(await checkCluster(store, input.running)),
+      ...checkEarlierClusters(store),
     ]
     if (!options.deep)
       return [...checks, skipped('replay and hash chains', 'they take a while', 'glyn-node doctor --deep')]
@@ -150,6 +152,11 @@ async function checkCluster(
   // The members that a cache lists may all have been replaced since.
   if (isCache) return [cluster, skipped('members', 'the node learns them from the database when it starts')]
   return [cluster, await dialMembers(store, store.settings().get('peer-id'))]
+}
+
+function checkEarlierClusters(store: StoreReader): DoctorCheck[] {
+  const note = describeEarlierClusters(store)
+  return note === null ? [] : [notOk('archive', note.what, { state: 'warning', remedy: note.todo })]
 }
 
 function checkRunningNode(options: DoctorOptions, running: NodeStatus | Error | undefined): DoctorCheck[] {

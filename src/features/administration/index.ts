@@ -9,8 +9,10 @@ import {
 } from '../../cluster/cluster-state.ts'
 import type { ControllerLog } from '../../cluster/controller-log.ts'
 import type { Leaving } from '../../cluster/decommission/leaving.ts'
+import { forgetEarlierClusters, readEarlierClusters } from '../../cluster/earlier-clusters.ts'
 import type { Membership } from '../../cluster/membership.ts'
 import { GlynError } from '../../core/errors.ts'
+import type { LocalStore } from '../../store/store.ts'
 
 const changeTimeoutMs = 10_000
 
@@ -18,6 +20,7 @@ export interface AdministrationNeeds {
   readonly state: () => ClusterState
   readonly settings: ClusterSettings
   readonly controller: Pick<ControllerLog, 'submit'>
+  readonly store: LocalStore
   readonly membership: Pick<Membership, 'refusal' | 'keepCluster'>
   readonly leaving: Pick<Leaving, 'leave' | 'cancel'>
   /** Resolves when the node has closed after leaving. */
@@ -30,12 +33,13 @@ export function startAdministration(
   const { state, settings, controller, membership, leaving } = needs
   return {
     async keepCluster() {
-      if (membership.refusal() === null)
+      if (membership.refusal() === null && readEarlierClusters(needs.store).type !== 'found')
         throw new GlynError(
           'INVALID_ARGUMENT',
           'this cluster already accepts commands, so there is nothing to change',
         )
       await membership.keepCluster()
+      await forgetEarlierClusters(needs.store)
     },
     async changeSettings(input) {
       const changed = checkSharedSettings(input)

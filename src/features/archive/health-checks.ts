@@ -24,7 +24,12 @@ export const archiveConfiguredCheck: HealthCheck<ArchiveHealthSources> = {
   kind: 'backup',
   severity: 'warning',
   reportedWithinMs: healthCheckIntervalMs,
-  find: checkMissingLocations,
+  find: sources => [
+    ...checkMissingLocations(sources),
+    ...(sources.earlierClusters === null
+      ? []
+      : [{ id: 'earlier clusters', tone: 'note' as const, ...sources.earlierClusters }]),
+  ],
 }
 
 export const erasuresAppliedCheck: HealthCheck<ArchiveHealthSources> = {

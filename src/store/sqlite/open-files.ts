@@ -132,10 +132,10 @@ const failure = (file: string, what: string, advice: string): GlynError =>
 const movedAdvice =
   'Nothing is lost: its content is in the database file. Restart the node, and find out what deletes its files'
 const writtenAdvice =
-  'The last commands may be missing here; other nodes have them. Stop that program and restart the node'
+  'The last commands may be missing here, and a single node has no other copy of them. Stop that program and restart the node'
 const replacedAdvice =
-  'Later writes are not in the folder. Put the right file there and restart the node, or start it ' +
-  'with an empty directory: other nodes have its history'
+  'Later writes are not in the folder. Put the right file there and restart the node. Start it with an empty ' +
+  'directory only if the cluster has other nodes. A single node needs that file or a backup'
 
 /** Returns true once the database file has everything in the WAL. */
 function moveAll(wal: Wal): boolean {

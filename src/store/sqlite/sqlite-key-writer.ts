@@ -219,8 +219,8 @@ const bytesMissing = (directory: string): GlynError =>
   new GlynError(
     'STORE_CORRUPT',
     `keys ${keyBytesPath(directory)}: the file is missing, or shorter than keys.db expects. Restore ` +
-      'the two files from the same copy, or let this node join again with an empty directory: other ' +
-      'nodes have all keys',
+      'the two files from the same copy. If the cluster has other nodes, which keep all keys, this node ' +
+      'can instead rejoin with an empty directory',
   )
 
 interface KeyRow {
