@@ -14,6 +14,7 @@ import { createFinder, type Finder } from './finder.ts'
 import { createGatherings } from './gathering.ts'
 import { createGoodbyes, type Goodbyes } from './goodbyes.ts'
 import { createJoin, type Join } from './joining.ts'
+import { createJoiningRelayCheck } from './joining-relay.ts'
 import { createKnownPeers } from './known-peers.ts'
 import { createOtherClusters, otherCluster, type Replaced, type SecondCluster } from './other-clusters.ts'
 import { createOutdatedPeers } from './outdated-peers.ts'
@@ -135,6 +136,7 @@ export function createMembership(init: MembershipInit): Membership {
     ask: async peerId => (await askMember(peerId, { timeoutMs: helloTimeoutMs }))?.timeMs,
   })
   const gatherings = createGatherings({ mesh, rpc, self: init.self, settings: init.settings })
+  mesh.setRelayCheck(createJoiningRelayCheck({ rpc, log, settings: init.settings }))
   const finders: Finder[] = []
   let isStopped = false
   let isPuttingSelf = false

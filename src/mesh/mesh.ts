@@ -20,6 +20,9 @@ export interface PeerAddress {
   readonly isLeaf?: boolean
 }
 
+/** Resolves with whether this node may relay between two directly connected peers. */
+export type RelayCheck = (from: string, to: string) => Promise<boolean>
+
 export interface TopicHandler {
   /** Called before a message is forwarded or handled. `from` is the verified author. Must not throw. */
   validate(from: string, data: Uint8Array): 'accept' | 'reject' | 'ignore'
@@ -63,9 +66,11 @@ export interface Mesh {
   ): Promise<void>
   /**
    * Keeps a connection to each of these members, redialling with backoff for as long as they are listed. They also
-   * relay connections to each other, and this node relays only to them.
+   * relay connections to each other, and this node relays only to them unless `setRelayCheck` allows more.
    */
   setMembers(members: readonly PeerAddress[]): void
+  /** Sets the check for requests to relay to a peer that is not a member. Without one, they are all refused. */
+  setRelayCheck(check: RelayCheck): void
   /**
    * Refuses and disconnects the peers for which `isAllowed` returns false. It is checked when a peer connects, and for
    * all connected peers on this call. Call `setGate` again, even with the same function, whenever its results change.

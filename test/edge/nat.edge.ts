@@ -1,5 +1,6 @@
 // The layouts of docs/operate/networks.md on real nodes behind real NAT, each with the faults that it survives.
-// websockets.edge.ts has the layout behind nginx. Needs root, `ip` and `nft`.
+// websockets.edge.ts has the layout behind nginx, and ../cluster/nat-repairs.slow.ts repairs each node. Needs root, `ip` and `nft`.
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { createControlClient } from '../../src/client/control-client.ts'
@@ -104,6 +105,14 @@ t.test('two members behind different NATs form a cluster, and need only the publ
     c,
   )
   await bank.payDuring(b.kill('SIGKILL'), a, c)
+  await b.restart()
+
+  await a.kill('SIGKILL')
+  rmSync(a.dataDir, { recursive: true })
+  const { clusterId, peerId } = a.ready
+  await bank.payDuring(a.restart(), b, c)
+  t.equal(a.ready.clusterId, clusterId, 'an empty node restores the quorum, and joins')
+  t.not(a.ready.peerId, peerId)
   await bank.checkLedger(c)
 })
 

@@ -9,7 +9,7 @@ const diallersMax = 1000
 export interface Dialling
   extends Pick<Mesh, 'setMembers' | 'reach' | 'isDialable' | 'unannouncedAddressOf' | 'wasDialled'>,
     Pick<MemberDialer, 'start' | 'stop' | 'member' | 'members' | 'remember' | 'onLinkChange'>,
-    Pick<RelayRules, 'refusalOf'> {
+    Pick<RelayRules, 'refusalOf' | 'setRelayCheck'> {
   /** Must be called when a peer has opened a direct connection to this node. */
   onDialledBy(peerId: string): void
 }
@@ -57,5 +57,6 @@ export function assembleDialling(init: MemberDialerInit): Dialling {
     isDialable: reachCheck.isDialable,
     unannouncedAddressOf: reachCheck.unannouncedAddressOf,
     refusalOf: rules.refusalOf,
+    setRelayCheck: rules.setRelayCheck,
   }
 }

@@ -106,14 +106,18 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
     return [...new Set(last === undefined ? announced : [last, ...announced])]
   }
 
-  /** The members that could improve the connection to the peer. A leaf relays only if no full member can. */
+  /**
+   * The peers that could improve the connection to this one. A leaf relays only if no full member can. Last come the
+   * other peers that this node has dialled: one may replace a lost relay, and be unable to join without a quorum.
+   */
   function relaysFor(peerId: string): readonly string[] {
     const connected = members().filter(relay => relay.peerId !== peerId && isDirect(wiring, relay.peerId))
     const full = connected.filter(({ isLeaf }) => isLeaf !== true)
     const leaves = connected.filter(({ isLeaf }) => isLeaf === true)
     const isThroughLeaf = leaves.some(leaf => leaf.peerId === wiring.relayOf(peerId))
-    const useful = wiring.hasConnection(peerId) ? (isThroughLeaf ? full : []) : [...full, ...leaves]
-    return useful.map(relay => relay.peerId)
+    if (wiring.hasConnection(peerId)) return isThroughLeaf ? full.map(relay => relay.peerId) : []
+    const others = [...worked.keys()].filter(other => !targets.has(other) && isDirect(wiring, other))
+    return [...[...full, ...leaves].map(relay => relay.peerId), ...others]
   }
 
   function schedule(target: Target, waitMs: number): void {

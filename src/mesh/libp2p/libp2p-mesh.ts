@@ -136,7 +136,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     log,
     isAllowed: gate.isAllowed,
     hangUp,
-    refusalOf: (from, request): string | undefined => dialling.refusalOf(from, request),
+    refusalOf: (from, request): Promise<string | undefined> => dialling.refusalOf(from, request),
   })
   const dialling = assembleDialling({
     ...init.redial,
@@ -235,6 +235,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     resolve: resolveHosts,
     reach: dialling.reach,
     setMembers: dialling.setMembers,
+    setRelayCheck: dialling.setRelayCheck,
     setGate: isAllowed => {
       gate.set(isAllowed)
       for (const peer of new Set(libp2p.getPeers().map(String))) {

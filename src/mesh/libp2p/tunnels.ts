@@ -39,7 +39,7 @@ export function createTunnels(init: {
   readonly clock: Clock
   readonly log: Log
   readonly directConnection: (peerId: string) => Connection | undefined
-  readonly refusalOf: (from: string, request: RelayRequest) => string | undefined
+  readonly refusalOf: (from: string, request: RelayRequest) => Promise<string | undefined>
 }): Tunnels {
   const { libp2p, upgrader, clock, log } = init
   const [hop, stop] = [meshNames.relay(init.scope, 'hop'), meshNames.relay(init.scope, 'stop')]
@@ -63,9 +63,9 @@ export function createTunnels(init: {
     let far: Stream
     try {
       if (!connection.direct) throw new Error('it relays only for direct connections')
-      if (relayed >= meshLimits.relayedMax) throw new Error(`it already relays ${relayed} connections`)
-      const refusal = init.refusalOf(from, { to, dialledMs })
+      const refusal = await init.refusalOf(from, { to, dialledMs })
       if (refusal !== undefined) throw new Error(refusal)
+      if (relayed >= meshLimits.relayedMax) throw new Error(`it already relays ${relayed} connections`)
       far = await newStream(to, stop, signal)
     } catch (error) {
       await near.write(encodeJson((error as Error).message), { signal })

@@ -189,6 +189,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
         if (!connections.has(target)) dialLater(target, 0)
       }
     },
+    setRelayCheck: check => dialling?.setRelayCheck(check),
     setGate: gate => {
       isAllowed = gate
       for (const peer of [...connections.keys()]) if (!isAllowed(peer)) self.disconnect(peer)

@@ -53,8 +53,10 @@ export function createMemoryWiring(init: {
       const from = self().peerId
       await arrival(network.delayOf({ from, to: relay, kind: 'frame', bytes: 0 }), signal)
       const dialling = self().isLinked(relay) ? network.find(relay)?.dialling : undefined
-      const refusal = dialling === undefined ? 'the connection has closed' : dialling.refusalOf(from, request)
+      const refusal =
+        dialling === undefined ? 'the connection has closed' : await dialling.refusalOf(from, request)
       if (refusal !== undefined) throw new Error(refusal)
+      signal.throwIfAborted()
       join(request.to, relay)
     },
     async greet(peerId) {
