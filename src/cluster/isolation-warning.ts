@@ -3,6 +3,7 @@
 // peers.
 import type { Cancel, Clock } from '../core/clock.ts'
 import { formatDuration } from '../core/format.ts'
+import { secretAdvice } from '../mesh/dialling/secret-advice.ts'
 import type { PartitionEngine } from '../replication/partition-engine.ts'
 import { repeat } from '../time/waiting.ts'
 
@@ -23,6 +24,8 @@ export function createIsolationWarning(init: {
   /** Peer ids of the other members, as far as they are known. */
   readonly others: () => readonly string[]
   readonly isConnected: (peerId: string) => boolean
+  /** Whether a running member seems to have another cluster secret. */
+  readonly isLockedOut?: () => boolean
   readonly engine: Pick<PartitionEngine, 'advice'>
   readonly warn: (text: string) => void
   readonly warnAfterMs?: number
@@ -42,7 +45,11 @@ export function createIsolationWarning(init: {
     if (forMs < firstMs) return null
     const since = hadContact ? '' : ', since it was started'
     const whom = known.length === 1 ? 'the only other member' : `any of the ${known.length} other members`
-    return `this node has had no contact with ${whom} for ${formatDuration(forMs)}${since}. ${init.engine.advice.isolatedNode}`
+    const advice =
+      init.isLockedOut?.() === true
+        ? `A member ${secretAdvice.what}; ${secretAdvice.todo}`
+        : init.engine.advice.isolatedNode
+    return `this node has had no contact with ${whom} for ${formatDuration(forMs)}${since}. ${advice}`
   }
 
   function poll(): void {

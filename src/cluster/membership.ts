@@ -49,7 +49,7 @@ export interface MembershipInit {
   readonly onOutdated: (error: GlynError) => void
 }
 
-export interface Membership extends Omit<Goodbyes, 'peerChanged'> {
+export interface Membership extends Omit<Goodbyes, 'peerChanged'>, Pick<Mesh, 'secretRefusedBy'> {
   readonly join: Join
   /** Returns this node's current record. */
   self(): ClusterNode
@@ -322,6 +322,7 @@ export function createMembership(init: MembershipInit): Membership {
     onRefusal: listener => otherClusters.onRefusal(listener),
     keepCluster: () => otherClusters.keep(),
     undialable,
+    secretRefusedBy: () => mesh.secretRefusedBy(),
     stop() {
       isStopped = true
       otherClusters.stop()

@@ -62,7 +62,7 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   readonly memberContacts: Pick<MemberContacts, 'lostLinks' | 'relayedLinks'>
   readonly membership: Pick<
     Membership,
-    'shutdownReasonOf' | 'reportedLevel' | 'refusal' | 'clockOffsetOf' | 'undialable'
+    'shutdownReasonOf' | 'reportedLevel' | 'refusal' | 'clockOffsetOf' | 'undialable' | 'secretRefusedBy'
   >
   readonly reconciler: Pick<Reconciler, 'stalled'>
   readonly slowDisks: Pick<SlowDisks, 'here'>
@@ -162,6 +162,7 @@ export function createSourceCollector(
     slowLinks: slowLinksOf(needs),
     relayedLinks: needs.memberContacts.relayedLinks(),
     unannounced: needs.membership.undialable.unannounced(),
+    secretRefusedBy: needs.membership.secretRefusedBy(),
     silent: others?.silent ?? [],
     running: [{ peerId: self, name, ...ownWorkload(needs, ownReactions) }, ...(others?.reports ?? [])],
 

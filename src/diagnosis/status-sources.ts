@@ -102,6 +102,8 @@ export interface StatusSources
   readonly relayedLinks: readonly RelayedLink[]
   /** Members that this node can dial, but only at an address that they do not announce. */
   readonly unannounced: readonly { readonly peerId: string; readonly address: string }[]
+  /** Members that seem to accept none of this node's cluster secrets. */
+  readonly secretRefusedBy: readonly string[]
   /** A message with advice, set if no member has been reachable for some time. */
   readonly noContact: string | null
   readonly heads: ReadonlyMap<number, number>

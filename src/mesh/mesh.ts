@@ -83,6 +83,8 @@ export interface Mesh {
   isDialable(peerId: string): boolean
   /** The address at which this node can dial a connected member, if none of the announced ones works. */
   unannouncedAddressOf(peerId: string): string | undefined
+  /** The members that are running, but seem to accept none of this node's cluster secrets. */
+  secretRefusedBy(): readonly string[]
   /** Whether a full member has dialled this node since it started. */
   wasDialled(): boolean
   connectedPeers(): readonly string[]

@@ -1,4 +1,5 @@
-// The NAT layouts of docs/operate/networks.md survive a lost disk of each of their nodes.
+// The NAT layouts of docs/operate/networks.md survive a lost disk of each node, and a rotation of the secret.
+import { readFileSync } from 'node:fs'
 import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import type { Nat } from '../../src/mesh/memory/memory-mesh.ts'
@@ -32,6 +33,8 @@ const namesOf = ({ leaf }: Layout) => ['a', 'b', 'c', ...(leaf === undefined ? [
 
 /** Forms the cluster. A machine keeps its command line, its address and its NAT when it loses its disk. */
 async function form(world: World, layout: Layout) {
+  for (const name of namesOf(layout))
+    for (const id of [name, `${name}.1`]) world.network.setSecrets(id, ['old'])
   const peerIds = new Map(namesOf(layout).map(name => [name, name]))
   const resolve = async (address: string) => [address.replace(/[^/]+$/, name => peerIds.get(name) ?? name)]
   function start(name: string): Promise<GlynNode> {
@@ -55,6 +58,10 @@ async function form(world: World, layout: Layout) {
       const starting = start(name)
       await world.until(() => world.nodes().length > before, `${name} has started`, { withinMs: 60_000 })
       return await starting
+    },
+    async stopForSecrets(name: string, secrets: readonly string[]) {
+      await world.stop(name)
+      world.network.setSecrets(name, secrets)
     },
     loseDisk(name: string) {
       world.wipe(name)
@@ -125,8 +132,9 @@ onRaft('a joining node gives a single voter no quorum, and forms no cluster', as
   t.same(world.nodes(), [b], 'the new node still waits')
   t.same([...world.partsOf('b').state().nodes.keys()].sort(), ['a', 'b', 'c'])
   await t.rejects(b.execute(counter, 'other', add(1)), { code: 'UNAVAILABLE' })
-  await cluster.start('c')
-  await joining
+  const returning = cluster.start('c')
+  await world.until(() => world.nodes().length === 3, 'all have started')
+  await Promise.all([joining, returning])
   t.equal(world.partsOf('a').state().settings.clusterId, clusterId)
   await cluster.checkCommands(t)
 })
@@ -143,3 +151,43 @@ for (const older of ['b', 'c'])
     await cluster.startInTime('a')
     await cluster.checkCommands(t)
   })
+
+/** The secrets of each rolling restart, as the manual lists them. */
+const passes = [
+  ...readFileSync(new URL('../../docs/operate/security.md', import.meta.url), 'utf8').matchAll(
+    /^\d\. Restart .*`--secret-file (\w+)\.key(?: --next-secret-file (\w+)\.key)?`/gm,
+  ),
+].map(([, ...secrets]) => secrets.filter(secret => secret !== undefined))
+
+for (const [title, layout] of Object.entries(layouts))
+  for (const [index, first] of namesOf(layout).entries())
+    onRaft(`${title}: the secret rotates, and ${first} restarts first`, async (t, world) => {
+      const cluster = await form(world, layout)
+      const order = [...namesOf(layout).slice(index), ...namesOf(layout).slice(0, index)]
+      t.same(passes.at(-1), ['new'])
+      for (const secrets of passes)
+        for (const name of order) {
+          await cluster.stopForSecrets(name, secrets)
+          await cluster.startInTime(name)
+          await cluster.checkCommands(t)
+        }
+    })
+
+onRaft('a leaf that skips a pass is locked out, and names the cause', async (t, world) => {
+  const cluster = await form(world, layouts['a leaf behind NAT'])
+  const cause = /does not seem to accept this node's cluster secret/
+  await cluster.stopForSecrets('leaf', ['new'])
+  const leaf = await cluster.start('leaf')
+  await world.advance(35_000)
+  const notes = async () => (await leaf.status()).notes.filter(note => cause.test(note))
+  t.match(await notes(), [/^node a \(a\) is running.*--next-secret-file/, /^node b /, /^node c /])
+  const logged = world.logs.filter(line => cause.test(line))
+  t.match(logged, [/ leaf warn .*no contact with any of the 3 other members.*three passes/])
+
+  world.kill('c')
+  await world.advance(15_000)
+  t.match(await notes(), [/^node a /, /^node b /], 'a member that is down is not blamed')
+  await cluster.stopForSecrets('leaf', ['new', 'old'])
+  await cluster.startInTime('leaf')
+  await cluster.checkCommands(t)
+})

@@ -130,6 +130,7 @@ export function sources(
     refusal: null,
     undialable: { here: [], there: [] },
     unannounced: [],
+    secretRefusedBy: [],
     relayedLinks: [],
     heads: new Map(),
     queries: [],

@@ -63,7 +63,7 @@ t.test('three machines', async t => {
   await t.test('a node is replaced', t => followReplacement(t, cluster))
   await t.test('an access token is rotated', t => followTokenRotation(t, first))
 
-  // Starting nodes is the main cost, so the two rolling restarts that rotate the secret also deploy the handler and its fix.
+  // Starting nodes is the main cost, so two of the rolling restarts that rotate the secret also deploy the handler and its fix.
   const parking = mailHandler("onError: 'park', attempts: 3,")
   const retrying = mailHandler('')
   await t.test('the secret begins to rotate, and the handler is deployed', async t => {
@@ -71,6 +71,7 @@ t.test('three machines', async t => {
     distribute(cluster, 'new.key')
     for (const machine of cluster) await machine.succeed('cp swarm.key old.key')
     await restartWith(t, cluster, '--secret-file old.key --next-secret-file new.key', retrying)
+    await restartWith(t, cluster, '--secret-file new.key --next-secret-file old.key', retrying)
     await waitUntilHealthy(first)
   })
   await t.test('a handler is stalled by an outside cause', t => followOutsideCause(t, cluster))

@@ -1,6 +1,7 @@
 // Health checks for the network between the members: broken links, relayed links, and addresses that do not work.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
 import { type LostLink, levelForRelays } from '../../cluster/member-contacts.ts'
+import { secretAdvice } from '../../mesh/dialling/secret-advice.ts'
 import { majorityOf } from '../../raft/quorum.ts'
 import { memberStatuses, partitionStatuses } from '../node-status.ts'
 import type { StatusSources } from '../status-sources.ts'
@@ -115,6 +116,15 @@ const noteUnannouncedAddresses = (sources: StatusSources): Finding[] =>
     tone: 'note',
   }))
 
+/** This is a note, because it only explains a member that is already reported as unreachable or relayed. */
+const noteRefusedSecrets = (sources: StatusSources): Finding[] =>
+  sources.secretRefusedBy.map(peerId => ({
+    id: `${peerId} has another secret`,
+    what: `${describeNode(sources, peerId)} ${secretAdvice.what}`,
+    todo: secretAdvice.todo,
+    tone: 'note',
+  }))
+
 export const addressesCheck: HealthCheck<StatusSources> = {
   name: 'addresses',
   holds: 'Each member can be dialled at the addresses that it announces',
@@ -134,6 +144,8 @@ export const linksCheck: HealthCheck<StatusSources> = {
   find: sources => [
     ...checkLostLinks(sources),
     ...noteSlowLinks(sources),
-    ...(sources.only === undefined ? [...checkRelayedLinks(sources), ...noteVitalRelays(sources)] : []),
+    ...(sources.only === undefined
+      ? [...checkRelayedLinks(sources), ...noteVitalRelays(sources), ...noteRefusedSecrets(sources)]
+      : []),
   ],
 }

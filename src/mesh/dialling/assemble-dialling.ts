@@ -8,7 +8,10 @@ const diallersMax = 1000
 
 export interface Dialling
   extends Pick<Mesh, 'setMembers' | 'reach' | 'isDialable' | 'unannouncedAddressOf' | 'wasDialled'>,
-    Pick<MemberDialer, 'start' | 'stop' | 'member' | 'members' | 'remember' | 'onLinkChange'>,
+    Pick<
+      MemberDialer,
+      'start' | 'stop' | 'member' | 'members' | 'remember' | 'onLinkChange' | 'secretRefusedBy'
+    >,
     Pick<RelayRules, 'refusalOf' | 'setRelayCheck'> {
   /** Must be called when a peer has opened a direct connection to this node. */
   onDialledBy(peerId: string): void
@@ -51,6 +54,7 @@ export function assembleDialling(init: MemberDialerInit): Dialling {
     },
     wasDialled: () => dialer.members().some(({ peerId, isLeaf }) => isLeaf !== true && diallers.has(peerId)),
     reach: dialer.reach,
+    secretRefusedBy: dialer.secretRefusedBy,
     member: dialer.member,
     members: dialer.members,
     remember: dialer.remember,

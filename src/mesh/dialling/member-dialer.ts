@@ -7,6 +7,7 @@ import { backoffMs, withDeadline } from '../../time/waiting.ts'
 import { isLoopbackAddress } from '../listen-address.ts'
 import type { Mesh, PeerAddress } from '../mesh.ts'
 import { connectPeer } from './connect-peer.ts'
+import { secretAdvice } from './secret-advice.ts'
 import { isDirect, type Wiring, withoutPeerId } from './wiring.ts'
 
 export interface RedialInit {
@@ -23,7 +24,7 @@ export interface RedialInit {
   readonly politenessMs?: number
 }
 
-export interface MemberDialer extends Pick<Mesh, 'setMembers' | 'reach'> {
+export interface MemberDialer extends Pick<Mesh, 'setMembers' | 'reach' | 'secretRefusedBy'> {
   start(): void
   stop(): void
   member(peerId: string): PeerAddress | undefined
@@ -49,6 +50,8 @@ interface Target {
   peer: PeerAddress
   isMember: boolean
   failures: number
+  /** The consecutive attempts in which the peer seemed to have another cluster secret. */
+  secretRefusals: number
   downSinceMs: number
   /** The relays that were asked. Each attempt continues with others, until all have refused. */
   readonly asked: Set<string>
@@ -77,6 +80,8 @@ const callerHeadStartMs = 50
 const relaysPerAttemptMax = 3
 /** After this many failed attempts, a host that accepts connections no longer counts as a busy member. */
 const trustedFailuresMax = 3
+/** A node with two secrets may try the wrong one first, so one refusal proves nothing. */
+const secretRefusalsMin = 2
 const rememberedMax = 1000
 
 export function createMemberDialer(init: MemberDialerInit): MemberDialer {
@@ -172,7 +177,12 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
       if (isCounted) handshakes -= 1
       isCounted = false
     }
-    const address = await connectPeer(wiring, clock, {
+    let isRefused = false
+    const onSecretRefused = (): void => {
+      isRefused = true
+    }
+    const dial: Wiring['dial'] = (to, at, options) => wiring.dial(to, at, { ...options, onSecretRefused })
+    const address = await connectPeer({ dial, dialThrough: wiring.dialThrough }, clock, {
       peerId,
       addresses: addressesOf(peer),
       // The longer waits let the other side connect first.
@@ -185,8 +195,18 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
         return relay
       },
       signal,
-    }).finally(release)
+    }).finally(() => {
+      release()
+      countSecretRefusal(target, isRefused && !isDirect(wiring, peerId))
+    })
     if (address !== undefined) remember(peerId, address)
+  }
+
+  function countSecretRefusal(target: Target, isRefused: boolean): void {
+    target.secretRefusals = isRefused ? target.secretRefusals + 1 : 0
+    if (target.secretRefusals !== secretRefusalsMin) return
+    const { peerId, addresses } = target.peer
+    log.warn({ peerId, addresses }, `mesh: a member ${secretAdvice.what}; ${secretAdvice.todo}`)
   }
 
   const greet = (peerId: string): Promise<void> =>
@@ -202,7 +222,7 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
 
   function add(peer: PeerAddress, isMember: boolean): void {
     const idle = { failures: 0, asked: new Set<string>(), dialling: undefined, timer: undefined }
-    const target: Target = { peer, isMember, downSinceMs: clock.now(), ...idle }
+    const target: Target = { peer, isMember, secretRefusals: 0, downSinceMs: clock.now(), ...idle }
     targets.set(peer.peerId, target)
     if (!isDirect(wiring, peer.peerId)) schedule(target, courtesyMs(target))
   }
@@ -215,6 +235,7 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
 
   function restart(target: Target, waitMs: number): void {
     target.failures = 0
+    target.secretRefusals = 0
     target.asked.clear()
     target.timer?.()
     target.timer = undefined
@@ -285,6 +306,10 @@ export function createMemberDialer(init: MemberDialerInit): MemberDialer {
     },
     members,
     remember,
+    secretRefusedBy: () =>
+      [...targets].flatMap(([peerId, { isMember, secretRefusals }]) =>
+        isMember && secretRefusals >= secretRefusalsMin ? [peerId] : [],
+      ),
     workedAt: peerId => worked.get(peerId),
     onLinkChange(peerId) {
       const target = targets.get(peerId)

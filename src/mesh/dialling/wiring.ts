@@ -5,6 +5,8 @@ export interface DialOptions {
   readonly signal: AbortSignal
   /** Called when a host has accepted the connection, before the handshake. The kernel does that even for a busy process. */
   readonly onAnswer: () => void
+  /** Called before a dial fails in the way that it does if the host has another cluster secret. */
+  readonly onSecretRefused?: () => void
 }
 
 /** Asks a peer to relay a connection. */

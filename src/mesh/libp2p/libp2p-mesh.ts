@@ -36,7 +36,7 @@ export interface Libp2pMeshInit {
   readonly announce?: readonly string[]
   /** The contents of a cluster secret file. If omitted, there is no pre-shared key. */
   readonly secret?: Uint8Array
-  /** The secret that will replace `secret`. This node can also dial nodes that have only the new one. */
+  /** A second secret for a rotation. This node dials with either, but accepts only `secret`. */
   readonly nextSecret?: Uint8Array
   /** Needed to listen on a wss:// address. */
   readonly provideCertificate?: WebSocketsInit['provideCertificate']
@@ -246,6 +246,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     relayOf: links.relayOf,
     isDialable: dialling.isDialable,
     unannouncedAddressOf: dialling.unannouncedAddressOf,
+    secretRefusedBy: dialling.secretRefusedBy,
     wasDialled: dialling.wasDialled,
     connectedPeers: links.upPeers,
     onPeerChange: listener => {

@@ -196,11 +196,18 @@ const handshakeMsMax = 15_000
  */
 const silenceMsMax = 2000
 
+/** The connections whose peer has sent its nonce, which proves that it is running, and nothing since. */
+const silentAfterNonce = new WeakSet<object>()
+
+/** Whether a failed connection ended as it does at a peer with another secret, which cannot read the handshake. */
+export const seemsToHaveOtherSecret = (connection: MultiaddrConnection): boolean =>
+  silentAfterNonce.has(connection)
+
 /**
  * A protector for `connectionProtector`. It splits writes so that the cipher's memory stays small, and frees the
  * cipher's slots when a connection closes (https://github.com/libp2p/js-libp2p/pull/3585).
  *
- * During a secret rotation, some nodes have only the new secret. If one secret fails at an address, the next dial to
+ * During a secret rotation, nodes accept different secrets. If one secret fails at an address, the next dial to
  * that address uses the other.
  */
 function privateNetwork(
@@ -233,7 +240,12 @@ function privateNetwork(
               silenceMsMax,
             )
           : undefined
-        connection.addEventListener('message', () => clearTimeout(silence), { once: true })
+        silentAfterNonce.add(connection)
+        const onReply = (): void => {
+          clearTimeout(silence)
+          silentAfterNonce.delete(connection)
+        }
+        connection.addEventListener('message', onReply, { once: true })
         stream.addEventListener('close', () => {
           clearTimeout(silence)
           for (const cipher of ciphers) finalize(cipher)

@@ -3,7 +3,7 @@
 import type { Connection, Transport, Upgrader } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { type DialOptions, type Wiring, withoutPeerId } from '../dialling/wiring.ts'
-import type { Libp2pNode } from './libp2p-node.ts'
+import { type Libp2pNode, seemsToHaveOtherSecret } from './libp2p-node.ts'
 import type { Links } from './links.ts'
 import { internalsOf } from './patches/internals.ts'
 import { createTunnels } from './tunnels.ts'
@@ -57,15 +57,23 @@ export function createLibp2pWiring(
     return await dial(address, options)
   }
 
-  async function dial(address: string, { signal, onAnswer }: DialOptions): Promise<Connection> {
+  async function dial(
+    address: string,
+    { signal, onAnswer, onSecretRefused }: DialOptions,
+  ): Promise<Connection> {
     signal.throwIfAborted()
     const target = multiaddr(address)
     const transport = transportManager.dialTransportForMultiaddr(target)
     if (transport === undefined) throw new Error(`no transport can dial ${address}`)
     if (libp2p.status !== 'started') throw new Error('this mesh is not running')
-    const upgradeOutbound: Upgrader['upgradeOutbound'] = (connection, options) => {
+    const upgradeOutbound: Upgrader['upgradeOutbound'] = async (connection, options) => {
       onAnswer()
-      return upgrader.upgradeOutbound(connection, options)
+      try {
+        return await upgrader.upgradeOutbound(connection, options)
+      } catch (error) {
+        if (seemsToHaveOtherSecret(connection)) onSecretRefused?.()
+        throw error
+      }
     }
     const watching: Upgrader = {
       upgradeOutbound,

@@ -53,6 +53,8 @@ export interface MemoryNetwork {
    * makes it public again. Open connections stay.
    */
   hide(peerId: string, nat: Nat | null): void
+  /** Gives a peer cluster secrets. It dials with all of them, and accepts the first. Open connections stay. */
+  setSecrets(peerId: string, secrets: readonly string[]): void
   /** Whether NAT lets a dial through. */
   mayDial(from: string, to: string): boolean
   /** Limits the bandwidth of one direction. Infinity lifts the limit. */
@@ -70,6 +72,8 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
   const muted = new Set<string>()
   const limits = new Map<string, number>()
   const nats = new Map<string, Nat>()
+  const secrets = new Map<string, readonly string[]>()
+  const secretsOf = (peerId: string): readonly string[] => secrets.get(peerId) ?? ['']
   let hasRelays = false
   let created = 0
 
@@ -84,6 +88,7 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
     redialMs,
     hasRelays: () => hasRelays,
     find: peerId => running.get(peerId),
+    acceptsSecret: (from, to) => secretsOf(from).some(secret => secret === secretsOf(to)[0]),
     isCut: (a, b) => cuts.has(pairOf(a, b)),
     delayOf: transfer => {
       if (cuts.has(pairOf(transfer.from, transfer.to))) return undefined
@@ -128,6 +133,7 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
       muted.delete(directionOf(b, a))
     },
     hide: (peerId, nat) => void (nat === null ? nats.delete(peerId) : nats.set(peerId, nat)),
+    setSecrets: (peerId, list) => void secrets.set(peerId, list),
     mayDial,
     setRelays: next => {
       hasRelays = next

@@ -52,6 +52,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     if (route !== undefined && route.relay === undefined) return undefined
     const isCut = relay === undefined && network.isCut(peerId, target)
     if (node === undefined || node.mode === 'client' || isCut) return 'no response'
+    if (relay === undefined && !network.acceptsSecret(peerId, target)) return 'the peer has another secret'
     if (node.scope !== scope) return `the peer belongs to scope ${JSON.stringify(node.scope)}`
     if (!isAllowed(target) || !node.admits(peerId)) return 'one of the peers does not allow the other'
     if (relay === undefined) node.dialling?.onDialledBy(peerId)
@@ -198,6 +199,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     relayOf: peer => connections.get(peer)?.route.relay,
     isDialable: peer => dialling?.isDialable(peer) ?? true,
     unannouncedAddressOf: peer => dialling?.unannouncedAddressOf(peer),
+    secretRefusedBy: () => dialling?.secretRefusedBy() ?? [],
     wasDialled: () => dialling?.wasDialled() ?? true,
     connectedPeers: () => [...connections.keys()],
     onPeerChange: listener => {

@@ -21,12 +21,19 @@ export function createMemoryWiring(init: {
       })
     })
 
-  async function knock(to: string, address: string, { signal, onAnswer }: DialOptions): Promise<void> {
+  async function knock(
+    to: string,
+    address: string,
+    { signal, onAnswer, onSecretRefused }: DialOptions,
+  ): Promise<void> {
     const from = self().peerId
     const delayMs = network.delayOf({ from, to, kind: 'dial', bytes: 0 })
     await arrival(address === `/memory/${to}` ? delayMs : undefined, signal)
     if (network.find(to) === undefined) throw new Error(`${address} refuses the connection`)
     onAnswer()
+    if (network.acceptsSecret(from, to)) return
+    onSecretRefused?.()
+    throw new Error(`${address} closed the connection`)
   }
 
   function join(peerId: string, relay?: string): void {

@@ -78,6 +78,8 @@ export interface NetworkView {
   readonly redialMs: number
   hasRelays(): boolean
   find(peerId: string): MemoryNode | undefined
+  /** Whether `to` accepts one of the cluster secrets with which `from` dials. */
+  acceptsSecret(from: string, to: string): boolean
   isCut(a: string, b: string): boolean
   /** Returns the delay in milliseconds, or undefined if the transfer is lost. */
   delayOf(transfer: Transfer): number | undefined
