@@ -124,7 +124,7 @@ export interface NodeOptions {
   readonly name?: string
   /** The bytes of the swarm key file: only nodes with the same secret can connect. */
   readonly secret?: Uint8Array
-  /** The secret that will replace `secret`. The node also connects to nodes that have only this one. */
+  /** The other secret during a rotation. The node also dials with it, but accepts only `secret`. */
   readonly nextSecret?: Uint8Array
   /**
    * If true, `glyn-node` commands reach this node through `control.sock` in its data directory. A string sets the

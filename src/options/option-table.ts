@@ -536,7 +536,7 @@ export const optionTable = {
         group: 'Network',
         flag: [
           '--next-secret-file <file>',
-          'during a rotation, the file with the new secret; the node also connects to nodes that already use it',
+          'during a rotation, the file with the other secret; the node also dials with it',
         ],
         value: ({ file }) => file('a file made by `glyn-node keygen`'),
       },

@@ -20,6 +20,7 @@ interface Layout {
 const [office, home] = [{ site: 'office' }, { site: 'home' }]
 const twoHidden: Layout = { nats: { b: office, c: home }, bootstrap: ['a'] }
 const layouts: Record<string, Layout> = {
+  'three members that can all be dialled': { nats: {}, bootstrap: ['a', 'b', 'c'] },
   'one of three behind NAT': { nats: { c: office }, bootstrap: ['a', 'b'] },
   'two of three behind different NATs': twoHidden,
   'a leaf behind NAT': { nats: { leaf: home }, bootstrap: ['a', 'b', 'c'], leaf: ['a'] },
