@@ -9,6 +9,7 @@ import { orderKeptFor, tryToDelete } from '../../node/shop.ts'
 import { createPlace } from '../../readers/reactions/on-a-node.ts'
 import { directoryOf } from '../../support/directory-of.ts'
 import { eventually } from '../../support/eventually.ts'
+import { startingWith } from '../../support/starting-with.ts'
 
 t.jobs = 4
 
@@ -75,7 +76,6 @@ t.test('the next version of a query keeps the events of a type that only it read
 
 const billing = `
 import { defineProcess } from 'glyn-node'
-import { startingWith } from '../../support/starting-with.ts'
 export default defineProcess({ name: 'billing', startFrom: 'beginning', emptyState: {}, correlate: () => 'all', react: () => [] })
 `
 
