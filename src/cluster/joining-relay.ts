@@ -13,7 +13,7 @@ const describeMsMax = 3000
 const lists = ({ nodes }: ClusterDescription, peerId: string): boolean =>
   nodes.some(node => node.peerId === peerId && node.state !== 'removed')
 
-/** Accepts two peers that report the same cluster and list each other. Both are asked anew for each connection. */
+/** Accepts two peers that report the same cluster and list each other. Both are asked again for each connection. */
 export function createJoiningRelayCheck(init: {
   readonly rpc: Pick<Rpc, 'request'>
   readonly log: Log
