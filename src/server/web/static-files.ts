@@ -10,8 +10,8 @@ import { routesOf } from '../../api/routes-api.ts'
 import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { createCallSignal } from '../call-signal.ts'
-import { cutResponse } from '../client-stream.ts'
 import { setLabel } from '../request-route.ts'
+import { createFileTransfers } from './file-transfers.ts'
 import { sendResponse } from './send-response.ts'
 
 interface StaticFolder {
@@ -20,29 +20,13 @@ interface StaticFolder {
   readonly log: Log
 }
 
-/** Each transfer holds an open file and about 128 KiB. */
-const transfersMax = 512
-/** At the bound, a transfer whose client has read nothing for this long gives way to a new one. */
-const stalledMs = 2000
 const index = 'index.html'
 
 /** The returned function resolves with false if it has nothing for the path. Throws INVALID_CONFIGURATION. */
 export async function createStaticFiles(options: StaticFolder) {
   const { folder, log } = options
   await checkFolder(options)
-  /** When each transfer last made progress, the longest-stalled first. */
-  const transfers = new Map<FastifyReply, number>()
-
-  function admit(reply: FastifyReply): void {
-    const [[oldest, progressMs] = [reply, 0]] = transfers
-    if (transfers.size >= transfersMax) {
-      if (performance.now() - progressMs < stalledMs)
-        throw new GlynError('OVERLOADED', `the node is sending ${transfersMax} files. Retry in a second`)
-      transfers.delete(oldest)
-      cutResponse(oldest.raw)
-    }
-    transfers.set(reply, performance.now())
-  }
+  const transfers = createFileTransfers()
 
   async function sendFile(reply: FastifyReply, { root, name }: Found, node: NodeApi): Promise<void> {
     const { request } = reply
@@ -65,7 +49,7 @@ export async function createStaticFiles(options: StaticFolder) {
     sent.stream.on('error', err => err.name === 'AbortError' || log.warn({ err }, 'web: cannot read a file'))
     async function* chunks(): AsyncGenerator<Uint8Array> {
       for await (const chunk of sent.stream) {
-        if (transfers.delete(reply)) transfers.set(reply, performance.now())
+        transfers.progress(reply)
         yield typeof chunk === 'string' ? Buffer.from(chunk) : chunk
       }
     }
@@ -79,7 +63,7 @@ export async function createStaticFiles(options: StaticFolder) {
     const name = request.method === 'GET' || request.method === 'HEAD' ? decodePath(path) : undefined
     if (name === undefined) return false
     setLabel(request, 'static')
-    admit(reply)
+    transfers.admit(reply)
     try {
       const isFolder = path.endsWith('/')
       let found = await findFile(folder, isFolder ? name + index : name)
@@ -92,7 +76,7 @@ export async function createStaticFiles(options: StaticFolder) {
       if (found !== undefined) await sendFile(reply, found, node)
       return found !== undefined
     } finally {
-      transfers.delete(reply)
+      transfers.release(reply)
     }
   }
 }
