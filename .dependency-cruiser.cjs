@@ -1,7 +1,9 @@
 // The import rules of docs/contributing/architecture.md. A folder may import the folders of earlier layers, and never one of its own or a later layer.
 const layers = [
   ['core'],
-  ['time', 'threads', 'raft'],
+  ['time', 'raft'],
+  ['machine'],
+  ['threads'],
   ['store', 'plugin'],
   ['mesh'],
   ['platform', 'replication', 'registry'],
@@ -20,10 +22,11 @@ const layers = [
 
 /** These folders may import less than their layer allows. The server and the CLI reach a node only through its API. */
 const narrowed = {
-  server: ['core', 'time', 'platform', 'api'],
+  server: ['core', 'time', 'machine', 'platform', 'api'],
   cli: [
     'core',
     'time',
+    'machine',
     'plugin',
     'mesh',
     'platform',

@@ -2,7 +2,7 @@
 // the last chunk of an export or a backup would leave a truncated file and exit code 0.
 import { fstatSync, writeSync } from 'node:fs'
 import { Writable } from 'node:stream'
-import { toFileError } from '../platform/file-error.ts'
+import { toFileError } from '../machine/file-error.ts'
 
 /** Returns null unless the descriptor is a regular file. Writes are synchronous, like those of Node's stream. */
 export function openFileOutput(descriptor: number, name: string): Writable | null {

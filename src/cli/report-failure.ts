@@ -1,10 +1,10 @@
 // Reports a failed command: the error, the next step and the exit code.
 import { CommanderError } from 'commander'
 import { type ErrorCode, exitCodeOf, GlynError, isGlynError, messageOf, toErrorBody } from '../core/errors.ts'
-import { machineFaultOf } from '../core/machine-faults.ts'
 import { withoutSecrets } from '../core/without-secrets.ts'
 import { isPermanentFailure } from '../features/archive/locations/object-store.ts'
-import { toMachineError } from '../platform/diagnose-file.ts'
+import { toMachineError } from '../machine/diagnose-file.ts'
+import { machineFaultOf } from '../machine/machine-faults.ts'
 import { asCalled } from './as-called.ts'
 import { createPaint, type Io, isGone, writeJson, writeLine } from './io.ts'
 import { indentStack } from './show-value.ts'

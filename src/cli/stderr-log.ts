@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module'
 import { type LogFn, type Logger, pino, stdSerializers } from 'pino'
 import { fullMessage } from '../core/errors.ts'
-import { machineFaultOf } from '../core/machine-faults.ts'
+import { machineFaultOf } from '../machine/machine-faults.ts'
 import { asCalled } from './as-called.ts'
 import type { Io } from './io.ts'
 import { escapeControls, indentStack, showText } from './show-value.ts'

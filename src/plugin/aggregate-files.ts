@@ -1,7 +1,7 @@
 // The aggregate files as a node has loaded them. Code that loads later compares them with the disk, because a deployment may
 // have replaced them since.
 import { readFileSync, realpathSync } from 'node:fs'
-import { isShortage } from '../core/machine-faults.ts'
+import { isShortage } from '../machine/machine-faults.ts'
 import { type CodePart, hashBytes } from './plugin-parts.ts'
 
 export type AggregateFile = {

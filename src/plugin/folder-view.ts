@@ -1,6 +1,6 @@
 // Reads what is on disk for a plugin folder: its files, their imports, and the current hashes of the parts that were loaded.
 import { readFile } from 'node:fs/promises'
-import { isShortage } from '../core/machine-faults.ts'
+import { isShortage } from '../machine/machine-faults.ts'
 import { listPluginFiles, type PluginFiles } from './plugin-files.ts'
 import { hashBytes } from './plugin-parts.ts'
 import { type Sources, traceImports } from './trace-imports.ts'

@@ -2,7 +2,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, extname, join, resolve } from 'node:path'
 import { messageOf } from '../core/errors.ts'
-import { isShortage } from '../core/machine-faults.ts'
+import { isShortage } from '../machine/machine-faults.ts'
 import { withoutScope } from './module-scope.ts'
 import { hashBytes } from './plugin-parts.ts'
 

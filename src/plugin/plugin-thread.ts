@@ -4,7 +4,7 @@
 import type { Cancel, Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import type { Log, LogFields } from '../core/log.ts'
-import { machineFaultOf } from '../core/machine-faults.ts'
+import { machineFaultOf } from '../machine/machine-faults.ts'
 import { codeDeadlines } from '../time/code-deadlines.ts'
 import { throttledLog } from '../time/throttled-log.ts'
 import { type Backoff, backoffMs, within } from '../time/waiting.ts'

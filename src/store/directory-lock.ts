@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import Database from 'better-sqlite3'
 import { GlynError, messageOf } from '../core/errors.ts'
-import { withDiagnosis } from './diagnose-file.ts'
+import { withDiagnosis } from '../machine/diagnose-file.ts'
 import { makeDirectory } from './make-directory.ts'
 
 export interface DirectoryLock {

@@ -3,7 +3,7 @@
 import { mkdirSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { GlynError } from '../core/errors.ts'
-import { describeForeignOwner } from './diagnose-file.ts'
+import { describeForeignOwner } from '../machine/diagnose-file.ts'
 
 /**
  * Creates the directory and any missing parents, leaving existing ones unchanged. `what` names it in errors. Throws

@@ -4,7 +4,7 @@
 import { getEnvironmentData, setEnvironmentData, Worker, type WorkerOptions } from 'node:worker_threads'
 import { entryPointUrl } from '../core/entry-points.ts'
 import { GlynError, messageOf } from '../core/errors.ts'
-import { machineFaults } from '../core/machine-faults.ts'
+import { machineFaults } from '../machine/machine-faults.ts'
 import { inheritedOptions } from './inherited-options.ts'
 import { envelopeOf, isEnvelope } from './own-messages.ts'
 

@@ -1,7 +1,7 @@
 // `status` names the machine where it is the cause, and only there.
 import t from 'tap'
-import { machineFaultOf } from '../../src/core/machine-faults.ts'
 import { problemsOf } from '../../src/diagnosis/problems.ts'
+import { machineFaultOf } from '../../src/machine/machine-faults.ts'
 import { sources } from './some-sources.ts'
 
 const textsOf = (changes): string[] => problemsOf(sources(changes)).map(({ text }) => text)

@@ -10,7 +10,7 @@ import { type CheckOptions, type CheckReport, checkRelease } from '../../diagnos
 import { keysOfCopy, keysOfDirectory } from '../../diagnosis/check/decrypt-history.ts'
 import { acceptableChecks, plural, type ReleaseFinding } from '../../diagnosis/check/finding.ts'
 import { fromBackup, fromDataDirectory, fromNode } from '../../diagnosis/check/read-history.ts'
-import { toFileError } from '../../platform/file-error.ts'
+import { toFileError } from '../../machine/file-error.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
 import { asCalled } from '../as-called.ts'
 import { findPath } from '../clean-value.ts'

@@ -19,7 +19,7 @@ import {
   importCommands,
   runImport,
 } from '../../features/export/index.ts'
-import { toFileError } from '../../platform/file-error.ts'
+import { toFileError } from '../../machine/file-error.ts'
 import { parseDateOrder, parseDecimalSeparator } from '../cell-formats.ts'
 import { checkRecord } from '../check-records.ts'
 import { createColumnFormats } from '../column-formats.ts'

@@ -17,7 +17,7 @@ import {
   restoreBackup,
 } from '../../features/backup/restore-backup.ts'
 import type { Databases } from '../../features/log-admin/index.ts'
-import { toFileError } from '../../platform/file-error.ts'
+import { toFileError } from '../../machine/file-error.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
 import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'

@@ -1,6 +1,6 @@
 // The health check for the resources of the machine, and the advice for other problems that the machine has caused.
 import { type Finding, type HealthCheck, healthCheckIntervalMs } from '../../api/health-check.ts'
-import { machineFaultOf, machineFaults } from '../../core/machine-faults.ts'
+import { machineFaultOf, machineFaults } from '../../machine/machine-faults.ts'
 import type { StatusSources } from '../status-sources.ts'
 
 export const resourcesCheck: HealthCheck<StatusSources> = {

@@ -10,9 +10,9 @@ import Database from 'better-sqlite3'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { withDiagnosis } from '../../machine/diagnose-file.ts'
 import { helperEnvironment } from '../../threads/inherited-options.ts'
 import { startTimer } from '../../time/waiting.ts'
-import { withDiagnosis } from '../diagnose-file.ts'
 import type { StoreProblem } from '../store.ts'
 
 export interface LockKeeper {

@@ -3,7 +3,7 @@
 import { closeSync, existsSync, fstatSync, openSync, readlinkSync, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { GlynError } from '../../core/errors.ts'
-import { machineFaults } from '../../core/machine-faults.ts'
+import { machineFaults } from '../../machine/machine-faults.ts'
 import type { Wal } from './wal.ts'
 
 /**

@@ -1,7 +1,7 @@
 // Maps SQLite errors to GlynErrors.
 import { InvariantError } from '../../core/assert.ts'
 import { type ErrorCode, GlynError, isGlynError, messageOf } from '../../core/errors.ts'
-import { diagnoseFile, withDiagnosis } from '../diagnose-file.ts'
+import { diagnoseFile, withDiagnosis } from '../../machine/diagnose-file.ts'
 import { lockHoldersOf } from './lock-holders.ts'
 
 /** Converts an error to a GlynError or InvariantError. `location` is the path of the database. */

@@ -2,7 +2,7 @@
 import type { Server, Socket } from 'node:net'
 import type { MultiaddrConnection, Upgrader } from '@libp2p/interface'
 import { tcp } from '@libp2p/tcp'
-import { keepDescriptorReserve, orLastKnown } from '../../descriptor-reserve.ts'
+import { keepDescriptorReserve, orLastKnown } from '../../../machine/descriptor-reserve.ts'
 import { internalsOf } from './internals.ts'
 
 /** The internals of a TCP connection. */

@@ -9,7 +9,7 @@ import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import * as ws from 'ws'
 import type { Cancel } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'
-import { keepDescriptorReserve, orLastKnown } from '../../descriptor-reserve.ts'
+import { keepDescriptorReserve, orLastKnown } from '../../../machine/descriptor-reserve.ts'
 import { parseListenAddress, parseWebSocketAddress } from '../../listen-address.ts'
 import { socketOptions, WebSocketConnection } from './connection.ts'
 

@@ -3,7 +3,7 @@
 import { invariant } from '../../../core/assert.ts'
 import { fromErrorBody } from '../../../core/errors.ts'
 import { noOrder } from '../../../core/event-order.ts'
-import { machineFaultOf, machineFaults } from '../../../core/machine-faults.ts'
+import { machineFaultOf, machineFaults } from '../../../machine/machine-faults.ts'
 import { type ErrorMemory, type ErrorText, toErrorText } from '../../../plugin/error-text.ts'
 import type { PluginThread } from '../../../plugin/plugin-thread.ts'
 import { Alarm } from '../../../time/alarm.ts'

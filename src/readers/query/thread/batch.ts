@@ -2,8 +2,8 @@
 import { InvariantError, invariant } from '../../../core/assert.ts'
 import type { EventEnvelope } from '../../../core/event.ts'
 import { type EventFilter, passesFilter, type RenamedTypes } from '../../../core/event-filter.ts'
-import { isShortage } from '../../../core/machine-faults.ts'
 import { type EntryRef, entryRefOf } from '../../../core/record.ts'
+import { isShortage } from '../../../machine/machine-faults.ts'
 import { isReadModelFailure } from './read-model.ts'
 
 export interface Batch {

@@ -4,7 +4,7 @@ import { dirname } from 'node:path'
 import Sqlite, { type Database } from 'better-sqlite3'
 import { messageOf } from '../../../core/errors.ts'
 import type { EntryRef } from '../../../core/record.ts'
-import { describeForeignOwner } from '../../../store/diagnose-file.ts'
+import { describeForeignOwner } from '../../../machine/diagnose-file.ts'
 import { type QueryFingerprint, whyRebuilt } from '../rebuild-rule.ts'
 import { type BuildPlan, useBuildSettings } from './build-settings.ts'
 import {

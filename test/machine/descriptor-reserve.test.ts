@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { fstatSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { keepDescriptorReserve } from '../../src/mesh/descriptor-reserve.ts'
+import { keepDescriptorReserve } from '../../src/machine/descriptor-reserve.ts'
 
 async function accept(t: Test) {
   const server = createServer()

@@ -3,7 +3,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { readFileSync } from 'node:fs'
 import type { AddressInfo, Server, Socket } from 'node:net'
-import { isShortage } from '../core/machine-faults.ts'
+import { isShortage } from './machine-faults.ts'
 
 /** The share of the reserve that each listener leaves free. Clients are refused first, then members, and operators last. */
 const shares = { http: 1, mesh: 0.75, control: 0.5 }

@@ -14,7 +14,7 @@ import {
 import { devNull } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { GlynError, hasCode, isGlynError, messageOf } from '../core/errors.ts'
-import { machineFaultOf, machineFaults } from '../core/machine-faults.ts'
+import { machineFaultOf, machineFaults } from './machine-faults.ts'
 
 /** A failed attempt has closed its files again, so a single free descriptor proves nothing. */
 const descriptorsMin = 8

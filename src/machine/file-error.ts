@@ -1,6 +1,6 @@
 // Reports failures of reading or writing a file that the user has named.
 import { GlynError } from '../core/errors.ts'
-import { toMachineError } from '../store/diagnose-file.ts'
+import { toMachineError } from './diagnose-file.ts'
 
 /** Converts file system errors to a `GlynError`, and returns other errors unchanged. */
 export function toFileError(error: unknown, path: string): unknown {

@@ -1,6 +1,6 @@
 // Recognises the faults of the machine, so that no message blames them on the application. The CLI, the log, the plugin
 // threads and `status` all use this table. It matches text, because an error crosses threads and nodes as its message.
-import { type ErrorCode, fullMessage } from './errors.ts'
+import { type ErrorCode, fullMessage } from '../core/errors.ts'
 
 export interface MachineFault {
   /** Our words for the fault. A message that contains them is recognised. */

@@ -2,9 +2,9 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { messageOf } from '../core/errors.ts'
 import type { Log } from '../core/log.ts'
-import { machineFaultOf, machineFaults } from '../core/machine-faults.ts'
-import { refusingAtLimit } from '../mesh/descriptor-reserve.ts'
 import { throttledLog } from '../time/throttled-log.ts'
+import { refusingAtLimit } from './descriptor-reserve.ts'
+import { machineFaultOf, machineFaults } from './machine-faults.ts'
 
 export interface Shortage {
   readonly of: 'descriptors' | 'memory' | 'cpu'
