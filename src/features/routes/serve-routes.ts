@@ -60,7 +60,7 @@ export interface ServedRoutes extends Omit<NodeRoutes, 'hasMissing'> {
 
 export function serveRoutes(needs: {
   readonly source: RouteSource
-  readonly node: () => CalledNode
+  readonly node: (route: string) => CalledNode
   readonly clock: Clock
   readonly log: Log
 }): ServedRoutes {
@@ -134,7 +134,9 @@ export function serveRoutes(needs: {
         const onTooLarge = (): void => {
           record.counts.refused += 1
         }
-        resolve(host.serve({ request, params, user, traceparent, node: needs.node(), onTooLarge, onEnd }))
+        resolve(
+          host.serve({ request, params, user, traceparent, node: needs.node(host.name), onTooLarge, onEnd }),
+        )
       })
     // `report` has logged the failure.
     traced(`route ${host.name}`, span, work).catch(() => {})

@@ -1,7 +1,9 @@
 // Starts the routes of a node, and reports on them.
 import type { NodeRoutes } from '../../api/routes-api.ts'
 import { invariant } from '../../core/assert.ts'
+import { createPairCounts, type PairCounts, type Timings } from '../../core/timings.ts'
 import { within } from '../../time/waiting.ts'
+import { countCalls } from './count-calls.ts'
 import type { RoutesHealth } from './health-checks.ts'
 import { type NamedRoute, routesFolderOf } from './load-routes.ts'
 import type { CalledNode } from './route-calls.ts'
@@ -23,6 +25,8 @@ export interface RunningRoutes {
   /** Call it once, with the node that the routes call. */
   attach(node: CalledNode): NodeRoutes
   health(): RoutesHealth
+  /** The durations of requests by path, and the calls that the routes have made. */
+  readonly traffic: { readonly route: Pick<Timings, 'read'>; readonly routeCall: Pick<PairCounts, 'read'> }
   /** Returns the hash of each route that is served, by name. */
   code(): Readonly<Record<string, string>>
   /** Waits a few seconds at most for the requests in progress. */
@@ -38,9 +42,10 @@ export async function startRoutes({ from, ...needs }: RoutesNeeds): Promise<Runn
       ? await openRouteFolder({ ...needs, directory: routesFolderOf(from) })
       : hostRoutesInCode(from, clock)
   let attached: CalledNode | undefined
-  const node = (): CalledNode => {
+  const calls = createPairCounts()
+  const node = (route: string): CalledNode => {
     invariant(attached !== undefined, 'routes are reached only through an attached node')
-    return attached
+    return countCalls(attached, route, calls)
   }
   const { match, timings, status } = serveRoutes({ source, node, clock, log })
   return {
@@ -50,6 +55,7 @@ export async function startRoutes({ from, ...needs }: RoutesNeeds): Promise<Runn
         source.isLoading() || source.problems().some(({ isServed }) => !isServed)
       return { match, timings, hasMissing }
     },
+    traffic: { route: { read: timings }, routeCall: calls },
     health: () => ({ routes: status(), problems: source.problems() }),
     code: () => Object.fromEntries(source.served().map(({ host, hash }) => [host.name, hash])),
     finish: () => within(clock, finishMsMax, source.whenIdle()),

@@ -70,6 +70,8 @@ function applyRouteCors(reply: FastifyReply, { access }: MatchedRoute, users?: S
   const { headers, method } = reply.request
   const { origin, 'access-control-request-method': asked } = headers
   const isPreflight = method === 'OPTIONS' && asked !== undefined
+  // A cache must not give a response without CORS headers to a listed origin.
+  if (users !== undefined) reply.header('vary', 'origin')
   if (origin === undefined || users?.allowsOrigin(origin) !== true) {
     if (isPreflight && access === 'users') throw unlistedUserOrigin(origin)
     return false
@@ -77,7 +79,6 @@ function applyRouteCors(reply: FastifyReply, { access }: MatchedRoute, users?: S
   reply.headers({
     'access-control-allow-origin': origin,
     'access-control-expose-headers': '*',
-    vary: 'origin',
   })
   if (!isPreflight) return false
   reply.header('access-control-allow-headers', headers['access-control-request-headers'] ?? '')

@@ -101,5 +101,7 @@ function forVisitors(context: ServerContext): ServerContext {
 }
 
 async function notFound(reply: FastifyReply, text: string): Promise<void> {
-  await reply.code(404).send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })
+  // A cache would otherwise keep the 404 for a script that the next deployment brings.
+  reply.code(404).header('cache-control', 'no-store')
+  await reply.send({ error: toErrorBody(new GlynError('INVALID_ARGUMENT', text)) })
 }
