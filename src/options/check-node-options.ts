@@ -26,6 +26,7 @@ const webOptions: OptionNames<WebOptions> = {
   host: true,
   port: true,
   static: true,
+  trustedProxies: true,
   tls: true,
   accessLog: true,
   keepAliveMs: true,

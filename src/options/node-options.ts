@@ -238,4 +238,9 @@ export interface WebOptions extends Pick<HttpOptions, 'host' | 'accessLog' | 'ke
   readonly static?: string
   /** PEM files for TLS, which also enables HTTP/2. They are read again when they change. */
   readonly tls?: Pick<TlsFiles, 'cert' | 'key'>
+  /**
+   * The addresses or ranges of the proxies in front of this listener, such as `10.0.0.0/8`. In their requests,
+   * `X-Forwarded-For` names the client and `X-Forwarded-Proto` the scheme. By default, both headers are ignored.
+   */
+  readonly trustedProxies?: readonly string[]
 }

@@ -1,6 +1,8 @@
 // The single table of node options. The name check and the defaults of `createNode`, the flags of `start` and `dev`, the
 // GLYN_* variables, the keys of glyn.yaml and docs/reference/settings.md are all derived from it.
+
 import { existsSync } from 'node:fs'
+import { addressRanges, findAddressRange, parseAddressRange } from '../api/address-range.ts'
 import { GlynError } from '../core/errors.ts'
 import { clusterDefaults, limits } from '../core/limits.ts'
 import { silentLog } from '../core/log.ts'
@@ -460,11 +462,17 @@ export const optionTable = {
   },
   web: {
     check(web) {
-      if (Number.isInteger(web?.port)) return
-      throw new GlynError(
-        'INVALID_ARGUMENT',
-        'web has no port; allowed: an object such as { port: 3000 }, or left out',
-      )
+      if (!Number.isInteger(web?.port))
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          'web has no port; allowed: an object such as { port: 3000 }, or left out',
+        )
+      if (!Array.isArray(web?.trustedProxies ?? []))
+        throw new GlynError(
+          'INVALID_ARGUMENT',
+          "web.trustedProxies is not a list; allowed: a list such as ['10.0.0.0/8'], or left out",
+        )
+      for (const range of web?.trustedProxies ?? []) parseAddressRange(range)
     },
     inputs: [
       {
@@ -495,6 +503,18 @@ export const optionTable = {
         group: 'Public listener',
         flag: ['--web-key <file>', 'the private key of --web-cert'],
         value: ({ file }) => file('a PEM file with the private key of web-cert'),
+      },
+      {
+        group: 'Public listener',
+        flag: [
+          '--web-trusted-proxy <address>',
+          'the address or range of a proxy whose X-Forwarded-For and X-Forwarded-Proto headers --web believes; repeatable',
+        ],
+        value: ({ z }) => ({
+          schema: z.array(z.string().refine(text => findAddressRange(text) !== undefined)).default([]),
+          allowed: addressRanges,
+          isList: true,
+        }),
       },
     ],
   },
