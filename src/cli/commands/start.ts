@@ -423,7 +423,8 @@ function tlsFilesOf(io: Io, settings: StartSettings['settings']): TlsFiles | und
 /** Returns undefined without `--web`. Throws INVALID_CONFIGURATION if its settings are incomplete. */
 function webOptionsOf(io: Io, settings: StartSettings['settings']): WebOptions | undefined {
   const { web, 'web-static': folder, 'web-cert': cert, 'web-key': key } = settings
-  if ((web ?? folder ?? cert ?? key) === undefined) return undefined
+  const trustedProxies = settings['web-trusted-proxy']
+  if ((web ?? folder ?? cert ?? key ?? trustedProxies[0]) === undefined) return undefined
   if (web === undefined || (cert === undefined) !== (key === undefined))
     throw new GlynError(
       'INVALID_CONFIGURATION',
@@ -432,6 +433,7 @@ function webOptionsOf(io: Io, settings: StartSettings['settings']): WebOptions |
   const keepAliveMs = settings['http-keep-alive']
   return {
     ...splitHostPort(web),
+    trustedProxies,
     accessLog: settings['access-log'],
     ...(keepAliveMs !== undefined && { keepAliveMs }),
     ...(folder !== undefined && { static: resolve(io.cwd, folder) }),
