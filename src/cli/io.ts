@@ -14,6 +14,8 @@ export interface Io {
   readonly stderr: OutputStream
   readonly env: Readonly<Record<string, string | undefined>>
   readonly cwd: string
+  /** The script that this process runs. Tests that call the CLI in their own process have none. */
+  readonly executable?: string | undefined
   /** Calls the listener on `signals` (by default SIGINT, SIGTERM and SIGHUP) until the returned function is called. */
   onStopSignal(listener: (signal: NodeJS.Signals) => void, signals?: readonly NodeJS.Signals[]): () => void
 }
@@ -33,6 +35,7 @@ export const processIo = (): Io => ({
   stderr: process.stderr,
   env: process.env,
   cwd: process.cwd(),
+  executable: process.argv[1],
   onStopSignal(listener, signals = ['SIGINT', 'SIGTERM', 'SIGHUP']) {
     for (const signal of signals) process.on(signal, listener)
     const stopWatching = watchParent(() => listener('SIGTERM'))
@@ -61,8 +64,16 @@ export const ownEscape = `\u001b${randomUUID()}`
 /** Escapes a string as {@link write} does, for callers that write to the stream directly. */
 export const onTerminal = (text: string): string => text.split(ownEscape).map(escapeControls).join('\u001b')
 
-/** Writes text or JSON lines. Waits for a slow reader, but not for one that is gone. */
-export const write = (stream: OutputStream, text: string): Promise<void> => writeAll(stream, onTerminal(text))
+const spellings = new WeakMap<OutputStream, (text: string) => string>()
+
+/** Passes all text that {@link write} sends to this stream through `spell`. Data and JSON stay unchanged. */
+export function spellOn(stream: OutputStream, spell: (text: string) => string): void {
+  spellings.set(stream, spell)
+}
+
+/** Writes text. Waits for a slow reader, but not for one that is gone. */
+export const write = (stream: OutputStream, text: string): Promise<void> =>
+  writeAll(stream, onTerminal(spellings.get(stream)?.(text) ?? text))
 
 /** Writes data unchanged to a file or pipe. On a terminal, behaves like {@link write}. */
 export const writeData = (stream: OutputStream, text: string): Promise<void> =>
@@ -88,7 +99,7 @@ async function whenDrained(stream: OutputStream): Promise<void> {
 export const writeLine = (stream: OutputStream, text: string): Promise<void> => write(stream, `${text}\n`)
 
 export const writeJson = (stream: OutputStream, value: unknown): Promise<void> =>
-  writeLine(stream, JSON.stringify(value))
+  writeAll(stream, onTerminal(`${JSON.stringify(value)}\n`))
 
 /** Asks a yes/no question that defaults to no. Returns true without asking if stdin is not a terminal. */
 export async function isWanted(io: Io, text: string): Promise<boolean> {

@@ -1,6 +1,6 @@
 // What `restore` and `backup verify` report about the keys of encrypted events.
 import type { KeyAuditReport } from '../features/archive/keys/key-audit.ts'
-import { quoted } from './report-failure.ts'
+import { quoted } from './quoted.ts'
 import { listAggregates } from './restore-report.ts'
 
 /** The line of the summary. There is none for a history without encrypted events. */

@@ -5,16 +5,18 @@ import { GlynError, isGlynError } from '../core/errors.ts'
 import { isFileCall } from '../platform/file-calls.ts'
 import { realCodeDeadlines } from '../time/code-deadlines.ts'
 import { realTimers, within } from '../time/waiting.ts'
+import { asCalled } from './as-called.ts'
 import { findPath } from './clean-value.ts'
 import { createProgram } from './create-program.ts'
 import { awaitFileCalls, exitProcess } from './exit-process.ts'
-import { type CommandContext, type Io, isGone, processIo } from './io.ts'
+import { type CommandContext, type Io, isGone, processIo, spellOn } from './io.ts'
 import { reportFailure } from './report-failure.ts'
 
 /** Runs one command line (without the executable's own name). Never throws; returns the exit code. */
 export async function run(args: readonly string[], io: Io): Promise<number> {
   // A shell expands ~ only at the start of a word.
   const argv = args.map(word => word.replace(/(?<=^--[a-z-]+=)~(?:[/\\].*)?$/s, path => findPath(path, io)))
+  if (!wantsJson(argv)) spellAdvice(io, argv[0] ?? '')
   let exitCode = 0
   const context: CommandContext = {
     io,
@@ -37,6 +39,15 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
       command: argv[0],
     })
   }
+}
+
+/** The stdout of these commands holds the user's data or a script, in which a command line is not advice. */
+const dataCommands = ['send-command', 'state', 'events', 'story', 'snapshot', 'query', 'sql', 'completion']
+
+/** Makes every command line that is printed run when it is pasted, whichever code has written it. */
+function spellAdvice(io: Io, command: string): void {
+  for (const stream of dataCommands.includes(command) ? [io.stderr] : [io.stderr, io.stdout])
+    spellOn(stream, text => asCalled(io, text))
 }
 
 /**

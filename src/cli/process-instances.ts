@@ -4,7 +4,6 @@ import type { InstanceCounts, MigratedInstances } from '../api/processes-api.ts'
 import { suggesting } from '../api/suggest.ts'
 import type { ControlClient } from '../client/control-client.ts'
 import { isGlynError } from '../core/errors.ts'
-import { asCalled } from './as-called.ts'
 import { type CommandContext, type Io, write, writeJson, writeLine } from './io.ts'
 import { createProgressBar } from './progress-bar.ts'
 import { formatCount } from './queries-table.ts'
@@ -65,7 +64,7 @@ export async function countInstances(
   }
 }
 
-export function describeInstances(io: Io, name: string, counted: CountedInstances): string {
+export function describeInstances(name: string, counted: CountedInstances): string {
   const { activeVersion, versions, ended, reason } = counted
   if (activeVersion === null) return `the instances were not counted: ${reason}`
   const running = versions.map(({ version, instances }) => {
@@ -76,9 +75,7 @@ export function describeInstances(io: Io, name: string, counted: CountedInstance
   if (reason !== null) return `the count is incomplete (${reason}). So far: ${counts || 'none'}`
   if (running.length === 0) return ended === 0 ? 'no instances' : `no running instances, ${counts}`
   const hasOutdated = versions.some(({ version }) => version < activeVersion)
-  return hasOutdated
-    ? `${counts}. ${asCalled(io, `Migrate the older ones with: glyn-node processes migrate ${name}`)}`
-    : counts
+  return hasOutdated ? `${counts}. Migrate the older ones with: glyn-node processes migrate ${name}` : counts
 }
 
 const examples = `

@@ -2,7 +2,7 @@
 import { counted } from '../core/counted.ts'
 import type { ArchiveComparison, RecoveryProposal } from '../features/recovery/index.ts'
 import type { Io } from './io.ts'
-import { quoted } from './report-failure.ts'
+import { quoted } from './quoted.ts'
 import { listAggregates } from './restore-report.ts'
 import { formatTable } from './table.ts'
 

@@ -4,7 +4,6 @@ import { Command } from 'commander'
 import type { ArchiveApi } from '../../api/archive-api.ts'
 import type { ArchiveRepairReport } from '../../api/archive-repair.ts'
 import { counted } from '../../core/counted.ts'
-import { asCalled } from '../as-called.ts'
 import { confirm } from '../confirm.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
@@ -66,7 +65,7 @@ function createConfirmOffCommand({ io }: CommandContext): Command {
             ]),
       ]
       const text = lines.join('\n') || 'Nothing was changed: no archive or key copy is missing.'
-      await writeLine(io.stdout, asCalled(io, text))
+      await writeLine(io.stdout, text)
     })
   })
 }
@@ -130,7 +129,7 @@ function createRepairCommand({ io, setExitCode }: CommandContext): Command {
       )
       if (report.cold > 0 || report.damaged.some(({ isSuperseded }) => !isSuperseded)) setExitCode(6)
       if (flags.json === true) await writeJson(io.stdout, report)
-      else await writeLine(io.stdout, asCalled(io, describeRepair(report)))
+      else await writeLine(io.stdout, describeRepair(report))
     })
   })
 }

@@ -12,7 +12,6 @@ import { acceptableChecks, plural, type ReleaseFinding } from '../../diagnosis/c
 import { fromBackup, fromDataDirectory, fromNode } from '../../diagnosis/check/read-history.ts'
 import { toFileError } from '../../machine/file-error.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
-import { asCalled } from '../as-called.ts'
 import { findPath } from '../clean-value.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { createReadProgress, type ReadProgress } from '../read-progress.ts'
@@ -109,7 +108,7 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
     const ok = countOf(report, 'failed') === 0 && (countUnchecked(report) === 0 || flags.strict !== true)
     if (!ok) setExitCode(1)
     if (flags.json === true) await writeJson(io.stdout, { ok, isComplete, ...report })
-    else await writeLine(io.stdout, asCalled(io, formatReport(io, report, ok, options.samplePercent)))
+    else await writeLine(io.stdout, formatReport(io, report, ok, options.samplePercent))
   })
 }
 

@@ -4,7 +4,6 @@ import type { Deletion } from '../../api/deletion.ts'
 import { suggesting } from '../../api/suggest.ts'
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { counted } from '../../core/counted.ts'
-import { asCalled } from '../as-called.ts'
 import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
@@ -71,7 +70,7 @@ async function show(
 ): Promise<void> {
   const list = async (items: Deletion['waitsFor']): Promise<void> => {
     for (const { text, nodes } of items)
-      await writeLine(io.stdout, `- ${asCalled(io, showText(text))} (on ${nodes.join(', ')})`)
+      await writeLine(io.stdout, `- ${showText(text)} (on ${nodes.join(', ')})`)
   }
   const name = showText(aggregateName({ type, id }))
   if (isDeleted) {

@@ -5,7 +5,6 @@ import type { KeyCopyReport, LostKeys, MemberMemory, SubjectReport } from '../..
 import { aggregateName } from '../../core/aggregate-name.ts'
 import { counted } from '../../core/counted.ts'
 import { GlynError } from '../../core/errors.ts'
-import { asCalled } from '../as-called.ts'
 import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
 import { parseDuration } from '../parse-arguments.ts'
@@ -148,14 +147,14 @@ async function show(io: Io, report: SubjectReport, { isStatus }: { isStatus: boo
   ])
   await write(io.stdout, formatTable(io, ['node', 'peer id', 'state', 'keys', 'note'], rows))
   if (report.keyCopy !== undefined) await writeLine(io.stdout, describeKeyCopy(report.keyCopy))
-  await writeLine(io.stdout, asCalled(io, sumUp(report, isStatus)))
+  await writeLine(io.stdout, sumUp(report, isStatus))
   // A node of the first release does not report this field.
   const notReached = report.notReached ?? []
   if (notReached.length === 0) return
   await writeLine(io.stdout, `\nforget cannot erase these copies, so check them yourself:`)
   for (const { text, nodes } of notReached) {
     const where = nodes.length === report.members.length ? '' : ` (on ${nodes.join(', ')})`
-    await writeLine(io.stdout, `- ${asCalled(io, showText(text))}${where}`)
+    await writeLine(io.stdout, `- ${showText(text)}${where}`)
   }
 }
 

@@ -8,7 +8,8 @@ import { writeNewFile } from '../../platform/write-new-file.ts'
 import { agentsFileName, writeAgentsGuide } from '../agents-guide.ts'
 import { asCalled } from '../as-called.ts'
 import { copyTemplate, templateFiles } from '../config-template.ts'
-import { type CommandContext, writeJson, writeLine } from '../io.ts'
+import { type CommandContext, writeData, writeJson } from '../io.ts'
+import { quoted } from '../quoted.ts'
 import { webTemplate } from '../web-template.ts'
 
 const examples = `
@@ -27,12 +28,12 @@ coding assistants, unless they exist. It never overwrites your files. A
 tsconfig.json of your own needs allowImportingTsExtensions.`
 
 const nextSteps = {
-  bank: `glyn-node dev
+  bank: (enter: string) => `${enter}glyn-node dev
 and in another terminal:
-  glyn-node send-command bank_account acc-1 OpenAccount
+  ${enter}glyn-node send-command bank_account acc-1 OpenAccount
   glyn-node send-command bank_account acc-1 DepositMoney amount:=100
   glyn-node query balance get id=acc-1`,
-  web: 'npm install && npm run dev',
+  web: (enter: string) => `${enter}npm install && npm run dev`,
 }
 
 export function createInitCommand({ io }: CommandContext): Command {
@@ -56,11 +57,10 @@ export function createInitCommand({ io }: CommandContext): Command {
       if (await writeNewFile(launch, launchConfiguration(devCommands[template]))) paths.push(launch)
       const files = paths.map(path => relative(io.cwd, path))
       if (flags.json === true) return await writeJson(io.stdout, { config, files })
-      const enter = dir === '.' ? '' : `cd ${dir.includes(' ') ? `"${dir}"` : dir} && `
-      await writeLine(
-        io.stdout,
-        asCalled(io, `wrote ${files.join('\n      ')}\n\nNext:\n  ${enter}${nextSteps[template]}`),
-      )
+      const enter = project === io.cwd ? '' : `cd ${quoted(dir.startsWith('-') ? `./${dir}` : dir)} && `
+      const next = asCalled(io, nextSteps[template](enter), project)
+      // The advice is already spelt for the new folder.
+      await writeData(io.stdout, `wrote ${files.join('\n      ')}\n\nNext:\n  ${next}\n`)
     })
 }
 

@@ -5,6 +5,7 @@ import { GlynError, messageOf } from '../../core/errors.ts'
 import { createSwarmKey } from '../../platform/swarm-key.ts'
 import { writeNewFile } from '../../platform/write-new-file.ts'
 import { type CommandContext, writeJson, writeLine } from '../io.ts'
+import { quoted } from '../quoted.ts'
 
 const examples = `
 Examples:
@@ -36,7 +37,7 @@ export function createKeygenCommand({ io }: CommandContext): Command {
       if (flags.json === true) return await writeJson(io.stdout, { file: path })
       await writeLine(
         io.stdout,
-        `wrote ${file}; copy it to every node and start them with --secret-file ${file}`,
+        `wrote ${file}; copy it to every node and start them with --secret-file ${quoted(file)}`,
       )
     })
 }

@@ -4,7 +4,6 @@ import { Command } from 'commander'
 import type { LeaveProgress } from '../../api/node-api.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError } from '../../core/errors.ts'
-import { asCalled } from '../as-called.ts'
 import { fewerCopies } from '../copies-left.ts'
 import { fullCopyLostWithout, statusIfAllowed, writeWarning } from '../full-copy-warning.ts'
 import { type CommandContext, createPaint, type Io, isNotStopped, writeJson, writeLine } from '../io.ts'
@@ -81,8 +80,7 @@ async function warn(io: Io, client: Pick<ControlClient, 'status'>, isJson: boole
     status === null
       ? 'this access token lacks the status permission, so the number of remaining replicas was not checked'
       : fewerCopies(status, status.node.peerId)
-  if (fewer !== null)
-    await writeWarning(io, `${fewer}; ${asCalled(io, 'to keep this node, run glyn-node leave --cancel')}`)
+  if (fewer !== null) await writeWarning(io, `${fewer}; to keep this node, run glyn-node leave --cancel`)
   const lost = status === null ? null : fullCopyLostWithout(status, status.node.peerId)
   if (lost === null) return
   await writeWarning(io, lost)

@@ -5,7 +5,6 @@ import { suggesting } from '../../api/suggest.ts'
 import type { ControlClient } from '../../client/control-client.ts'
 import { GlynError } from '../../core/errors.ts'
 import { formatIds } from '../../core/format.ts'
-import { asCalled } from '../as-called.ts'
 import { fewerCopies } from '../copies-left.ts'
 import { fullCopyLostWithout, statusIfAllowed, writeWarning } from '../full-copy-warning.ts'
 import { type CommandContext, createPaint, type Io, isWanted, write, writeJson, writeLine } from '../io.ts'
@@ -56,7 +55,7 @@ export function createMembersCommand({ io }: CommandContext): Command {
         formatTable(io, ['name', 'peer id', 'state', 'role', 'reachable', 'addresses'], rows),
       )
       const hidden = status.members.length - present.length
-      if (hidden > 0) await writeLine(io.stdout, paint('dim', asCalled(io, formatRemoved(hidden))))
+      if (hidden > 0) await writeLine(io.stdout, paint('dim', formatRemoved(hidden)))
     })
   })
 

@@ -1,7 +1,6 @@
 // `placement` draws a chart of which node holds which partition.
 import { Command } from 'commander'
 import type { PlacementStatus } from '../../api/node-api.ts'
-import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { addPeerOptions, addTargetOptions, type TargetFlags, withMemberClient } from '../target.ts'
 
@@ -94,8 +93,7 @@ function formatMoves(
 ): string {
   const paint = createPaint(io, io.stdout)
   const names = unreachable.map(({ name }) => name).join(', ')
-  const warning =
-    names === '' ? '' : asCalled(io, `${names} cannot be reached. Check \`glyn-node status\`.\n`)
+  const warning = names === '' ? '' : `${names} cannot be reached. Check \`glyn-node status\`.\n`
   if (warning !== '' && moves.length === 0) return warning
   if (asWanted) return `${paint('green', 'All replicas and leaders are placed as planned.')}\n`
   if (moves.length === 0)

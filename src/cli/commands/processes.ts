@@ -108,7 +108,7 @@ function formatProcesses(io: Io, list: ReactionList, counts: ReadonlyMap<string,
   ])
   const lines = [
     ...list.notes,
-    ...[...counts].map(([name, counted]) => `${name}: ${describeInstances(io, name, counted)}`),
+    ...[...counts].map(([name, counted]) => `${name}: ${describeInstances(name, counted)}`),
   ]
   return `${formatTable(io, head, rows)}${lines.length === 0 ? '' : `\n${formatLines(lines)}`}`
 }

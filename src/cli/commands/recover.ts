@@ -8,7 +8,6 @@ import { counted } from '../../core/counted.ts'
 import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import type { ObjectStore } from '../../features/archive/locations/object-store.ts'
 import type { GroupPlan, RecoveryPlan, RecoveryProposal } from '../../features/recovery/index.ts'
-import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson, writeLine } from '../io.ts'
 import { createReadProgress } from '../read-progress.ts'
 import { describeArchive, recoveryWarnings } from '../recover-report.ts'
@@ -80,7 +79,7 @@ export function createRecoverCommand({ io }: CommandContext): Command {
       )
       const warnings = isDone ? recoveryWarnings(plan) : []
       if (flags.json === true) return await writeJson(io.stdout, { recovered: isDone, ...plan, warnings })
-      await writeLine(io.stdout, isDone ? asCalled(io, doneText(plan)) : nothingText(plan))
+      await writeLine(io.stdout, isDone ? doneText(plan) : nothingText(plan))
     })
 }
 
@@ -165,7 +164,7 @@ function formatPlan(io: Io, plan: RecoveryProposal): string {
       ? ''
       : `${paint('red', `No replica is left of ${emptyCount} partitions: they lose all their events.`)}\n`,
     describeArchive(io, plan),
-    ...recoveryWarnings(plan).map(warning => `\n${paint('red', 'WARNING:')} ${asCalled(io, warning)}\n`),
+    ...recoveryWarnings(plan).map(warning => `\n${paint('red', 'WARNING:')} ${warning}\n`),
   ].join('')
 }
 

@@ -19,12 +19,11 @@ import {
 import type { Databases } from '../../features/log-admin/index.ts'
 import { toFileError } from '../../machine/file-error.ts'
 import { type ArchivedFlags, openArchived, openLocation } from '../archived.ts'
-import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
 import { describeKeys, describeOldKeys, keyWarnings } from '../key-report.ts'
 import { describeOtherClusters, otherClusterWarnings } from '../other-clusters-report.ts'
+import { quoted } from '../quoted.ts'
 import { createReadProgress, type ReadProgress } from '../read-progress.ts'
-import { quoted } from '../report-failure.ts'
 import { describeDeletions, describeTime, headerWarnings, lossWarnings } from '../restore-report.ts'
 import { createStderrLog } from '../stderr-log.ts'
 import { untilStopped } from '../stopping.ts'
@@ -310,5 +309,5 @@ async function printReport(io: Io, directory: string, report: Report): Promise<v
       : ['If the old cluster ran with --archive and --keys-to, add them to this command.']),
     `start it with: ${startCommand}`,
   ]
-  await writeLine(io.stdout, asCalled(io, lines.join('\n')))
+  await writeLine(io.stdout, lines.join('\n'))
 }

@@ -12,7 +12,6 @@ import {
   readDatabaseStatus,
   withDatabases,
 } from '../../features/log-admin/index.ts'
-import { asCalled } from '../as-called.ts'
 import { confirm, requireTerminal } from '../confirm.ts'
 import { type CommandContext, type Io, writeJson, writeLine } from '../io.ts'
 import { showText } from '../show-value.ts'
@@ -89,7 +88,7 @@ async function connect<Result>(
 }
 
 const print = (io: Io, lines: readonly string[]): Promise<void> =>
-  writeLine(io.stdout, asCalled(io, lines.map(line => showText(line)).join('\n')))
+  writeLine(io.stdout, lines.map(line => showText(line)).join('\n'))
 
 function createStatusCommand({ io, setExitCode }: CommandContext): Command {
   return subcommand('status')

@@ -3,7 +3,6 @@ import { Command } from 'commander'
 import { suggesting } from '../../api/suggest.ts'
 import type { TokenStatus } from '../../api/tokens-api.ts'
 import { checkMoment } from '../../time/moment.ts'
-import { asCalled } from '../as-called.ts'
 import { type CommandContext, createPaint, write, writeJson, writeLine } from '../io.ts'
 import { formatTable } from '../table.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
@@ -83,7 +82,7 @@ export function createTokenCommand({ io }: CommandContext): Command {
         const tokens = await client.tokens.list()
         if (flags.json === true) return await writeJson(io.stdout, tokens)
         if (tokens.length === 0)
-          return await writeLine(io.stdout, asCalled(io, 'no tokens; glyn-node token create adds one'))
+          return await writeLine(io.stdout, 'no tokens; glyn-node token create adds one')
         const paint = createPaint(io, io.stdout)
         const rows = tokens.map(({ name, may, created, expires }) => {
           const isOver = expires !== null && Date.parse(expires) <= Date.now()
