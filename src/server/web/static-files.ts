@@ -1,48 +1,68 @@
-// Serves the static folder. This file decides which file a path may reach. `@fastify/send` does types, ETags and ranges.
+// Serves the static folder: chooses the file for a request, and its headers. `@fastify/send` does ETags and ranges.
 import { once } from 'node:events'
-import { realpath, stat } from 'node:fs/promises'
 import type { OutgoingHttpHeaders } from 'node:http'
-import { extname, isAbsolute, join, relative, resolve, sep } from 'node:path'
+import { extname, join } from 'node:path'
 import send from '@fastify/send'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { NodeApi } from '../../api/node-api.ts'
 import { routesOf } from '../../api/routes-api.ts'
-import { GlynError, messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { createCallSignal } from '../call-signal.ts'
 import { setLabel } from '../request-route.ts'
 import { createFileTransfers } from './file-transfers.ts'
+import { hasHash } from './hashed-names.ts'
+import { followHeaderRules, headersFor } from './header-rules.ts'
+import { createPrecompressed } from './precompressed.ts'
 import { sendResponse } from './send-response.ts'
+import { checkFolder, findFile, isPublicName, type PublicFile, type StaticFolder } from './static-folder.ts'
 
-interface StaticFolder {
-  readonly folder: string
-  readonly privatePaths: Readonly<Record<string, unknown>>
-  readonly log: Log
+interface Answer {
+  readonly file: PublicFile
+  /** The requested path, decoded. */
+  readonly path: string
+  /** The file is the page, and is sent because the path has no file. */
+  readonly isFallback: boolean
 }
 
 const index = 'index.html'
 
 /** The returned function resolves with false if it has nothing for the path. Throws INVALID_CONFIGURATION. */
-export async function createStaticFiles(options: StaticFolder) {
+export async function createStaticFiles(options: StaticFolder & { readonly log: Log }) {
   const { folder, log } = options
   await checkFolder(options)
   const transfers = createFileTransfers()
+  const findCompressed = createPrecompressed(log)
+  const rulesOf = followHeaderRules(log)
+  // This reports the mistakes at the start.
+  await rulesOf(folder)
 
-  async function sendFile(reply: FastifyReply, { root, name }: Found, node: NodeApi): Promise<void> {
+  async function sendFile(reply: FastifyReply, answer: Answer, node: NodeApi): Promise<void> {
     const { request } = reply
-    const sent = await send(request.raw, encodeURIComponent(name), {
-      root,
+    const { file, path, isFallback } = answer
+    // A page has the same headers under each of its paths.
+    const paths = [`/${file.name}`, `/${file.name}`.replace(/\/index\.html$/, '/')]
+    const rules = await rulesOf(file.root)
+    const custom = isFallback ? headersFor(rules, paths, path) : headersFor(rules, [...paths, path])
+    // A client that asks for a range counts the bytes of the original.
+    const isPlain = request.headers.range !== undefined || custom.has('content-encoding')
+    const copy = isPlain
+      ? undefined
+      : await findCompressed(file, String(request.headers['accept-encoding'] ?? ''))
+    const sent = await send(request.raw, encodeURIComponent((copy ?? file).name), {
+      root: file.root,
       cacheControl: false,
+      contentType: false,
+      dotfiles: 'allow',
       // Reproducible builds give all files one modification time, so a new page of the same size would keep its ETag.
       onFile: (_path, stats) => void Object.assign(stats, { mtime: stats.ctime }),
     })
     if (sent.type === 'error' && sent.statusCode === 500) throw sent.metadata.error
     const headers = reply.getHeaders() as OutgoingHttpHeaders
     for (const [header, value] of Object.entries(sent.headers)) headers[header.toLowerCase()] = value
-    if (sent.statusCode !== 304) headers['content-type'] ??= 'application/octet-stream'
-    headers['x-content-type-options'] = 'nosniff'
-    headers['cache-control'] =
-      sent.type === 'file' && hasHash(name) ? 'public, max-age=31536000, immutable' : 'no-cache'
+    if (sent.type === 'file')
+      Object.assign(headers, headersOf(answer, custom), copy && { 'content-encoding': copy.encoding })
+    else headers['cache-control'] = 'no-store'
+    if (sent.statusCode === 304) for (const name of ['content-type', 'content-encoding']) delete headers[name]
     const hasBody = request.method === 'GET' && sent.statusCode !== 304
     // A file that cannot be opened gets an error status.
     if (hasBody && sent.type === 'file') await once(sent.stream, 'open')
@@ -66,85 +86,63 @@ export async function createStaticFiles(options: StaticFolder) {
     transfers.admit(reply)
     try {
       const isFolder = path.endsWith('/')
-      let found = await findFile(folder, isFolder ? name + index : name)
-      if (found === undefined && !isFolder && (await findFile(folder, join(name, index))) !== undefined) {
+      const own = await findFile(folder, isFolder ? name + index : name)
+      if (own === undefined && !isFolder && (await findFile(folder, join(name, index))) !== undefined) {
         // Relative links need the slash.
         await reply.redirect(`${path}/${request.url.slice(path.length)}`)
         return true
       }
-      if (found === undefined && asksForPage(request, name, node)) found = await findFile(folder, index)
-      if (found !== undefined) await sendFile(reply, found, node)
-      return found !== undefined
+      const file =
+        own ?? (asksForPage(request, { name, path }, node) ? await findFile(folder, index) : undefined)
+      if (file !== undefined)
+        await sendFile(reply, { file, path: `/${name}`, isFallback: file !== own }, node)
+      return file !== undefined
     } finally {
       transfers.release(reply)
     }
   }
 }
 
-/** Returns the path without its first slash, or undefined if it has a dotfile, `..`, an empty part or a hidden separator. */
+/** Returns the path without its first slash, or undefined if it is private, or has `..`, an empty part or a hidden separator. */
 function decodePath(path: string): string | undefined {
   if (!path.startsWith('/') || /%2f/i.test(path)) return undefined
   // Fastify has refused a path that cannot be decoded.
   const decoded = decodeURIComponent(path)
-  return /\/[./]|[\\\0]/.test(decoded) ? undefined : decoded.slice(1)
+  const name = decoded.slice(1)
+  return /\/\/|[\\\0]/.test(decoded) || !isPublicName(name) ? undefined : name
 }
 
-interface Found {
-  readonly root: string
-  /** Relative to `root`, and without symbolic links. */
-  readonly name: string
-}
-
-async function findFile(folder: string, wanted: string): Promise<Found | undefined> {
-  try {
-    // The folder itself may be a link that each deployment changes.
-    const root = await realpath(folder)
-    const file = await realpath(join(root, wanted))
-    const name = relative(root, file)
-    const isPublic = !isAbsolute(name) && !name.split(sep).some(part => part.startsWith('.'))
-    return isPublic && (await stat(file)).isFile() ? { root, name } : undefined
-  } catch (error) {
-    const { code = '' } = error as NodeJS.ErrnoException
-    if (['ENOENT', 'ENOTDIR', 'ENAMETOOLONG', 'ELOOP'].includes(code)) return undefined
-    throw error
+function headersOf(
+  { file, path, isFallback }: Answer,
+  custom: ReadonlyMap<string, readonly string[]>,
+): OutgoingHttpHeaders {
+  const type = send.mime.getType(file.name) ?? 'application/octet-stream'
+  const headers: OutgoingHttpHeaders = {
+    'content-type': send.isUtf8MimeType(type) ? `${type}; charset=utf-8` : type,
+    'x-content-type-options': 'nosniff',
+    // A link such as `latest.js` may lead to another hashed file tomorrow.
+    'cache-control':
+      !isFallback && hasHash(path.slice(1)) ? 'public, max-age=31536000, immutable' : 'no-cache',
   }
+  for (const [name, values] of custom) headers[name] = name === 'set-cookie' ? [...values] : values.join(', ')
+  const ofFallback = isFallback ? ['accept', 'authorization', 'sec-fetch-dest'] : []
+  return { ...headers, vary: ['accept-encoding', ...ofFallback, ...(custom.get('vary') ?? [])].join(', ') }
 }
 
 /**
  * A script, an image or a `fetch` must get an error instead of HTML. Clients such as curl do not say what they want, and may
- * mean a route whose file has not loaded.
+ * mean a route that has other methods, or whose file has not loaded.
+ * Programs probe `/.well-known/`, and take any 200 for a yes.
  */
-const asksForPage = ({ headers }: FastifyRequest, name: string, node: NodeApi): boolean =>
-  headers.accept?.includes('text/html') === true ||
-  (extname(name) === '' &&
-    (headers.accept ?? '*/*') === '*/*' &&
-    (headers['sec-fetch-dest'] ?? headers.authorization) === undefined &&
-    routesOf(node)?.hasMissing() !== true)
-
-/** Recognises `main.3f2a1b9c.js`, and Vite's `assets/index-BxK3a9_f.js`, but not `assets/Inter-SemiBold.woff2`. */
-function hasHash(name: string): boolean {
-  if (/[.-](?=[\da-f]*[a-f])(?=[\da-f]*\d)[\da-f]{8,}\.[\w.]+$/.test(name)) return true
-  const [, hash] = /^assets[\\/].*-([\w-]{8})\.[\w.]+$/.exec(name) ?? []
-  return hash !== undefined && /[A-Z]/.test(hash) && !/^([A-Z]?[a-z]{2,}|[-_\d])+$/.test(hash)
-}
-
-async function checkFolder({ folder, privatePaths }: StaticFolder): Promise<void> {
-  const refuse = (why: string): never => {
-    throw new GlynError('INVALID_CONFIGURATION', `web-static ${folder} ${why}`)
-  }
-  const root = await realpath(folder).catch(error =>
-    refuse(`cannot be read: ${messageOf(error)}. Build the page first`),
-  )
-  if (!(await stat(root)).isDirectory()) refuse('is not a folder; allowed: the folder with index.html')
-  const holds = (outer: string, inner: string): boolean => join(inner, sep).startsWith(join(outer, sep))
-  for (const [what, path] of Object.entries(privatePaths)) {
-    if (typeof path !== 'string') continue
-    // A path that does not exist yet is compared as it is written.
-    const real = await realpath(path).catch(() => resolve(path))
-    const isInData = what === 'the data directory' && holds(real, root)
-    if (isInData || holds(root, real) || holds(folder, resolve(path)))
-      refuse(
-        `${isInData ? 'is inside' : 'holds'} ${what} (${path}), which would become public. Use a folder with only the built page, such as dist`,
-      )
-  }
-}
+const asksForPage = (
+  { headers }: FastifyRequest,
+  { name, path }: Record<'name' | 'path', string>,
+  node: NodeApi,
+): boolean =>
+  !name.startsWith('.well-known/') &&
+  (headers.accept?.includes('text/html') === true ||
+    (extname(name) === '' &&
+      (headers.accept ?? '*/*') === '*/*' &&
+      (headers['sec-fetch-dest'] ?? headers.authorization) === undefined &&
+      routesOf(node)?.hasMissing() !== true &&
+      routesOf(node)?.match('GET', path) === undefined))

@@ -1,38 +1,16 @@
 // The static folder of the public listener.
 import { execFileSync } from 'node:child_process'
-import { mkdir, rm, symlink, truncate, utimes, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
-import t, { type Test } from 'tap'
-import { silentLog } from '../../../src/core/log.ts'
-import { createControlServer } from '../../../src/server/control-server.ts'
+import { rm, symlink, truncate, utimes } from 'node:fs/promises'
+import { join } from 'node:path'
+import t from 'tap'
 import { eventually } from '../../support/eventually.ts'
-import { createFolder } from '../../support/memory-io.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
-import { createVisitor, type Protocol, protocols, tls } from './visitor.ts'
+import { asPage, sitesOf } from './static-site.ts'
+import { createVisitor, protocols } from './visitor.ts'
 
 t.setTimeout(300_000)
 
-const node = await startMemoryNode(t)
-const asPage = { accept: 'text/html,*/*;q=0.8' }
-
-/** The paths of `files` are relative to the parent of the static folder `dist`. */
-async function serve(t: Test, protocol: Protocol, files: Record<string, string> = {}, folder = 'dist') {
-  const root = await createFolder(t)
-  for (const [name, text] of Object.entries({ 'dist/index.html': 'the page', ...files })) {
-    await mkdir(dirname(join(root, name)), { recursive: true })
-    await writeFile(join(root, name), text)
-  }
-  await symlink('dist', join(root, 'current'))
-  const web = { host: '127.0.0.1', port: 0, tls, static: join(root, folder) }
-  const server = await createControlServer({ node, web, log: silentLog })
-  t.teardown(() => server.close())
-  const visitor = createVisitor(t, server.web, protocol)
-  async function get(path: string, headers = {}, method = 'GET') {
-    const response = await visitor.fetch(path, { method, headers })
-    return { status: response.status, text: await response.text(), ...Object.fromEntries(response.headers) }
-  }
-  return { root, get, visitor, url: server.web }
-}
+const serve = sitesOf(await startMemoryNode(t))
 
 for (const protocol of protocols) {
   t.test(`${protocol}: files have types, ETags and ranges`, async t => {
@@ -117,23 +95,47 @@ for (const protocol of protocols) {
   })
 }
 
-t.test('only files with a hash in their name are cached for long', async t => {
-  const hashed = ['assets/index-BxK3a9_f.js', 'assets/a-b-C-d1E_fG.css', 'static/js/main.3f2a1b9c.js']
-  const plain = [
-    'assets/Inter-SemiBold.woff2',
-    'assets/user-settings.js',
-    'report-20260101.pdf',
-    'photo-IMG_1234.jpg',
+t.test('the top-level .well-known is served, without its dotfiles and without the page', async t => {
+  const hidden = [
+    '.well-known/.key',
+    '.well-known/.git/config',
+    'a/.well-known/b',
+    '.well-known-old/a',
+    '.env',
   ]
-  const { get } = await serve(
-    t,
-    'HTTP/2',
-    Object.fromEntries([...hashed, ...plain].map(name => [`dist/${name}`, 'x'])),
+  const { root, get } = await serve(t, 'HTTP/1.1', {
+    'dist/.well-known/acme-challenge/token': 'proof',
+    'secret.txt': 'hunter2',
+    ...Object.fromEntries(hidden.map(name => [`dist/${name}`, 'hunter2'])),
+  })
+  await symlink('../../secret.txt', join(root, 'dist/.well-known/outside'))
+  await symlink('.key', join(root, 'dist/.well-known/key'))
+  t.match(await get('/.well-known/acme-challenge/token'), { status: 200, text: 'proof' })
+  const others = ['', '/', '/outside', '/key', '/../.env', '/%2ekey', '/missing'].map(
+    end => `.well-known${end}`,
   )
-  for (const name of hashed)
-    t.match((await get(`/${name}`))['cache-control'], 'max-age=31536000, immutable', name)
-  for (const name of plain) t.equal((await get(`/${name}`))['cache-control'], 'no-cache', name)
-  t.match(await get('/assets/old-BxK3a9_f.js', asPage), { 'cache-control': 'no-cache' })
+  for (const name of [...hidden, ...others]) t.equal((await get(`/${name}`, asPage)).status, 404, name)
+})
+
+t.test('caches keep only hashed names for long, and no error', async t => {
+  const hashed = 'assets/index-BxK3a9_f.js'
+  const { root, get } = await serve(t, 'HTTP/2', {
+    [`dist/${hashed}`]: 'x',
+    'dist/prices-31dec2026.pdf': 'x',
+  })
+  await symlink(hashed, join(root, 'dist/latest.js'))
+  t.has(await get(`/${hashed}`), {
+    'cache-control': 'public, max-age=31536000, immutable',
+    vary: 'accept-encoding',
+  })
+  for (const path of ['/prices-31dec2026.pdf', '/latest.js'])
+    t.has(await get(path), { status: 200, 'cache-control': 'no-cache' }, path)
+  t.has(await get('/assets/old-BxK3a9_f.js', asPage), {
+    'cache-control': 'no-cache',
+    vary: 'accept-encoding, accept, authorization, sec-fetch-dest',
+  })
+  t.has(await get('/assets/old-BxK3a9_f.js'), { status: 404, 'cache-control': 'no-store' })
+  t.has(await get(`/${hashed}`, { range: 'bytes=5-' }), { status: 416, 'cache-control': 'no-store' })
 })
 
 t.test('a deployment may switch a link to a build with the same sizes and times', async t => {
