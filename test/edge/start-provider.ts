@@ -38,8 +38,6 @@ export async function startProvider(t: Test, { clientId, site, audience }: Recor
       RefreshToken: 3600,
       Session: 3600,
     },
-    issueRefreshToken: () => true,
-    rotateRefreshToken: true,
     features: {
       devInteractions: { enabled: false },
       // The default page loads a font from the internet.
@@ -73,7 +71,7 @@ export async function startProvider(t: Test, { clientId, site, audience }: Recor
         .end('<form method="post"><label>Name <input name="name"></label><button>Continue</button></form>')
     const accountId = `user|${names.push(new URLSearchParams(await text(request)).get('name')) - 1}`
     const grant = new provider.Grant({ accountId, clientId })
-    grant.addOIDCScope('openid profile')
+    grant.addOIDCScope((await provider.interactionDetails(request, response)).params.scope)
     const result = { login: { accountId }, consent: { grantId: await grant.save() } }
     await provider.interactionFinished(request, response, result)
   })

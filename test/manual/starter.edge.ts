@@ -91,6 +91,12 @@ t.test(
         timeoutMs,
         after() {
           takeDependencies(project, npxFolder)
+          project.save(
+            'config/routes/cut.ts',
+            `import { defineRoute } from 'glyn-node'
+             const handle = () => new Response(new ReadableStream({ start: body => body.enqueue(Buffer.from('a')) }))
+             export default defineRoute({ path: '/api/cut', access: 'anyone', timeoutMs: 3000, handle })`,
+          )
           const file = 'config/aggregates/organisation.ts'
           project.save(
             file,
@@ -125,6 +131,10 @@ t.test(
     await button(ann, 'Open ticket').click()
     t.match(await downloadCsv(ann), '"Help","Ann"', 'Vite forwards a route for users')
     await invite(t, ann, 'Bob')
+    const cut = await fetch(`${url}/api/cut`, { signal: AbortSignal.timeout(soonMs) })
+    t.equal(cut.status, 200)
+    await t.rejects(cut.text(), { name: 'TypeError' }, 'a response that the node has cut ends')
+    rmSync(join(project.folder, 'config/routes/cut.ts'))
     await t.resolves(dev.waitFor('handling Accept'), 'console.log is shown')
     t.match(dev.output(), /^\[[\d:]{8}\] INFO: /m)
     t.notMatch(dev.output(), '{"level"')
@@ -170,6 +180,7 @@ t.test(
       t.teardown(() => context.close())
       context.setDefaultTimeout(soonMs)
       context.on('weberror', error => errors.push(error.error().message))
+      context.on('console', line => /Content Security Policy/i.test(line.text()) && errors.push(line.text()))
       const page = await context.newPage()
       await page.goto(address)
       return page
@@ -181,6 +192,11 @@ t.test(
     }
 
     const ann = await openBrowser(site)
+    const headersOf = async (path: string) => (await ann.request.get(site + path)).headers()
+    t.equal((await headersOf('/'))['strict-transport-security'], 'max-age=3600')
+    t.match((await headersOf('/orders/7'))['content-security-policy'], /^default-src 'self'; /)
+    for (const name of readdirSync(join(project.folder, 'dist/assets')))
+      t.match((await headersOf(`/assets/${name}`))['cache-control'], 'immutable', name)
     await signIn(ann, 'Ann Archer')
     await ann.getByLabel('New organisation').fill('acme')
     await button(ann, 'Create').click()

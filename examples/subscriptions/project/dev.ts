@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { createServer, type ViteDevServer } from 'vite'
+import { createServer, type ProxyOptions, type ViteDevServer } from 'vite'
 
 const executable = fileURLToPath(new URL('bin/glyn-node.js', import.meta.resolve('glyn-node/package.json')))
 const flags = ['--json', '--web', '127.0.0.1:0', ...process.argv.slice(2)]
@@ -33,7 +33,15 @@ process.exitCode = code ?? 1
 
 async function startPage({ http, web, token }: { http: string; web: string; token?: string }) {
   // The page has one origin, as in production. Only the node's private listener has the development sign-in.
-  const to = (target: string) => ({ target, changeOrigin: false })
+  const to = (target: string): ProxyOptions => ({
+    target,
+    changeOrigin: false,
+    // If the node cuts a response, Vite would leave the page waiting for the rest.
+    configure: proxy =>
+      proxy.on('proxyRes', (fromNode, _request, toPage) =>
+        fromNode.on('close', () => fromNode.complete || toPage.destroy()),
+      ),
+  })
   const proxy = { '/v1/dev/': to(http), '^/(v1|api|webhooks)/': to(web) }
   const server = await createServer({ clearScreen: false, server: { proxy } })
   // Vite's own listener would exit before the node has stopped.

@@ -16,6 +16,7 @@ test('a member downloads all tickets, and their titles stay text', async t => {
   const titles = [
     '=1+2',
     '@home',
+    'a;=1;"+2\n-3; b',
     'Say "hi",\nthen go',
     ...Array.from({ length: 500 }, (_, n) => `Ticket ${n}`),
   ]
@@ -29,8 +30,8 @@ test('a member downloads all tickets, and their titles stay text', async t => {
   const path = '/api/organisations/acme/tickets.csv'
   const csv = await (await cluster.fetch(path, { user: { sub: 'ann' } })).text()
   const lines = csv.trim().split('\r\n')
-  assert.deepEqual([lines.length, new Set(lines).size], [504, 504])
-  for (const cell of [`"'=1+2"`, `"'@home"`, '"Say ""hi"",\nthen go"'])
+  assert.deepEqual([lines.length, new Set(lines).size], [505, 505])
+  for (const cell of [`"'=1+2"`, `"'@home"`, `"a;'=1;'""+2\n'-3; b"`, '"Say ""hi"",\nthen go"'])
     assert.ok(csv.includes(`,${cell},`), cell)
   assert.equal((await cluster.fetch(path, { user: { sub: 'gina' } })).status, 403)
   assert.equal((await cluster.fetch(path)).status, 401)

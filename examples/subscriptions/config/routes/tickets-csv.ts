@@ -2,9 +2,12 @@
 import { defineRoute } from 'glyn-node'
 import portal from '../queries/portal.ts'
 
-/** A spreadsheet runs a cell that starts with one of these characters as a formula, even in quotes. */
-const formula = /^\s*[=+\-@＝＋－＠]|^[\t\r\n]/
-const cell = (text: string) => `"${formula.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`
+/**
+ * A spreadsheet runs a cell that starts with one of these characters as a formula, even in quotes. If it expects another
+ * separator than the comma, it ignores the quotes, so a cell also starts after each semicolon, tab and line break.
+ */
+const beforeFormula = /(?<=^|[;\t\r\n])(?=[\s"]*[=+\-@＝＋－＠])|^(?=[\t\r\n])/g
+const cell = (text: string) => `"${text.replace(beforeFormula, "'").replaceAll('"', '""')}"`
 const line = (...cells: string[]) => `${cells.map(cell).join(',')}\r\n`
 
 export default defineRoute({

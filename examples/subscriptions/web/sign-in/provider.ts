@@ -9,11 +9,12 @@ const timeoutMs = 10_000
 async function createManager(nodeUrl: string): Promise<UserManager> {
   const response = await fetch(new URL('/api/sign-in', nodeUrl), { signal: AbortSignal.timeout(timeoutMs) })
   if (!response.ok) throw new Error(`The server answered ${response.status}. Reload the page.`)
-  const { issuer, clientId, audience, scope } = (await response.json()) as typeof provider
+  const { issuer, clientId, audience, scope, prompt } = (await response.json()) as typeof provider
   return new UserManager({
     authority: issuer,
     client_id: clientId,
     scope,
+    ...(prompt && { prompt }),
     extraQueryParams: { audience },
     redirect_uri: `${location.origin}/`,
     post_logout_redirect_uri: `${location.origin}/`,
