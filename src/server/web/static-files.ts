@@ -68,10 +68,7 @@ export async function createStaticFiles(options: StaticFolder & { readonly log: 
     if (hasBody && sent.type === 'file') await once(sent.stream, 'open')
     sent.stream.on('error', err => err.name === 'AbortError' || log.warn({ err }, 'web: cannot read a file'))
     async function* chunks(): AsyncGenerator<Uint8Array> {
-      for await (const chunk of sent.stream) {
-        transfers.progress(reply)
-        yield typeof chunk === 'string' ? Buffer.from(chunk) : chunk
-      }
+      for await (const chunk of sent.stream) yield typeof chunk === 'string' ? Buffer.from(chunk) : chunk
     }
     const response = { status: sent.statusCode, headers, body: hasBody ? chunks() : null }
     const signal = createCallSignal(reply)
@@ -83,7 +80,7 @@ export async function createStaticFiles(options: StaticFolder & { readonly log: 
     const name = request.method === 'GET' || request.method === 'HEAD' ? decodePath(path) : undefined
     if (name === undefined) return false
     setLabel(request, 'static')
-    transfers.admit(reply)
+    await transfers.admit(reply)
     try {
       const isFolder = path.endsWith('/')
       const own = await findFile(folder, isFolder ? name + index : name)

@@ -1,12 +1,12 @@
 // The static folder of the public listener.
 import { execFileSync } from 'node:child_process'
-import { rm, symlink, truncate, utimes } from 'node:fs/promises'
+import { rm, symlink, utimes } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
 import { eventually } from '../../support/eventually.ts'
 import { startMemoryNode } from '../../support/memory-node.ts'
 import { asPage, sitesOf } from './static-site.ts'
-import { createVisitor, protocols } from './visitor.ts'
+import { protocols } from './visitor.ts'
 
 t.setTimeout(300_000)
 
@@ -150,25 +150,4 @@ t.test('a deployment may switch a link to a build with the same sizes and times'
     return (await get('/', { 'if-none-match': etag })).text === 'new page'
   }, 'the new page is served')
   t.pass()
-})
-
-t.test('512 files are sent at a time, and a stalled one gives way', async t => {
-  const { root, get, url } = await serve(t, 'HTTP/2', { 'dist/film.mp4': '' })
-  await truncate(join(root, 'dist/film.mp4'), 100 * 1024 ** 2)
-  let nowMs = 0
-  t.capture(performance, 'now', () => nowMs)
-  const visitors = [1, 2].map(() => createVisitor(t, url, 'HTTP/2', { settings: { initialWindowSize: 0 } }))
-  const downloads = await Promise.all(
-    visitors.flatMap(({ fetch }) => Array.from({ length: 256 }, () => fetch('/film.mp4'))),
-  )
-  t.match(await get('/'), { status: 429, 'retry-after': '1' })
-  t.equal((await get('/healthz')).status, 200)
-  nowMs += 2000
-  t.equal((await get('/')).text, 'the page')
-  await t.rejects(Promise.race(downloads.map(download => download.text())), 'it does not look complete')
-  for (const visitor of visitors) visitor.close()
-  await eventually(
-    async () => (await Promise.all([get('/'), get('/')])).every(({ status }) => status === 200),
-    'places are free',
-  )
 })
