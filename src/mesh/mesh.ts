@@ -1,6 +1,7 @@
 // The network port: long-lived channels between peers, pubsub, and signed records. The adapters are in libp2p/ and
 // memory/.
 
+import type { HandshakeCounts } from '../core/handshake-counts.ts'
 /**
  * Each channel is one long-lived stream per peer:
  * - `raft` carries consensus messages and heartbeats.
@@ -18,6 +19,13 @@ export interface PeerAddress {
   readonly addresses: readonly string[]
   /** True for a query node. It relays a connection only if no full member can. */
   readonly isLeaf?: boolean
+}
+
+/** Why an attempt to dial a member has failed. */
+export interface DialError {
+  readonly message: string
+  /** True if the message names the fix, as for a certificate or a proxy that refuses the connection. */
+  readonly hasAdvice: boolean
 }
 
 /** Resolves with whether this node may relay between two directly connected peers. */
@@ -85,6 +93,10 @@ export interface Mesh {
   unannouncedAddressOf(peerId: string): string | undefined
   /** The members that are running, but seem to accept none of this node's cluster secrets. */
   secretRefusedBy(): readonly string[]
+  /** The error of the last attempt to dial a member directly. Undefined once a dial has worked. */
+  dialErrorOf(peerId: string): DialError | undefined
+  /** Counts the inbound connections that have not completed their handshake. */
+  handshakes(): HandshakeCounts
   /** Whether a full member has dialled this node since it started. */
   wasDialled(): boolean
   connectedPeers(): readonly string[]
