@@ -1,9 +1,9 @@
 // The NAT layouts of docs/operate/networks.md survive a lost disk of each node, and a rotation of the secret.
-import { readFileSync } from 'node:fs'
 import t from 'tap'
 import type { GlynNode } from '../../src/api/glyn-node.ts'
 import type { Nat } from '../../src/mesh/memory/memory-mesh.ts'
 import { counter } from '../support/counter.ts'
+import { secretPasses } from '../support/secret-passes.ts'
 import { add, idIn, required } from '../support/steering.ts'
 import { onVirtualTime, type World } from '../support/virtual-cluster.ts'
 
@@ -153,20 +153,13 @@ for (const older of ['b', 'c'])
     await cluster.checkCommands(t)
   })
 
-/** The secrets of each rolling restart, as the manual lists them. */
-const passes = [
-  ...readFileSync(new URL('../../docs/operate/security.md', import.meta.url), 'utf8').matchAll(
-    /^\d\. Restart .*`--secret-file (\w+)\.key(?: --next-secret-file (\w+)\.key)?`/gm,
-  ),
-].map(([, ...secrets]) => secrets.filter(secret => secret !== undefined))
-
 for (const [title, layout] of Object.entries(layouts))
   for (const [index, first] of namesOf(layout).entries())
     onRaft(`${title}: the secret rotates, and ${first} restarts first`, async (t, world) => {
       const cluster = await form(world, layout)
       const order = [...namesOf(layout).slice(index), ...namesOf(layout).slice(0, index)]
-      t.same(passes.at(-1), ['new'])
-      for (const secrets of passes)
+      t.same(secretPasses.at(-1), ['new'])
+      for (const secrets of secretPasses)
         for (const name of order) {
           await cluster.stopForSecrets(name, secrets)
           await cluster.startInTime(name)

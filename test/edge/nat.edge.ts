@@ -1,11 +1,15 @@
 // The layouts of docs/operate/networks.md on real nodes behind real NAT, each with the faults that it survives.
 // websockets.edge.ts has the layout behind nginx, and ../cluster/nat-repairs.slow.ts repairs each node. Needs root, `ip` and `nft`.
+import { spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import t, { type Test } from 'tap'
 import { createControlClient } from '../../src/client/control-client.ts'
 import { createWorkplace, eventually, type RealNode, run, runHere } from '../e2e/real-node.ts'
+import { withoutTapHooks } from '../support/without-tap-hooks.ts'
 import { createNatNetwork, type Host } from './nat-network.ts'
+import { repairEach } from './repairs.ts'
 
 const timeoutMs = 120_000
 const accounts = Array.from({ length: 8 }, (_, number) => `acc-${number}`)
@@ -18,7 +22,7 @@ t.teardown(network.close)
 async function openBank(t: Test) {
   const place = createWorkplace()
   t.teardown(place.close)
-  const secret = ['--secret-file', join(place.folder, 'swarm.key')]
+  const secret = ['--secret-file', join(place.folder, 'old.key')]
   await runHere(['keygen', secret[1]])
   const ask = async (node: RealNode, call) => {
     const client = createControlClient({ socketPath: node.ready.control })
@@ -34,6 +38,7 @@ async function openBank(t: Test) {
     await Promise.all(nodes.map(node => send(node, deposit)))
   }
   return {
+    place,
     secret,
     ask,
     pay,
@@ -155,4 +160,48 @@ t.test('one forwarded port serves a leaf and a client', async t => {
   t.match(await sending, { code: 0 })
   await bank.checkLedger(leaf, 2)
   t.match(await balance({ after: 'now', timeoutMs }), { amount: 6 }, 'the leaf has caught up')
+})
+
+t.test('a client at a forwarded port outlasts the disk of each member, and a rotation', async t => {
+  const { place, ...bank } = await openBank(t)
+  const [office, laptop] = [await network.site(), await (await network.site()).host()]
+  const hosts = [await office.host(), await office.host(), await office.host()]
+  // The middle one, so that the client's secret changes in the middle of a pass.
+  const forwarded = 1
+  await office.forward(14_001, hosts[forwarded])
+  const flags = [
+    ...['--listen', '0.0.0.0:4001', '--partitions', '2', '--expect', '3'],
+    ...hosts.flatMap(({ address }) => ['--bootstrap', `${address}:4001`]),
+  ]
+  const start = (index: number, secretFlags: readonly string[]) =>
+    place.start('abc'[index], [...flags, ...secretFlags], { through: hosts[index].enter })
+  const nodes = await Promise.all(hosts.map((_, index) => start(index, bank.secret)))
+  await bank.untilPlaced(nodes[0])
+  await bank.open(nodes[0])
+
+  let balance = 0
+  function startClient(secret: string) {
+    const [program, ...words] = [
+      ...laptop.enter,
+      process.execPath,
+      join(import.meta.dirname, 'paying-client.ts'),
+    ]
+    const child = spawn(...withoutTapHooks(program, [...words, `${office.address}:14001`, secret]), {
+      stdio: ['pipe', 'pipe', 'inherit'],
+    })
+    t.teardown(() => child.kill())
+    const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
+    async function pay(when: string): Promise<void> {
+      child.stdin.write(`${accounts.join(' ')}\n`)
+      balance += 1
+      t.equal((await lines.next()).value, JSON.stringify(accounts.map(() => balance)), when)
+    }
+    return { secret, pay }
+  }
+  let client = startClient(bank.secret[1])
+  await client.pay('at first')
+  for await (const { index, secret, after } of repairEach({ nodes, folder: place.folder, start })) {
+    if (index === forwarded && secret !== client.secret) client = startClient(secret)
+    await client.pay(after)
+  }
 })

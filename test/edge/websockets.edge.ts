@@ -9,6 +9,7 @@ import { createNetwork } from '../chaos/network.ts'
 import { refusal, shell } from '../chaos/shell.ts'
 import { createWorkplace, eventually, run, runHere, settled } from '../e2e/real-node.ts'
 import { snippetsOf } from '../support/snippets.ts'
+import { repairEach } from './repairs.ts'
 
 const prefix = `gw${process.pid % 100_000}`
 const hosts = ['n1', 'n2', 'n3']
@@ -33,7 +34,7 @@ for (const host of hosts) {
   const lines = hosts.map(one => `${network.addressOf(one)} ${one}.example.org\n`)
   writeFileSync(`/etc/netns/${prefix}${host}/hosts`, lines.join(''))
 }
-const [secret, certificate, key] = ['swarm.key', 'glyn.crt', 'glyn.key'].map(name => join(place.folder, name))
+const [secret, certificate, key] = ['old.key', 'glyn.crt', 'glyn.key'].map(name => join(place.folder, name))
 await runHere(['keygen', secret])
 await shell(
   ...'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=glyn'.split(' '),
@@ -78,15 +79,16 @@ const start = (host: string, ...more: string[]) =>
   place.start(
     host,
     [
-      ...['--secret-file', secret, '--partitions', '4', ...more],
+      ...['--partitions', '4', ...more],
       ...['--listen', 'ws://127.0.0.1:4001', '--announce', `wss://${host}.example.org/glyn`],
     ],
     { through: through(host) },
   )
 
 await Promise.all(hosts.map(startNginx))
-const nodes = [await start('n1')]
-for (const host of ['n2', 'n3']) nodes.push(await start(host, '--bootstrap', 'wss://n1.example.org/glyn'))
+const nodes = [await start('n1', '--secret-file', secret)]
+for (const host of ['n2', 'n3'])
+  nodes.push(await start(host, '--secret-file', secret, '--bootstrap', 'wss://n1.example.org/glyn'))
 await settled(nodes[0], 3)
 
 t.test(
@@ -132,4 +134,23 @@ t.test('a client needs one address, and must trust its certificate', async t => 
     stderr: /self-signed certificate.*NODE_EXTRA_CA_CERTS/,
   })
   t.match(await run(send, { through: through('n1') }), { code: 0, stdout: /AccountOpened/ })
+})
+
+t.test('each member can lose its disk, and the secret rotates', async t => {
+  const cluster = {
+    nodes,
+    folder: place.folder,
+    start: (index: number, secretFlags: readonly string[]) =>
+      start(hosts[index], ...secretFlags, '--bootstrap', `wss://${hosts.at(index - 1)}.example.org/glyn`),
+  }
+  let sequence = 1
+  for await (const { index, after } of repairEach(cluster)) {
+    const client = createControlClient({ socketPath: nodes[index].ready.control })
+    const deposit = { type: 'DepositMoney', data: { amount: 1 } }
+    sequence += 1
+    const result = await client.execute('bank_account', 'bob', deposit, { timeoutMs })
+    t.match(result, { type: 'accepted', events: [{ sequence }] }, after)
+    await client.close()
+  }
+  await settled(nodes[0], 3)
 })
