@@ -52,6 +52,7 @@ export interface Mesh {
   /** The multiaddrs at which other peers reach this node, with `/p2p/<peer id>`. Empty before `start`. */
   addresses(): readonly string[]
   start(): Promise<void>
+  /** Idempotent. From then on, methods that wait for the network reject with SHUTTING_DOWN, and `send` returns false. */
   stop(): Promise<void>
 
   /**

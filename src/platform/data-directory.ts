@@ -66,7 +66,7 @@ export async function openDataDirectory(
       store,
       keys,
       keep: noLockKeeper.keep,
-      close: () => store.close(),
+      close: () => closeInReverse([store.close, keys.close]),
     }
   }
   makeDirectory(path, { what: 'the data directory', mode: 0o700 })

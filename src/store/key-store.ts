@@ -52,7 +52,7 @@ export interface KeyStore extends KeyReader {
   /** Returns the destroyed keys whose erasure is not known to be recorded in their aggregate's log. */
   unrecorded(): readonly SubjectKey[]
   markRecorded(ids: readonly string[]): Promise<void>
-  /** Waits for pending operations. It is idempotent. */
+  /** Waits for pending operations. It is idempotent. Every other later call fails with SHUTTING_DOWN. */
   close(): Promise<void>
 }
 

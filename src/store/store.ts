@@ -282,6 +282,6 @@ export interface LocalStore {
     readonly limit: number
     readonly commitIndexOf?: (partition: number) => number
   }): readonly (AggregateKey & { readonly sequence: number })[]
-  /** Waits for pending batches and closes the store. It is idempotent. */
+  /** Waits for pending batches and closes the store. It is idempotent. Later reads and writes fail with SHUTTING_DOWN. */
   close(): Promise<void>
 }

@@ -1,10 +1,16 @@
 // The port rules report each kind of violation, and nothing within their limits.
 import t from 'tap'
+import { GlynError } from '../../src/core/errors.ts'
 import { createVirtualTime } from '../../src/testing/simulator/virtual-time.ts'
 import { repeat } from '../../src/time/waiting.ts'
 import { createRules } from './port-rules.ts'
 
-const port = { read() {}, write: () => Promise.reject(new Error('down')), send: () => false }
+const port = {
+  read() {},
+  write: () => Promise.reject(new Error('down')),
+  send: () => false,
+  refuse: () => Promise.reject(new GlynError('SHUTTING_DOWN', 'it is closed')),
+}
 
 for (const [what, act, expected] of [
   ['a short pause', ({ clock }) => clock.after(2900, () => {}), /^$/],
@@ -20,6 +26,13 @@ for (const [what, act, expected] of [
     /timer of 50 ms \(src\/time\/waiting/,
   ],
   ['a late read', ({ clock, watch }) => clock.after(2001, watch('store', port).read), /but calls store.read/],
+  ['a late write', ({ clock, watch }) => clock.after(2001, watch('keys', port).write), /does not refuse/],
+  ['a late call that is refused', ({ clock, watch }) => clock.after(2001, watch('keys', port).refuse), /^$/],
+  [
+    'a late call of a port that is not closed',
+    ({ clock, watch }) => clock.after(2001, watch('bucket', port).refuse),
+    /but calls bucket.refuse/,
+  ],
   ['paced retries', (rules, every) => every(20, rules.watch('store', port).write), /^$/],
   ['many successful calls', (rules, every) => every(2, rules.watch('store', port).read), /^$/],
   [

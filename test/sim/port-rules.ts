@@ -1,5 +1,6 @@
 // Importing this file checks two rules for every node that this process starts on virtual time. README.md explains them.
 import type { Clock } from '../../src/core/clock.ts'
+import { hasCode } from '../../src/core/errors.ts'
 import { HistoryOffloaded } from '../../src/core/history-offloaded.ts'
 import { startNode } from '../../src/node/start-node.ts'
 import { virtualNodes } from '../../src/testing/simulator/virtual-start.ts'
@@ -11,6 +12,10 @@ export const windDownMs = 1000
 const failuresPerSecondMax = 100
 /** The other methods of the mesh use only its memory. */
 const networkCalls = new Set(['connect', 'resolve', 'send', 'publish', 'putRecord', 'getRecord'])
+/** A stopped node may call these ports, because they are closed and refuse. */
+const closedPorts = /^(store|keys|mesh)\./
+/** The calls that a closed port need not refuse, because they touch neither data nor the network. */
+const harmlessCalls = /^(store\.(log|committed|prefetch|syncs|problems)|mesh\.send)$/
 
 /** `thorough` is slow, and records where each timer was set. */
 const mode = process.env['PORT_RULES']
@@ -60,13 +65,21 @@ export function createRules(time: VirtualTime, clock: Clock, violated: (text: st
   function watchMethod(call: string, port: object, method: (...args: unknown[]) => unknown) {
     const failed = () => countFailure(call)
     return (...args: unknown[]) => {
-      if (stoppedAtMs !== undefined) report(`has stopped, but calls ${call} (${callers()})`)
+      const isLate = stoppedAtMs !== undefined && !harmlessCalls.test(call)
+      const late = isLate ? `has stopped, but calls ${call} (${callers()})` : undefined
+      if (late !== undefined && !closedPorts.test(call)) report(late)
+      const requireRefusal = (outcome: unknown): void => {
+        if (late !== undefined && !hasCode(outcome, 'SHUTTING_DOWN')) report(`${late}, which does not refuse`)
+      }
       try {
         const result = method.apply(port, args)
         if (result instanceof Promise) result.catch(failed)
         else if (result === false && call === 'mesh.send') countFailure(`${call} to ${args[0]}`)
+        if (isLate && result instanceof Promise) result.then(requireRefusal, requireRefusal)
+        else requireRefusal(result)
         return result
       } catch (error) {
+        requireRefusal(error)
         // This error only asks the caller to fetch a block.
         if (!(error instanceof HistoryOffloaded)) failed()
         throw error

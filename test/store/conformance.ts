@@ -791,14 +791,25 @@ export async function testConformance(t: Test, subject: ConformanceSubject): Pro
     t.ok(reserved instanceof InvariantError, 'the storage id is nobody else’s to set')
   })
 
-  await t.test('after close, writes and closing are refused or ignored in peace', async t => {
+  await t.test('after close, reads and writes are refused, and closing is ignored', async t => {
     const store = await open(t)
     const chain = createChain()
     chain.command('a')
     const writing = store.write(batchOf({ partitions: [{ partition: 1, entries: chain.entries }] }))
+    const log = store.log(1)
     await store.close()
     await writing
     await store.close()
-    await t.rejects(store.write(batchOf({})), { code: 'SHUTTING_DOWN' })
+    const refusal = { code: 'SHUTTING_DOWN' }
+    await t.rejects(store.write(batchOf({})), refusal)
+    await t.rejects(
+      store.removeEvents(1, [{ aggregate: { type: 'a', id: 'a' }, throughSequence: 1 }]),
+      refusal,
+    )
+    if (store.fetch !== undefined) await t.rejects(store.fetch([]), refusal)
+    const reads = ['recover', 'readAggregate', 'readCommand', 'readPartition', 'latestSnapshot', 'settings']
+    const listings = ['statistics', 'aggregates', 'eventKinds', 'countRemoved', 'snapshots']
+    for (const method of [...reads, ...listings]) t.throws(() => store[method](), refusal, method)
+    for (const method of ['entries', 'term', 'hash']) t.throws(() => log[method](1, 1, 100), refusal, method)
   })
 }

@@ -147,4 +147,24 @@ export async function testKeyStore(t: Test, open: () => Promise<KeyStore>): Prom
       t.equal(store.find(key.id)?.key === null, isGone)
     }
   })
+
+  for (const isUsed of [false, true])
+    await t.test(`a closed store ${isUsed ? 'with' : 'without'} keys answers nothing`, async t => {
+      const store = await open()
+      const key = createSubjectKey(subject('ann'), account('1'))
+      const joining = store.join({ keys: isUsed ? [key] : [], forgotten: isUsed ? [subject('bob')] : [] })
+      await store.close()
+      t.same(await joining, [], 'a write that began earlier finishes')
+      await store.close()
+      const refusal = { code: 'SHUTTING_DOWN' }
+      t.throws(() => store.find(key.id), refusal)
+      t.throws(() => store.isForgotten(subject('bob')), refusal)
+      t.throws(() => store.keysFor(key.subject, key.aggregate), refusal)
+      t.throws(() => store.keysOf(key.subject), refusal)
+      t.throws(() => store.bucket(0, { after: '', limit: 1 }), refusal)
+      for (const method of ['isEmpty', 'countForgotten', 'fingerprints', 'unrecorded'])
+        t.throws(() => store[method](), refusal, method)
+      await t.rejects(store.join({ keys: [], forgotten: [] }), refusal)
+      await t.rejects(store.markRecorded([]), refusal)
+    })
 }

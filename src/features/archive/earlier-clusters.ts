@@ -31,7 +31,7 @@ export async function reportEarlierClusters(needs: EarlierClustersNeeds): Promis
     try {
       const found = await sortObjects(await archive.list('', closed), clock)
       const clusterIds = [...found.keys()].filter(id => id !== needs.settings.clusterId).sort()
-      if (!closed.aborted) await rememberEarlierClusters(store, { location: archive.location, clusterIds })
+      await rememberEarlierClusters(store, { location: archive.location, clusterIds })
     } catch (error) {
       // The health check `archive` reports a location that fails.
       log.debug({ error: String(error) }, 'archive: it could not be searched for earlier clusters yet')

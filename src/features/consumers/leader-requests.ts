@@ -50,22 +50,17 @@ export function createLeaderRequests({
   list,
   closed,
 }: LeaderRequestsNeeds): LeaderRequests {
-  /** The list is read from the store, which a stopped node has closed. */
-  const openList = (): LeaderRequestsNeeds['list'] => {
-    closed.throwIfAborted()
-    return list
-  }
   return {
-    pull: async body => (await reactions.consumers.pull(await openList().find(body.name), body)) ?? null,
+    pull: async body => (await reactions.consumers.pull(await list.find(body.name), body)) ?? null,
     wait: async ({ name, timeoutMs }) =>
-      await reactions.consumers.wait(await openList().find(name), timeoutMs, closed),
+      await reactions.consumers.wait(await list.find(name), timeoutMs, closed),
     async settle(body) {
       const status = engine.status(body.partition)
       if (status?.role !== 'leader') throw notLeader(body.partition, status)
       await reactions.consumers.settle(body.partition, body)
     },
     async progress({ name, token, error }) {
-      const consumer = await openList().find(name)
+      const consumer = await list.find(name)
       // The local list may still have an ordinary consumer of this name. The caller asks again for missing partitions.
       if (consumer.projection === undefined) return { partitions: [] }
       return {
@@ -76,7 +71,7 @@ export function createLeaderRequests({
       }
     },
     async report() {
-      const known = await openList().known()
+      const known = await list.known()
       reactions.consumers.forgetOthers(known)
       const reports = Object.values(known.byName).map(
         async one => [one.name, await reactions.consumers.report(one)] as const,
@@ -86,7 +81,7 @@ export function createLeaderRequests({
     leftBehind: body => reactions.leftBehind(body),
     ...createParkedRequests(async ({ kind, name }) =>
       kind === undefined
-        ? await reactions.consumers.owners(await openList().find(name))
+        ? await reactions.consumers.owners(await list.find(name))
         : reactions.owners(kind, name),
     ),
   }

@@ -57,7 +57,6 @@ export function createErasureApi(
         ended: keys => findEndedAggregates(needs, needs.store, keys),
         readers: needs.readers,
         plainReasons: needs.findPlainReasons,
-        closed: needs.closed,
       })
       return lines.length === 0 ? [] : [...erasure.remainingCopies(), ...lines]
     },

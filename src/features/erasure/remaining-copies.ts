@@ -39,8 +39,6 @@ interface Sources {
   >
   /** Returns the readers that have stored unencrypted failure reasons about these aggregates. */
   readonly plainReasons: (aggregates: ReadonlySet<string>) => readonly string[]
-  /** Checked after each wait, because a stopped node has closed its stores. */
-  readonly closed: AbortSignal
 }
 
 /** Every node reports these copies, because no node can locate them. */
@@ -85,7 +83,6 @@ export async function listLocalRemainingCopies({
   ended,
   readers,
   plainReasons,
-  closed,
 }: Sources): Promise<string[]> {
   if (aggregates.length === 0) return []
   const reads = (filter: EventFilter): boolean => aggregates.some(one => readsType(filter, one))
@@ -103,13 +100,11 @@ export async function listLocalRemainingCopies({
     lines.push(...kept)
     if (kept.length === 0) notified.push(name)
   }
-  closed.throwIfAborted()
   if (notified.length > 0)
     lines.push(
       `read models of ${notified.join(', ')}: each query receives ${forgottenEventType}, and its handle must delete the data. Check that it deletes everything`,
     )
   const notNotified = (await ended(aggregates)).map(aggregateName)
-  closed.throwIfAborted()
   if (notNotified.length > 0)
     lines.push(
       `deleted or ended, and so without ${forgottenEventType}: ${notNotified.join(', ')}. On every node, readers keep any data that they did not delete on ${removedEventType}: rebuild such queries, and notify other systems yourself`,
@@ -139,7 +134,6 @@ export async function listLocalRemainingCopies({
       lines.push(
         `consumer ${name}: data that its workers keep${receivesForgotten(filter) ? '' : `; they are not notified, because its filter excludes ${forgottenEventType}`}`,
       )
-  closed.throwIfAborted()
   for (const owner of plainReasons(new Set(aggregates.map(aggregateName))))
     lines.push(
       `${owner}: an earlier release stored its error messages unencrypted, and they stay in the log and in backups`,

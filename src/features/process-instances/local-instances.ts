@@ -30,7 +30,6 @@ const stepsPerRead = 200
 
 export interface LocalInstancesNeeds {
   readonly clock: Clock
-  readonly closed: AbortSignal
   readonly readBudget: ReadBudget
   readonly host: Pick<AggregateHost, 'head'>
   readonly store: LocalStore
@@ -76,8 +75,7 @@ export async function readLocalPage(needs: LocalInstancesNeeds, request: PageReq
   )
   const steps = needs.gate === undefined ? localSteps(needs, heads) : sharedSteps(needs.gate.store)
   const type = instanceType(request.process)
-  const nextPage = (): Promise<void> =>
-    readBudget.nextPage('awaited').then(() => needs.closed.throwIfAborted())
+  const nextPage = (): Promise<void> => readBudget.nextPage('awaited')
   const untilMs = clock.now() + pageMsMax
   const instances: ListedInstance[] = []
   let { after } = request

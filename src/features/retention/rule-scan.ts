@@ -154,9 +154,8 @@ export class RuleScan {
     afterIndex: number,
     end: number,
   ): Promise<{ readonly events: readonly StoredEvent[]; readonly throughIndex: number }> {
-    const { clock, store, closed } = this.#needs
+    const { clock, store } = this.#needs
     await nextTurn(clock)
-    closed.throwIfAborted()
     const throughIndex = Math.min(end, afterIndex + entriesPerStep)
     const range = { afterIndex, throughIndex, limit: eventsPerStep, filter: rule.filter }
     const page = await readWithFetch(store, () => store.readPartition(this.#partition, range))

@@ -3,6 +3,7 @@
 import type { Clock, Random } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Mesh } from '../mesh.ts'
+import { stoppableMesh } from '../stoppable-mesh.ts'
 import { createMemoryNode } from './memory-node.ts'
 import type { Fate, MemoryNode, NetworkView, Transfer } from './network-view.ts'
 
@@ -117,7 +118,9 @@ export function createMemoryNetwork(init: MemoryNetworkInit): MemoryNetwork {
   return {
     createMesh: ({ peerId, scope = 'default', mode = 'node' } = {}) => {
       created += 1
-      return createMemoryNode({ network: view, peerId: peerId ?? `peer-${created}`, scope, mode }).mesh
+      return stoppableMesh(
+        createMemoryNode({ network: view, peerId: peerId ?? `peer-${created}`, scope, mode }).mesh,
+      )
     },
     cut: (a, b) => {
       cuts.add(pairOf(a, b))

@@ -1,4 +1,5 @@
 // An in-memory key store, for nodes without a disk and as the reference model for other adapters.
+import { closableKeyStore } from '../closable-stores.ts'
 import { createKeyFingerprints, firstOf } from '../key-fingerprints.ts'
 import { type KeyStore, type KnownKeys, type SubjectKey, subjectsToForget } from '../key-store.ts'
 
@@ -62,7 +63,7 @@ export function createMemoryKeyStore(): KeyStore {
     return destroyed
   }
 
-  return {
+  const store: KeyStore = {
     isEmpty: () => keys.size === 0 && forgotten.size === 0,
     find: id => keys.get(id),
     keysFor: (subject, aggregate) =>
@@ -90,6 +91,7 @@ export function createMemoryKeyStore(): KeyStore {
     },
     close: () => Promise.resolve(),
   }
+  return closableKeyStore(store, 'in memory')
 }
 
 const stateOf = ({ key }: SubjectKey): 'live' | 'destroyed' => (key === null ? 'destroyed' : 'live')

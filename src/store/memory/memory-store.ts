@@ -14,6 +14,7 @@ import { entryBytes } from '../../raft/entry-bytes.ts'
 import type { HardState, LogReader } from '../../raft/raft.ts'
 import { type Block, checkBlock, encodeBlock } from '../block.ts'
 import { checkWrite, emptyHardState, storageIdIsReserved, storageIdSetting } from '../check-write.ts'
+import { closableStore } from '../closable-stores.ts'
 import { hashEntry } from '../hash-entry.ts'
 import { decodeRecord } from '../record-codec.ts'
 import { removedEntry, shortDigestIn, shortDigestOf } from '../removed-entry.ts'
@@ -77,7 +78,6 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
   const kinds = createEventKinds()
   const statistics = { events: 0, entries: 0, bytes: 0, freeBytes: 0, commits: 0 }
   let failure: Error | null = null
-  let closed = false
 
   const rowsOf = (partition: number): readonly Row[] => partitions.get(partition)?.rows ?? []
 
@@ -293,7 +293,6 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
 
   async function write(batch: StoreBatch): Promise<void> {
     if (failure !== null) throw failure
-    if (closed) throw new GlynError('SHUTTING_DOWN', 'store in memory: it is closed')
     try {
       apply(batch)
     } catch (error) {
@@ -427,11 +426,9 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
         .filter(({ aggregate }) => after === undefined || byKey(aggregate, after) > 0)
         .sort((a, b) => byKey(a.aggregate, b.aggregate))
         .slice(0, limit),
-    async close() {
-      closed = true
-    },
+    async close() {},
   }
-  return store
+  return closableStore(store)
 }
 
 interface CountedKind extends Omit<EventKind, 'first'> {

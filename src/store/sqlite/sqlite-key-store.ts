@@ -3,6 +3,7 @@ import { resolve } from 'node:path'
 import { entryPointUrl } from '../../core/entry-points.ts'
 import { GlynError } from '../../core/errors.ts'
 import { GuardedWorker } from '../../threads/guarded-worker.ts'
+import { closableKeyStore } from '../closable-stores.ts'
 import { createKeyFingerprints, firstOf } from '../key-fingerprints.ts'
 import type { KeyStore, SubjectKey } from '../key-store.ts'
 import { hasKeyFiles } from './key-files.ts'
@@ -58,9 +59,6 @@ export async function openSqliteKeyStore(init: SqliteKeyStoreInit): Promise<KeyS
   }
 
   function thread(): Promise<KeyThread> {
-    if (closing !== undefined) {
-      return Promise.reject(new GlynError('SHUTTING_DOWN', `keys ${directory}: the key store is closed`))
-    }
     // If opening fails, the next key tries again.
     opening ??= open(!hasKeyFiles(directory)).catch((error: unknown) => {
       opening = undefined
@@ -72,13 +70,12 @@ export async function openSqliteKeyStore(init: SqliteKeyStoreInit): Promise<KeyS
   async function close(): Promise<void> {
     const started = await opening?.catch(() => undefined)
     reader?.close()
-    reader = undefined
     await started?.close()
   }
 
   if (hasKeyFiles(directory)) await thread()
 
-  return {
+  const store: KeyStore = {
     isEmpty: () => items === 0,
     find: id => reader?.find(id),
     keysFor: (subject, { type, id }) =>
@@ -106,6 +103,7 @@ export async function openSqliteKeyStore(init: SqliteKeyStoreInit): Promise<KeyS
       return closing
     },
   }
+  return closableKeyStore(store, directory)
 }
 
 interface KeyThread {
@@ -166,7 +164,7 @@ async function startKeyThread(directory: string, note: (changes: KeyChanges) => 
         break
       }
       case 'closed':
-        fail(new GlynError('SHUTTING_DOWN', `keys ${directory}: the key store is closed`))
+        fail(new GlynError('SHUTTING_DOWN', `keys ${directory}: it is closed`))
         break
     }
   })

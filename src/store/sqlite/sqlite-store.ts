@@ -156,7 +156,7 @@ function createStore(components: {
     archivable,
     prefetch: prefetcher.prefetch,
     async fetch(blocks) {
-      const { message } = new HistoryOffloaded(blocks, reader.settings().get(archiveSetting))
+      const { message } = new HistoryOffloaded(blocks, read(() => reader.settings()).get(archiveSetting))
       if (fetching === undefined)
         throw new GlynError('UNAVAILABLE', `${message}: start this node with --archive again`)
       await fetching(blocks)

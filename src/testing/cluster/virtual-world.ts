@@ -1,5 +1,6 @@
 // The environment of complete nodes on virtual time: a clock, a network and disks in memory, and randomness from one seed.
 // `createTestCluster` and this project's own tests both start their nodes here, through `startNode`.
+
 import { v4 as uuidv4 } from 'uuid'
 import type { GlynNode } from '../../api/glyn-node.ts'
 import { readClusterSettings } from '../../cluster/node-settings.ts'
@@ -12,6 +13,7 @@ import type { NodeInternals, NodePorts } from '../../node/node-ports.ts'
 import type { NodeTuning } from '../../node/node-tuning.ts'
 import type { NodeOptions } from '../../options/node-options.ts'
 import type { DataDirectory } from '../../platform/data-directory.ts'
+import { closableKeyStore, closableStore } from '../../store/closable-stores.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
 import { createMemoryStore } from '../../store/memory/memory-store.ts'
@@ -101,6 +103,10 @@ export interface VirtualWorld {
 /** When there are more log lines, the older half is dropped. */
 const logLinesMax = 200_000
 
+/** Returns a store with the same methods, except that `close` leaves the original open. */
+const viewOf = <Store extends object>(store: Store): Store =>
+  new Proxy(store, { get: (_, name) => (name === 'close' ? async () => {} : Reflect.get(store, name)) })
+
 export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
   const { seed, startTimeMs = Date.UTC(2026, 0, 1) } = init
   const time = createVirtualTime()
@@ -169,8 +175,12 @@ export function createVirtualWorld(init: VirtualWorldInit): VirtualWorld {
         // Only the libp2p mesh needs the private key.
         const identity = { peerId: peerIdOf(name) } as DataDirectory['identity']
         const nothing = async (): Promise<void> => {}
-        const files = { path: null, databasePath: null, keep: nothing, close: nothing }
-        return { ...diskOf(name, packing), ...files, identity }
+        // The disk outlives its node, so only this node's view of it closes.
+        const disk = diskOf(name, packing)
+        const store = closableStore(viewOf(disk.store))
+        const keys = closableKeyStore(viewOf(disk.keys), `of ${name}`)
+        const close = (): Promise<void> => keys.close().then(store.close)
+        return { path: null, databasePath: null, keep: nothing, store, keys, identity, close }
       },
       async startMesh({ options }) {
         const mesh = network.createMesh({ peerId: peerIdOf(name), scope: options.scope })

@@ -4,6 +4,7 @@
 import type { PaceLimits } from '../../cluster/disk-pace.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { removedEventType } from '../../core/system-types.ts'
+import { closableKeyStore, closableStore } from '../../store/closable-stores.ts'
 import type { KeyStore } from '../../store/key-store.ts'
 import { createMemoryKeyStore } from '../../store/memory/memory-key-store.ts'
 import { createMemoryStore } from '../../store/memory/memory-store.ts'
@@ -107,7 +108,6 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
     const own = generation
     let waiting: Waiting[] = []
     let failure: unknown
-    let isClosed = false
     /** True until the process has received the result of the fsync. */
     let isBusy = false
     const syncs = createSyncCounter()
@@ -155,7 +155,6 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
 
     function write(batch: StoreBatch): Promise<void> {
       if (failure !== undefined) return Promise.reject(failure)
-      if (isClosed) return Promise.reject(new GlynError('SHUTTING_DOWN', 'store: it is closed'))
       return new Promise<void>((resolve, reject) => {
         waiting.push({ batch, resolve, reject })
         sync()
@@ -176,17 +175,15 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
     }
 
     const { takeBlocks: _, ...reads } = durable
-    return {
+    return closableStore({
       ...reads,
       location: `disk of ${init.storageId}`,
       write,
       prefetch,
       ...(takesBlocks ? { takeBlocks } : {}),
       syncs: () => syncs.times(isBusy ? time.now() - beganMs : 0),
-      async close() {
-        isClosed = true
-      },
-    }
+      async close() {},
+    })
   }
 
   function openKeys(process: SimulatedProcess): KeyStore {
@@ -202,11 +199,13 @@ export function createSimulatedDisk(init: SimulatedDiskInit): SimulatedDisk {
           }),
         )
       })
-    return {
+    const opened: KeyStore = {
       ...keys,
       join: known => synced(() => keys.join(known)),
       markRecorded: ids => synced(() => keys.markRecorded(ids)),
+      async close() {},
     }
+    return closableKeyStore(opened, `on the disk of ${init.storageId}`)
   }
 
   function hardenSome(group: readonly Waiting[]): void {

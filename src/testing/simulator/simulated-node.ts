@@ -311,15 +311,16 @@ export function createSimulatedNode(
       async openDirectory({ renewsIdentity }) {
         if (renewsIdentity && process === own) renewIdentity()
         const store = disk.open(own)
+        const keys = disk.openKeys(own)
         return {
           path: null,
           databasePath: null,
           // Only the libp2p mesh needs the private key.
           identity: { peerId } as DataDirectory['identity'],
           store,
-          keys: disk.openKeys(own),
+          keys,
           keep: async () => {},
-          close: () => store.close(),
+          close: () => keys.close().then(store.close),
         }
       },
       async startMesh() {

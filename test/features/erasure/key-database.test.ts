@@ -17,6 +17,13 @@ t.test('the memory adapter conforms', async t => {
   })
 })
 
+t.test('the memory adapter refuses calls once it is closed', async t => {
+  const database = createMemoryKeyDatabase(createMemoryKeyTables())
+  await database.close()
+  await database.close()
+  await t.rejects(database.owner(), { code: 'SHUTTING_DOWN' })
+})
+
 t.test('the URL names a schema, and its password is never shown', async t => {
   const database = await openKeyDatabase('postgres://app:hunter2@127.0.0.1:1/shop?mode=log&schema=keys')
   t.equal(database.location, 'postgres://127.0.0.1:1/shop?schema=keys')

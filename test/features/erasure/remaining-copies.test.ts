@@ -10,7 +10,6 @@ const copiesWith = (sources: Parameters<typeof viewOver>[0]): Promise<string[]> 
     ended: async () => [],
     readers: viewOver(sources),
     plainReasons: () => [],
-    closed: new AbortController().signal,
   })
 const running = (name: string, parked = 0) => ({ name, state: 'running', parked, held: 0 })
 
@@ -60,22 +59,3 @@ t.test('a handler whose file does not load is named', async t => {
     /^logs, traces/,
   ])
 })
-
-for (const step of ['queries', 'ended', 'consumers'])
-  t.test(`a node that stops during the step "${step}" reads nothing more`, async t => {
-    const [closing, steps] = [new AbortController(), []]
-    const recorded = name => () => {
-      steps.push(name)
-      if (name === step) closing.abort(new Error('stopped'))
-      return []
-    }
-    const listing = listLocalRemainingCopies({
-      aggregates: [{ type: 'customer', id: '1' }],
-      ended: recorded('ended'),
-      readers: { ...viewOver({}), queries: recorded('queries'), reportedConsumers: recorded('consumers') },
-      plainReasons: recorded('reasons'),
-      closed: closing.signal,
-    })
-    await t.rejects(listing, /stopped/)
-    t.equal(steps.at(-1), step)
-  })

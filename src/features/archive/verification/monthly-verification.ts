@@ -128,8 +128,6 @@ export class MonthlyVerification {
   }
 
   async #save(change: Partial<VerificationProgress> = {}): Promise<void> {
-    // A stopped node has closed its store.
-    this.#context.closed.throwIfAborted()
     this.#progress = { ...this.#progress, ...change, damaged: this.#context.known.refs() }
     await this.#context.members.save(this.#progress)
   }

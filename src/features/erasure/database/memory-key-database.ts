@@ -1,6 +1,8 @@
 // A key database in memory, for nodes on virtual time and as the reference model for the PostgreSQL adapter.
+
 import { GlynError } from '../../../core/errors.ts'
 import { type SubjectKey, subjectsToForget } from '../../../store/key-store.ts'
+import { refuseAfterClose } from '../../../time/refuse-after-close.ts'
 import { type KeyDatabase, type KeyDatabaseOwner, ownedByOther } from './key-database.ts'
 
 /** Plain data, so `structuredClone` makes a backup. */
@@ -58,7 +60,7 @@ export function createMemoryKeyDatabase(
     tables.keys.set(key.id, { key: { ...key, key: bytes }, revision: nextRevision() })
   }
 
-  return {
+  const database: KeyDatabase = {
     location,
     owner: async () => tables.owner,
     async create(owner) {
@@ -99,4 +101,13 @@ export function createMemoryKeyDatabase(
     polls: async () => tables.polls,
     async close() {},
   }
+  return refuseAfterClose(database, `key store ${location}`, {
+    owner: 'rejects',
+    create: 'rejects',
+    transfer: 'rejects',
+    join: 'rejects',
+    changes: 'rejects',
+    polls: 'rejects',
+    close: 'closes',
+  })
 }

@@ -1,8 +1,10 @@
 // Gives a simulated cluster an archive, a key copy and `--keep-local`, together with their faults and invariants.
+
 import { invariant } from '../../../core/assert.ts'
 import type { Clock } from '../../../core/clock.ts'
 import type { AggregateKey } from '../../../core/command.ts'
 import type { Position } from '../../../core/position.ts'
+import { closableStore } from '../../../store/closable-stores.ts'
 import type { SimulatedClient } from '../client.ts'
 import type { CommitOracle } from '../commit-oracle.ts'
 import type { Fleet } from '../fleet.ts'
@@ -167,7 +169,8 @@ export function createArchiveWorld(archivePlan: ArchivePlan, init: ArchiveWorldI
         createClusterId: () => clusterId,
         async openDirectory(request) {
           const directory = await ports.openDirectory(request)
-          return { ...directory, store: offloadingDiskOf(disk).open(directory.store) }
+          const store = closableStore(offloadingDiskOf(disk).open(directory.store))
+          return { ...directory, store, close: () => store.close().then(directory.close) }
         },
       }),
       openObjectStore: (location, peerId, process) =>
