@@ -52,7 +52,7 @@ export function findBinding(aggregates: AggregateBindings, type: string): Aggreg
     'UNKNOWN_AGGREGATE_TYPE',
     `no aggregate type ${JSON.stringify(type)}; allowed: ${list}${problems}${advice === undefined ? '' : `; ${advice}`}`,
     {
-      details: { allowed },
+      details: { allowed, ...(problems !== '' && { hasUnloadedFiles: true }) },
     },
   )
 }

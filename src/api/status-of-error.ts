@@ -1,5 +1,5 @@
 // Maps error codes to HTTP statuses.
-import type { ErrorCode } from '../core/errors.ts'
+import type { ErrorCode, GlynError } from '../core/errors.ts'
 
 /** The HTTP status of each error code. Clients should act on the code in the body; the status is for proxies and people. */
 export const statusOfError: Readonly<Record<ErrorCode, number>> = {
@@ -56,3 +56,7 @@ export const statusOfError: Readonly<Record<ErrorCode, number>> = {
 
 /** A domain rejection is an outcome, not an error. This status only makes it easy to recognise. */
 export const statusOfRejection = 422
+
+/** A type may exist in a file that has not loaded. A 404 would tell the sender of a webhook to give up. */
+export const statusOfFailure = ({ code, details }: Pick<GlynError, 'code' | 'details'>): number =>
+  code === 'UNKNOWN_AGGREGATE_TYPE' && Object(details).hasUnloadedFiles === true ? 503 : statusOfError[code]

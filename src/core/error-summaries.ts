@@ -25,7 +25,8 @@ export const errorSummaries: Readonly<Record<ErrorCode, ErrorSummary>> = {
     action: 'Pass an integer of 1 or more.',
   },
   UNKNOWN_AGGREGATE_TYPE: {
-    meaning: 'The node has not loaded an aggregate of this type.',
+    meaning:
+      "The node has not loaded an aggregate of this type. The status is 503 while an aggregate's file does not load.",
     action:
       'Check the spelling, and deploy the aggregate to every node. Services with different aggregates need separate clusters.',
     see: '[Deploying new code](../operate/deploying.md)',

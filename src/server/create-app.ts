@@ -4,7 +4,7 @@ import type { Http2Stream } from 'node:http2'
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import { parseJson } from '../api/command-request.ts'
 import { decodeText } from '../api/decode-text.ts'
-import { statusOfError } from '../api/status-of-error.ts'
+import { statusOfFailure } from '../api/status-of-error.ts'
 import { GlynError, isGlynError, toErrorBody } from '../core/errors.ts'
 import { mayBeRounded } from '../core/json.ts'
 import { limits } from '../core/limits.ts'
@@ -99,7 +99,7 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
     if (known.code === 'INTERNAL' && !isDisconnect(request, known)) {
       context.log.error({ ...fieldsOf(request), err: error }, 'an HTTP call failed')
     }
-    const status = isOtherType(known) ? 415 : statusOfError[known.code]
+    const status = isOtherType(known) ? 415 : statusOfFailure(known)
     if (status === 503 || status === 429) reply.header('retry-after', retryAfterOf(known))
     if (status === 401) reply.header('www-authenticate', 'Bearer realm="glyn-node"')
     if (status === 401 && request.method !== 'OPTIONS') exposeRefusal(reply, options)
