@@ -1,19 +1,24 @@
 // Imports a plugin file with a deadline, once per version of its content.
 
 import { basename } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { pathToFileURL } from 'node:url'
 import { fullMessage, GlynError } from '../core/errors.ts'
 import { showValue } from '../core/format.ts'
 import { errorLocationOf } from '../core/upcast.ts'
 import { realCodeDeadlines } from '../time/code-deadlines.ts'
 import { withHardDeadline } from '../time/waiting.ts'
 import { importHint } from './import-hint.ts'
+import { findSyntaxPosition, framesOfImport, type SyntaxPosition } from './import-stack.ts'
 import { inScope, noScope, type ScopeId } from './module-scope.ts'
-import { contentParameter, type PluginFile, plainStack } from './plugin-files.ts'
+import { contentParameter, type PluginFile } from './plugin-files.ts'
 import type { CodePart } from './plugin-parts.ts'
 import { installPluginResolution, markPlugin, partsLoadedFor } from './resolve-hook.ts'
 
 export const importTimeoutMsDefault = 10_000
+/** How often an import gets its time again. */
+const extensionsMax = 3
+/** A thread that was active for less than this share of the time has waited for the file's own promises. */
+const busyShareMin = 0.25
 
 /**
  * Returns the default export of a plugin. Throws PLUGIN_FAILED with the message `<file>: <cause>` for a syntax error, a
@@ -36,14 +41,20 @@ export async function importPlugin(
   const late = new GlynError('PLUGIN_FAILED', `${file}: its import did not finish within ${timeoutMs} ms`)
   let loaded: Record<string, unknown>
   try {
-    loaded = await withHardDeadline(realCodeDeadlines, timeoutMs, () => import(url), { late: () => late })
+    loaded = await withHardDeadline(realCodeDeadlines, timeoutMs, () => import(url), {
+      late: () => late,
+      isExtended: extendWhileBusy(),
+    })
   } catch (cause) {
     if (cause === late) throw late
-    throw new GlynError(
-      'PLUGIN_FAILED',
-      `${file}: ${describeImportError(cause, file, partsOfImported(plugin, scope))}${cause instanceof Error ? importHint(cause, file) : ''}`,
-      { cause },
-    )
+    const parts = partsOfImported(plugin, scope)
+    const files = parts.map(part => part.file)
+    const position = isSyntaxError(cause) ? await findSyntaxPosition(cause, files) : undefined
+    const hint = cause instanceof Error ? importHint(cause, file) : ''
+    const what = describeImportError(cause, { file, parts, position })
+    const failure = new GlynError('PLUGIN_FAILED', `${file}: ${what}${hint}`, { cause })
+    failure.stack = [`${failure.name}: ${failure.message}`, ...framesOfImport(cause, position)].join('\n')
+    throw failure
   }
   if (!('default' in loaded)) {
     const names = Object.keys(loaded).join(', ')
@@ -51,6 +62,18 @@ export async function importPlugin(
     throw new GlynError('PLUGIN_FAILED', `${file}: no default export; ${found}`)
   }
   return loaded['default']
+}
+
+/** A busy machine misses the deadline with correct files, and nothing else loads the main thread's files again. */
+function extendWhileBusy(): () => boolean {
+  let extensions = 0
+  let since = performance.eventLoopUtilization()
+  return () => {
+    const { utilization } = performance.eventLoopUtilization(since)
+    since = performance.eventLoopUtilization()
+    extensions += 1
+    return utilization >= busyShareMin && extensions <= extensionsMax
+  }
 }
 
 /**
@@ -84,20 +107,32 @@ export function partsOfImported(plugin: PluginFile, scope: ScopeId = noScope): r
   return parts.length === 0 ? [{ file: plugin.file, hash: plugin.contentHash, isLinked: false }] : parts
 }
 
+const isSyntaxError = (error: unknown): error is Error =>
+  error instanceof SyntaxError ||
+  (error instanceof Error && (error as NodeJS.ErrnoException).code === 'ERR_INVALID_TYPESCRIPT_SYNTAX')
+
 /** The error may come from any part of the plugin: `file` itself or one of its imports. */
-function describeImportError(error: unknown, file: string, parts: readonly Pick<CodePart, 'file'>[]): string {
+function describeImportError(
+  error: unknown,
+  {
+    file,
+    parts,
+    position,
+  }: {
+    readonly file: string
+    readonly parts: readonly Pick<CodePart, 'file'>[]
+    readonly position: SyntaxPosition | undefined
+  },
+): string {
   if (!(error instanceof Error))
     return `the module threw ${typeof error === 'string' ? showValue(error) : fullMessage(error)}`
   const { code } = error as NodeJS.ErrnoException
   if (code === 'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING') {
     return 'Node.js does not run .ts files under node_modules; copy the directory elsewhere (glyn-node init)'
   }
-  if (error instanceof SyntaxError || code === 'ERR_INVALID_TYPESCRIPT_SYNTAX') {
-    const [, url, line] = /^(file:\S+?):(\d+)$/m.exec(plainStack(error) ?? '') ?? []
-    if (url === undefined) return `syntax error: ${error.message}`
-    const found = fileURLToPath(url)
-    return `syntax error at line ${line}${found === file ? '' : ` of ${found}`}: ${error.message}`
-  }
+  if (position !== undefined)
+    return `syntax error at line ${position.line}${position.file === file ? '' : ` of ${position.file}`}: ${error.message}`
+  if (error instanceof SyntaxError) return `syntax error: ${error.message}`
   const location = errorLocationOf(error)
   const isOfParts = parts.some(part => location.startsWith(` (${basename(part.file)}:`))
   return `${error.name === 'Error' ? '' : `${error.name}: `}${fullMessage(error)}${isOfParts ? location : ''}`

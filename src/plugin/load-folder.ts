@@ -81,8 +81,7 @@ export async function loadPluginFolder<Definition>(
   return { loaded, failed, ignored, parts: [...read.values()], partsByFile }
 }
 
-/** Uses the stack of the plugin's own error, if there is one. */
 function toFailure(file: string, error: unknown): FailedFile {
   if (!(error instanceof GlynError)) return failureOf(file, 'failed', error)
-  return { file, message: error.message, stack: plainStack(error.cause) }
+  return { file, message: error.message, stack: error.cause === undefined ? null : plainStack(error) }
 }
