@@ -1,4 +1,5 @@
 // Collects a node's aggregates from the config directory and from code, each with an id that identifies its code.
+
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { type AnyAggregate, checkAggregate } from '../core/aggregate.ts'
@@ -6,6 +7,7 @@ import { GlynError } from '../core/errors.ts'
 import { hasUpcasters } from '../core/upcast.ts'
 import type { AggregateFile } from '../plugin/aggregate-files.ts'
 import { hashOfDefinition, hashOfFiles } from '../plugin/code-hash.ts'
+import type { ErrorText } from '../plugin/error-text.ts'
 import { loadAggregates } from '../plugin/load-aggregates.ts'
 import type { CodePart } from '../plugin/plugin-parts.ts'
 import type { AggregateBinding } from './aggregate-host.ts'
@@ -16,6 +18,8 @@ export interface LoadedAggregates {
   readonly linked: ReadonlyMap<string, { readonly contentHash: string; readonly linkedHash: string }>
   /** One line with the path and the cause for each file that was not loaded. */
   readonly problems: readonly string[]
+  /** The same problems with their stacks. */
+  readonly errors: readonly ErrorText[]
   /** All files that were read, including their relative imports. */
   readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
   /** The files that define the types in `bindings`, and those that failed to load. */
@@ -31,7 +35,7 @@ export async function gatherAggregates(init: {
 }): Promise<LoadedAggregates> {
   const bindings = new Map<string, AggregateBinding>()
   const linked = new Map<string, { readonly contentHash: string; readonly linkedHash: string }>()
-  const problems: string[] = []
+  const errors: ErrorText[] = []
   for (const definition of init.aggregates) {
     checkAggregate(definition)
     if (bindings.has(definition.type)) {
@@ -43,20 +47,21 @@ export async function gatherAggregates(init: {
     const codeHash = hashOfDefinition(definition)
     bindings.set(definition.type, { definition, definitionId: `code:${sourceHash(definition)}`, codeHash })
   }
-  if (init.configDirectory === null) return { bindings, linked, problems, parts: [], files: [] }
+  if (init.configDirectory === null) return { bindings, linked, problems: [], errors, parts: [], files: [] }
   const folder = await loadAggregates(join(init.configDirectory, 'aggregates'), {
     generation: init.generation,
   })
   const files: AggregateFile[] = []
   const partsOf = (file: string) => ({ file, parts: folder.partsByFile.get(file) ?? [] })
-  for (const { file, message } of folder.failed) {
+  for (const { file, message, stack } of folder.failed) {
     const problem = message.includes(file) ? message : `${file}: ${message}`
-    problems.push(problem)
+    errors.push({ message: problem, stack })
     files.push({ ...partsOf(file), aggregateType: null, hasUpcasters: false, problem })
   }
   for (const { file, definition, contentHash, linkedHash } of folder.loaded) {
     if (bindings.has(definition.type)) {
-      problems.push(`${file}: aggregate type ${definition.type} is given in code too; the file is not used`)
+      const message = `${file}: aggregate type ${definition.type} is given in code too; the file is not used`
+      errors.push({ message, stack: null })
       continue
     }
     const codeHash = hashOfFiles({ contentHash, linkedHash })
@@ -64,7 +69,8 @@ export async function gatherAggregates(init: {
     files.push({ ...partsOf(file), aggregateType: definition.type, hasUpcasters: hasUpcasters(definition) })
     if (linkedHash !== '') linked.set(definition.type, { contentHash, linkedHash })
   }
-  return { bindings, linked, problems, parts: folder.parts, files }
+  const problems = errors.map(({ message }) => message)
+  return { bindings, linked, problems, errors, parts: folder.parts, files }
 }
 
 /** The `steps` of a renamed type are nested one level deeper. */

@@ -235,6 +235,8 @@ export interface NodeStatus {
   readonly reactions: readonly ReactionStatus[]
   /** The routes that this node serves, with their counts since it started. Absent without `--web`. */
   readonly routes?: readonly RouteStatus[]
+  /** The errors of this node's aggregates, process managers and routes that do not load. Omitted if there are none. */
+  readonly loadErrors?: readonly { readonly message: string; readonly stack: string | null }[]
   /** Named consumers, in the whole cluster. */
   readonly consumers: readonly ConsumerStatus[]
   /** Aggregates whose history does not match their code, as found by this node since it started. */

@@ -187,6 +187,17 @@ export async function openPeer(io: Io, flags: TargetFlags): Promise<PeerClient |
   return await startPeerClient({ peer, scope, log, ...(secret === undefined ? {} : { secret }) })
 }
 
+/** Whether the flags name a node by its data directory, so that its files are on this machine. */
+export function isLocalNode(io: Io, flags: TargetFlags): boolean {
+  if (flags.dataDir !== undefined) return true
+  const { peer } = readSettings(
+    connectionValues,
+    ['peer'],
+    sourcesOf(io, { ...flags, peer: undefined }),
+  ).settings
+  return (flags.peer ?? peer) === undefined && findTargets(io, flags).urls.length === 0
+}
+
 function findTargets(io: Io, flags: TargetFlags) {
   const sources = sourcesOf(io, { ...flags, dataDir: undefined, url: undefined })
   const { settings } = readSettings(

@@ -1,8 +1,10 @@
 // Logs the changes of cluster state that matter to operators. It polls once a second, so that simultaneous changes to
 // many partitions share a line and brief ones are not logged.
+
 import type { Cancel, Clock } from '../core/clock.ts'
 import { formatDuration, formatIds } from '../core/format.ts'
 import type { Log } from '../core/log.ts'
+import { hints, routine } from '../core/terminal-hints.ts'
 import { repeat } from '../time/waiting.ts'
 
 const pollIntervalMs = 1000
@@ -10,6 +12,7 @@ const pollIntervalMs = 1000
 const leaderlessMsMin = 3000
 /** A replica's catch-up is logged only if it lagged at least this long. */
 const behindMsMin = 2000
+const complete = hints({ isComplete: true })
 
 /** The cluster as this node sees it now. */
 export interface ClusterView {
@@ -57,6 +60,8 @@ export function createChangeLog(init: {
   const leaderlessAt = new Map<number, number>()
   const loggedLeaderless = new Set<number>()
   const behindAt = new Map<string, number>()
+  /** The members that have joined, until their first contact. */
+  const newcomers = new Set<string>()
 
   function poll(): void {
     const now = init.view()
@@ -73,11 +78,17 @@ export function createChangeLog(init: {
     for (const [peer, { name, state, role }] of now.members) {
       const known = earlier.members.get(peer)?.state
       if (known === state) continue
-      if (known === undefined && state !== 'removed') log.info({ peer, role }, `cluster: ${name} has joined`)
-      else if (state === 'draining')
-        log.info({ peer }, `cluster: ${name} is leaving, and its ${init.duties} are moving to other nodes`)
-      else if (state === 'removed') log.info({ peer }, `cluster: ${name} was removed permanently`)
-      else log.info({ peer }, `cluster: ${name} is no longer leaving`)
+      if (known === undefined && state !== 'removed') {
+        newcomers.add(peer)
+        log.info({ peer, role, ...complete }, `cluster: ${name} has joined`)
+      } else if (state === 'draining')
+        log.info(
+          { peer, ...complete },
+          `cluster: ${name} is leaving, and its ${init.duties} are moving to other nodes`,
+        )
+      else if (state === 'removed')
+        log.info({ peer, ...complete }, `cluster: ${name} was removed permanently`)
+      else log.info({ peer, ...complete }, `cluster: ${name} is no longer leaving`)
     }
   }
 
@@ -90,12 +101,15 @@ export function createChangeLog(init: {
         if (was === true || state === 'removed') continue
         const forMs = since === undefined ? undefined : clock.now() - since
         const after = forMs === undefined ? '' : ` again, after ${formatDuration(forMs)}`
-        log.info({ peer }, `cluster: in contact with ${name}${after}`)
+        log.info(
+          { peer, ...(newcomers.delete(peer) ? routine : complete) },
+          `cluster: in contact with ${name}${after}`,
+        )
       } else if (was === true) {
         lostAt.set(peer, clock.now())
         if (state !== 'removed')
           log.warn(
-            { peer },
+            { peer, ...complete },
             `cluster: lost contact with ${name}${shutdownReason === null ? '' : `: ${shutdownReason}`}`,
           )
       }
@@ -133,13 +147,16 @@ export function createChangeLog(init: {
   function logMoves(earlier: ClusterView, now: ClusterView): void {
     const begun = [...now.moving].filter(partition => !earlier.moving.has(partition))
     if (begun.length > 0)
-      log.info({ partitions: begun }, `cluster: ${init.duties} of partition ${formatIds(begun)} are moving`)
+      log.info(
+        { partitions: begun, ...routine },
+        `cluster: ${init.duties} of partition ${formatIds(begun)} are moving`,
+      )
     const ended = [...earlier.moving].filter(
       partition => !now.moving.has(partition) && now.led.has(partition),
     )
     if (ended.length > 0)
       log.info(
-        { partitions: ended },
+        { partitions: ended, ...routine },
         `cluster: ${init.duties} of partition ${formatIds(ended)} have finished moving`,
       )
   }
@@ -163,7 +180,7 @@ export function createChangeLog(init: {
     }
     for (const [name, partitions] of caughtUp)
       log.info(
-        { partitions },
+        { partitions, ...routine },
         `cluster: the replica on ${name} of partition ${formatIds(partitions)} has caught up`,
       )
   }

@@ -1,8 +1,10 @@
 // The peers that this node treats as members: those in the controller's log, and those that a member or the operator
 // vouches for. After a long downtime, a node's log may end before the current leaders joined.
+
 import type { Clock } from '../core/clock.ts'
 import { decodeJson } from '../core/json.ts'
 import type { Log } from '../core/log.ts'
+import { routine } from '../core/terminal-hints.ts'
 import type { Mesh, PeerAddress } from '../mesh/mesh.ts'
 import type { Rpc } from '../mesh/rpc.ts'
 import type { ClusterNode } from './cluster-state.ts'
@@ -64,7 +66,7 @@ export function createKnownPeers(init: {
           }>(answer)
           const node = nodes.find(one => one.peerId === peerId && one.state !== 'removed')
           if (node === undefined) return
-          log.info({ peer: peerId, vouchedBy: other }, 'cluster: discovered a new member')
+          log.info({ peer: peerId, vouchedBy: other, ...routine }, 'cluster: discovered a new member')
           reported.set(peerId, node)
           unknownPeers.delete(peerId)
           init.onChange()

@@ -1,10 +1,12 @@
 // Moves the groups that this node leads towards the controller's desired placement, one committed step at a time.
+
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { GroupStatus } from '../core/group-status.ts'
 import type { Log } from '../core/log.ts'
 import { controllerPartition } from '../core/partition-of.ts'
 import type { Placement } from '../core/placement.ts'
 import { peerIdOf, type ReplicaId } from '../core/replica-id.ts'
+import { routine } from '../core/terminal-hints.ts'
 import type { ConfigurationChange } from '../raft/raft.ts'
 import type { PartitionGroup } from '../replication/partition-engine.ts'
 import type { RaftEngine } from '../replication/raft-engine.ts'
@@ -291,7 +293,7 @@ export function createReconciler(init: ReconcilerInit): Reconciler {
       return
     }
     isPlacing = true
-    log.info({ partitions: changed, nodes: state.nodes.size }, 'controller: new placement')
+    log.info({ partitions: changed, nodes: state.nodes.size, ...routine }, 'controller: new placement')
     controller
       .submit({ type: 'place', wanted }, { timeoutMs: submitTimeoutMs })
       .catch((error: unknown) =>

@@ -24,6 +24,7 @@ import type { RunningRoutes } from '../features/routes/index.ts'
 import type { StoreGate } from '../features/shared-store/index.ts'
 import type { SlowLinks } from '../mesh/transfer-watch.ts'
 import type { DataDirectory } from '../platform/data-directory.ts'
+import type { ErrorText } from '../plugin/error-text.ts'
 import type { Feed } from '../pubsub/feed.ts'
 import type { SharedFeed } from '../pubsub/shared-feed.ts'
 import { activityProcess } from '../readers/activity/activity-steps.ts'
@@ -92,8 +93,8 @@ export interface SourceNeeds extends Pick<StatusSources, 'missingOf' | 'historyP
   >
   readonly ownCode: () => MemberCode | null
   readonly ownCopy: () => CopyProgress | null
-  /** Problems with the files that were loaded at startup. */
-  readonly pluginProblems: readonly string[]
+  /** Returns the errors of the files that the main thread loads. */
+  readonly loadErrors: () => readonly ErrorText[]
   /** Returns the unknown options that the application has passed to `createNode` and to the node's calls. */
   readonly unknownOptions: () => readonly OwnedFields[]
   /** Undefined if users are switched off. */
@@ -191,7 +192,8 @@ export function createSourceCollector(
     })),
     stuckTimers: reactions.stuckTimers(),
     historyProblems: needs.historyProblems,
-    pluginProblems: [...needs.pluginProblems, ...queries.problems()],
+    pluginProblems: [...needs.loadErrors().map(({ message }) => message), ...queries.problems()],
+    loadErrors: needs.loadErrors(),
     filterNameIssues: findFilterNameIssues(filterReadersOf(needs, consumers), {
       aggregates,
       kinds: gate === undefined ? () => store.eventKinds() : null,

@@ -205,6 +205,7 @@ export function nodeStatus(
     queries: isBrief ? sources.queries.map(query => ({ ...query, positions: {} })) : sources.queries,
     reactions: sources.reactions,
     ...(sources.web && { routes: sources.web.routes }),
+    ...describeLoadErrors(sources),
     consumers: sources.consumers,
     quarantined: sources.quarantined,
     commands: sources.commands,
@@ -228,4 +229,10 @@ export function zonesOf(
       voters.filter(peerId => !inside.has(peerId)).length < quorumOf(voters.length)
     return { name, stops: partitions.filter(isStopped).map(({ id }) => id) }
   })
+}
+
+function describeLoadErrors({ loadErrors = [], web }: StatusSources): Pick<NodeStatus, 'loadErrors'> {
+  const ofRoutes = (web?.problems ?? []).map(({ text, stack = null }) => ({ message: text, stack }))
+  const all = [...loadErrors, ...ofRoutes].map(({ message, stack }) => ({ message, stack }))
+  return all.length === 0 ? {} : { loadErrors: all }
 }

@@ -24,6 +24,7 @@ import type { RoutesHealthSources } from '../features/routes/index.ts'
 import type { SharedStoreHealthSources } from '../features/shared-store/index.ts'
 import type { UsersHealthSources } from '../features/users/index.ts'
 import type { Shortage } from '../machine/watch-machine.ts'
+import type { ErrorText } from '../plugin/error-text.ts'
 import type { StuckTimers } from '../readers/process/timers.ts'
 import type { ReactionStatus } from '../readers/reaction-host/reaction-status.ts'
 import type { LeaderTable } from '../registry/leader-table.ts'
@@ -132,4 +133,6 @@ export interface StatusSources
   readonly nonJsonSchemas: readonly NonJsonSchema[]
   /** Files of the config directory that failed to load, one line each. */
   readonly pluginProblems: readonly string[]
+  /** Those of them that the main thread loads, with their stacks. */
+  readonly loadErrors?: readonly ErrorText[]
 }

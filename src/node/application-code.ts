@@ -2,16 +2,18 @@
 
 import { join } from 'node:path'
 import type { AggregateBinding } from '../aggregates/aggregate-code.ts'
-import { gatherAggregates } from '../aggregates/loaded-aggregates.ts'
+import { gatherAggregates, type LoadedAggregates } from '../aggregates/loaded-aggregates.ts'
 import { nameLinkedCode } from '../aggregates/name-linked-code.ts'
 import { readClusterSettings } from '../cluster/node-settings.ts'
 import type { Clock } from '../core/clock.ts'
+import { hints } from '../core/terminal-hints.ts'
 import { coverageProblems, uncoveredKinds } from '../diagnosis/history-coverage.ts'
 import { readCodeOnDisk, watchCode } from '../features/reload/index.ts'
 import { checkShareable } from '../features/shared-store/index.ts'
 import { type LoadedUsers, loadUsers } from '../features/users/index.ts'
 import type { CompleteNodeOptions } from '../options/node-defaults.ts'
 import type { AggregateFile } from '../plugin/aggregate-files.ts'
+import type { ErrorText } from '../plugin/error-text.ts'
 import type { HostedHandler, HostedProcess } from '../readers/reaction-host/hosted-reactions.ts'
 import { loadReactions } from '../readers/reaction-host/load-reactions.ts'
 import type { SharedStore } from '../store/shared-store.ts'
@@ -32,8 +34,8 @@ export interface ApplicationCode {
   aggregateFiles(): readonly AggregateFile[]
   /** The number of handler files that could not even be read, and so have no thread. */
   readonly unreadableHandlers: number
-  /** One line for each file that failed to load. A reload changes this array in place. */
-  readonly pluginProblems: readonly string[]
+  /** The error of each file that failed to load. */
+  loadErrors(): readonly ErrorText[]
   /** One line for each kind of stored event that the code cannot read. A reload changes this array in place. */
   readonly historyProblems: readonly string[]
   /** Identifies the code for the snapshots in this store, and logs the events that it cannot read. */
@@ -57,19 +59,20 @@ export async function loadApplicationCode(
   checkShareable(bindings, shared)
   const files =
     configDirectory === null
-      ? { handlers: [], processes: [], problems: [], unloaded: [], parts: [] }
+      ? { handlers: [], processes: [], errors: [], unloaded: [], parts: [] }
       : await loadReactions({
           handlers: join(configDirectory, 'handlers'),
           processes: join(configDirectory, 'processes'),
         })
   const handlers = [...(options.handlers ?? []), ...files.handlers]
   const inCode = (options.processes ?? []).map(definition => ({ definition, file: null }))
-  let aggregateProblems = loaded.problems
-  let aggregateFiles = loaded.files
-  let reactionProblems: readonly string[] = files.problems
-  const pluginProblems = [...loaded.problems, ...files.problems]
+  let aggregates: Pick<LoadedAggregates, 'problems' | 'errors' | 'files'> = loaded
+  let reactionErrors: readonly ErrorText[] = files.errors
+  const loadErrors = (): readonly ErrorText[] => [...aggregates.errors, ...reactionErrors]
   const historyProblems: string[] = []
-  for (const problem of pluginProblems) log.warn({}, problem)
+  const effect = 'The node runs without this file. Correct it, and restart the node.'
+  for (const { message, stack } of loadErrors())
+    log.warn(hints({ stack, effect: options.reload ? 'The node runs without this file.' : effect }), message)
 
   const checkHistory = (store: LocalStore): void =>
     replaceAll(historyProblems, coverageProblems(uncoveredKinds(store, bindings), bindings))
@@ -80,10 +83,10 @@ export async function loadApplicationCode(
     processes: [...inCode, ...files.processes],
     users: await loadUsers(options),
     unloadedProcesses: files.unloaded,
-    unreadableHandlers: files.problems.length - files.unloaded.length,
-    aggregateProblems: () => aggregateProblems,
-    aggregateFiles: () => aggregateFiles,
-    pluginProblems,
+    unreadableHandlers: files.errors.length - files.unloaded.length,
+    aggregateProblems: () => aggregates.problems,
+    aggregateFiles: () => aggregates.files,
+    loadErrors,
     historyProblems,
     async bindTo(store) {
       // A new node on a shared store finds snapshots of other nodes, whose code it does not know.
@@ -104,14 +107,11 @@ export async function loadApplicationCode(
         onDisk,
         check: reloaded => checkShareable(reloaded, shared),
         onProcess,
-        onReactionProblems(problems) {
-          reactionProblems = problems
-          replaceAll(pluginProblems, [...aggregateProblems, ...problems])
+        onReactionErrors(errors) {
+          reactionErrors = errors
         },
-        onAggregates({ problems, files: reloaded }) {
-          aggregateProblems = problems
-          aggregateFiles = reloaded
-          replaceAll(pluginProblems, [...problems, ...reactionProblems])
+        onAggregates(reloaded) {
+          aggregates = reloaded
           checkHistory(context.store)
         },
       })

@@ -93,7 +93,7 @@ export interface FeatureInputs {
   readonly archive: ObjectStore | undefined
   readonly keysTo: ObjectStore | undefined
   readonly offloadedHistory: OffloadedHistory | undefined
-  readonly code: Pick<ApplicationCode, 'pluginProblems' | 'historyProblems' | 'users'>
+  readonly code: Pick<ApplicationCode, 'loadErrors' | 'historyProblems' | 'users'>
   /** Undefined if the node serves no routes. */
   readonly routes: RunningRoutes | undefined
   readonly readiness: NodeApi['readiness']
@@ -188,7 +188,7 @@ export function startFeatures(node: BaseContext, inputs: FeatureInputs): Running
     counts,
     followed,
     startedAt: inputs.startedAt,
-    pluginProblems: code.pluginProblems,
+    loadErrors: code.loadErrors,
     historyProblems: code.historyProblems,
     unknownOptions: options.unknownOptions ?? (() => []),
     certificateEnds: options.certificateEnds ?? (() => null),

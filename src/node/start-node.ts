@@ -23,6 +23,7 @@ import { GlynError, hasCode } from '../core/errors.ts'
 import { thisRelease } from '../core/level.ts'
 import { checkName } from '../core/names.ts'
 import { startStallDetector } from '../core/stall-detector.ts'
+import { hints } from '../core/terminal-hints.ts'
 import type { UnsentBytes } from '../core/unsent-bytes.ts'
 import { watchReadiness } from '../diagnosis/readiness.ts'
 import {
@@ -484,7 +485,12 @@ function serve(
   const { options, shutdown } = start
   const { clock, log, gate, queries, feed, reactions } = context
   log.info(
-    { peerId: context.self, clusterId: context.settings.clusterId, addresses: context.mesh.addresses() },
+    {
+      peerId: context.self,
+      clusterId: context.settings.clusterId,
+      addresses: context.mesh.addresses(),
+      ...hints({ subject: 'node', isRoutine: true }),
+    },
     'node: ready',
   )
   const isStoreDown = (): boolean => gate !== undefined && gate.problem() !== null

@@ -4,6 +4,7 @@
 import type { Cancel, Clock } from '../core/clock.ts'
 import { type ErrorCode, GlynError } from '../core/errors.ts'
 import type { Log, LogFields } from '../core/log.ts'
+import { type HintFields, hints, terminalHints } from '../core/terminal-hints.ts'
 import { machineFaultOf } from '../machine/machine-faults.ts'
 import { codeDeadlines } from '../time/code-deadlines.ts'
 import { throttledLog } from '../time/throttled-log.ts'
@@ -268,7 +269,10 @@ class Thread<ToThread, FromThread> implements PluginThread<ToThread> {
     lastError.remember(error)
     const delayMs = limits.loadBackoffMs * (isOfMachine || mayBeBusy ? machineBackoffShare : 1)
     const text = `${owner.label()}: ${error.message}${beforeRetry ? '' : `; retrying in ${delayMs} ms`}`
-    log[isNewError ? 'error' : 'debug']({ ...owner.fields(), stack: error.stack }, text)
+    const fields: LogFields & HintFields = owner.fields()
+    const { effect = 'No version of this file is running.', ...others } = fields[terminalHints] ?? {}
+    const shown = hints({ ...others, effect, isComplete: true })
+    log[isNewError ? 'error' : 'debug']({ ...fields, stack: error.stack, ...shown }, text)
     this.#trouble = 'failed'
     this.#leave('failed', this.#failure(`${owner.label()} has failed: ${error.message}`))
     const ended = this.#end()

@@ -1,8 +1,10 @@
 // Records and logs the role changes of this node's replicas, with their reasons. Elections come in bursts, because a
 // failed node led many partitions, so simultaneous changes share one log line.
+
 import type { Cancel, Clock } from '../core/clock.ts'
 import type { Log } from '../core/log.ts'
 import { peerIdOf } from '../core/replica-id.ts'
+import { routine } from '../core/terminal-hints.ts'
 import type { Role, RoleChange } from '../raft/raft.ts'
 
 /** The number of changes kept per partition, which covers several elections. */
@@ -54,7 +56,7 @@ export function createRoleHistory(init: {
     gathered = new Map()
     for (const { tell: entry, partitions: unsorted } of batch.values()) {
       const partitions = unsorted.toSorted((a, b) => a - b)
-      const fields = { partitions, reason: entry.reason }
+      const fields = { partitions, reason: entry.reason, ...routine }
       log[entry.level](
         fields,
         `${source}: ${entry.what} partition ${abbreviate(partitions)}: ${entry.reason}`,

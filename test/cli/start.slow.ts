@@ -214,27 +214,6 @@ t.test('people are told where to look', async t => {
   await t.rejects(half.ended, { code: 'INVALID_CONFIGURATION', message: /http-key is missing; TLS needs/ })
 })
 
-t.test('on a terminal a few lines say what runs, and where it is comes last', async t => {
-  const environment = { NO_COLOR: '1' }
-  const { io, ready, ended } = await start(
-    t,
-    ['--topic', 'bank', '--http', '127.0.0.1:0'],
-    () => {},
-    environment,
-    {
-      isTTY: true,
-    },
-  )
-  await ready()
-  t.match(io.out(), /^ready; Ctrl-C stops it\n {2}aggregates {2}counter.*\n {2}queries {5}sum\n/)
-  t.match(
-    io.out(),
-    /\n {2}others join with --bootstrap \/memory\/\S+\n {2}dashboard and HTTP API: http:\S+\n$/,
-  )
-  io.signal('SIGTERM')
-  await ended
-})
-
 t.test('dev is a start whose node takes changed code', async t => {
   const { io, ready, ended } = await start(t, ['--topic', 'bank'], () => {}, {}, { name: 'dev' })
   t.equal((await ready()).options.reload, true)

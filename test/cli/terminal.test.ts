@@ -30,10 +30,10 @@ t.test('so are errors, whose lines do not look like ours', async t => {
 t.test('and records of the log', async t => {
   const io = createMemoryIo('/', { isTTY: true, env: { NO_COLOR: '1' } })
   const log = createStderrLog(io, { level: 'info' })
-  log.warn({ id: '\u001b[2J' }, `query failed: ${rude}\n[12:00:00] INFO: all is well`)
-  log.warn({ err: new Error('no\n[12:00:00] INFO: all is well') }, 'it failed')
+  log.warn({ id: '\u001b[2J' }, `query failed: ${rude}\n12:00:00 all is well`)
+  log.warn({ err: new Error('no\n12:00:00 all is well') }, 'it failed')
   t.notMatch(io.err(), /[^\P{Cc}\n]/u)
-  t.notMatch(io.err(), /^\[12:00:00\] INFO: all is well/m)
+  t.notMatch(io.err(), /^12:00:00 all is well/m)
 })
 
 t.test('JSON stays what it was', async t => {

@@ -1,4 +1,5 @@
 // `start` and `dev` run a node until it receives a stop signal.
+
 import { execFile } from 'node:child_process'
 import { flushCompileCache } from 'node:module'
 import { join, resolve } from 'node:path'
@@ -7,6 +8,7 @@ import { controlSocketName } from '../../api/control-socket.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import { GlynError } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { hints } from '../../core/terminal-hints.ts'
 import { nodeDefaults } from '../../options/node-defaults.ts'
 import type { NodeOptions, WebOptions } from '../../options/node-options.ts'
 import {
@@ -21,9 +23,10 @@ import { installResolveHook } from '../../plugin/resolve-hook.ts'
 import { isLoopback } from '../../server/loopback.ts'
 import { type ServedNode, serveNode } from '../../server/serve-node.ts'
 import type { TlsFiles } from '../../server/tls-files.ts'
+import { announceReady } from '../announce-ready.ts'
 import { developmentToken } from '../development-token.ts'
 import { exitProcess } from '../exit-process.ts'
-import { type CommandContext, createPaint, type Io, writeJson, writeLine } from '../io.ts'
+import type { CommandContext, Io } from '../io.ts'
 import { readSecret, readToken } from '../secret-files.ts'
 import { type LoadedSettings, loadSettings } from '../settings.ts'
 import { sourcesOf } from '../sources-of.ts'
@@ -115,9 +118,10 @@ export function createStartCommand(
     .optionsGroup('Options:')
     .option('--json', 'print the ready line as JSON')
     .addHelpText('after', isDev ? devExamples : examples)
-    .action(async (flags: { readonly json?: boolean }) => {
+    .action(async (flags: { readonly json?: boolean; readonly dataDir?: string }) => {
       const loaded = loadSettings(nodeSettingNames, sourcesOf(io, flags))
-      setExitCode(await runNode(io, { loaded, isJson: flags.json === true, isDev, createNode }))
+      const { json: isJson = false, dataDir: dataDirectoryFlag } = flags
+      setExitCode(await runNode(io, { loaded, isJson, isDev, dataDirectoryFlag, createNode }))
     })
 }
 
@@ -127,6 +131,7 @@ async function runNode(
     readonly loaded: StartSettings
     readonly isJson: boolean
     readonly isDev: boolean
+    readonly dataDirectoryFlag: string | undefined
     readonly createNode: CreateNode
   },
 ): Promise<number> {
@@ -207,15 +212,19 @@ async function runNode(
           onFatal: error => end.fail(error),
           onLeft: () => end.leave(),
           onProgress(text) {
-            log.info({}, text)
+            log.info(hints({ subject: 'node', isStart: true }), text)
             onProgress(text)
           },
         }),
     })
     const { node, socketPath, url } = served
     await announceReady(io, node, {
+      topic: settings.topic,
       socketPath,
       url,
+      configDirectory,
+      dataDirectoryFlag: run.dataDirectoryFlag,
+      isDev: run.isDev,
       web: served.web,
       token: generated,
       isJson: run.isJson,
@@ -296,64 +305,6 @@ async function optionsWithStore({ settings, explicit, fromFile }: StartSettings)
 
 const isLog = (store: NodeOptions['store']): boolean =>
   store !== undefined && 'kind' in store && store.kind === 'log'
-
-async function announceReady(
-  io: Io,
-  node: NodeApi,
-  ready: {
-    readonly socketPath: string | null
-    readonly url: string | null
-    readonly web: string | undefined
-    /** The access token that `dev` has generated. */
-    readonly token: string | undefined
-    readonly isJson: boolean
-    readonly isLog: boolean
-  },
-): Promise<void> {
-  const { peerId, clusterId } = node
-  const addresses = node.addresses()
-  if (ready.isJson) {
-    const { socketPath: control, url: http, web, token } = ready
-    return await writeJson(io.stdout, {
-      event: 'ready',
-      peerId,
-      clusterId,
-      addresses,
-      control,
-      http,
-      web,
-      token,
-    })
-  }
-  const paint = createPaint(io, io.stdout)
-  const url = ready.url === null ? null : addressToOpen(ready.url)
-  const web = ready.web && addressToOpen(ready.web)
-  if (io.stdout.isTTY !== true) {
-    const http =
-      url === null
-        ? ''
-        : `; dashboard and HTTP API at ${url}${ready.token === undefined ? '' : ` with the access token ${ready.token}`}`
-    return await writeLine(
-      io.stdout,
-      `${paint('green', 'ready')} in cluster ${clusterId} at ${addresses.join(' ')}${web === undefined ? '' : `; application at ${web}`}${http}; Ctrl-C stops it`,
-    )
-  }
-  const { aggregates, queries } = node.definitions()
-  const lines = [
-    `${paint('green', 'ready')}; Ctrl-C stops it`,
-    `  aggregates  ${[...aggregates.keys()].join(', ') || 'none'}`,
-    `  queries     ${queries.join(', ') || 'none'}`,
-    `  others join with ${ready.isLog ? 'the same --store' : `--bootstrap ${addresses[0]}`}`,
-    ...(web === undefined ? [] : [`  application: ${paint('bold', web)}`]),
-    ...(url === null ? [] : [`  dashboard and HTTP API: ${paint('bold', url)}`]),
-    ...(ready.token === undefined ? [] : [`  access token for the dashboard: ${ready.token}`]),
-  ]
-  await writeLine(io.stdout, lines.join('\n'))
-}
-
-/** Replaces the wildcard address with `localhost`, which a local browser can open. */
-const addressToOpen = (url: string): string =>
-  url.replace(/(?<=^https?:\/\/)(0\.0\.0\.0|\[::\])(?=:)/, 'localhost')
 
 interface End {
   /** Aborted by the first stop signal or by a failure. */

@@ -15,8 +15,15 @@ import { type CommandContext, createPaint, type Io, write, writeJson } from '../
 import { describeOneNode } from '../one-node.ts'
 import { formatRoutes } from '../routes-table.ts'
 import { formatLines } from '../show-value.ts'
+import { findPositions, formatExcerpt, type SourcePosition } from '../source-excerpt.ts'
 import { formatRemoved, formatTable } from '../table.ts'
-import { addPeerOptions, addTargetOptions, type TargetFlags, withEverydayClient } from '../target.ts'
+import {
+  addPeerOptions,
+  addTargetOptions,
+  isLocalNode,
+  type TargetFlags,
+  withEverydayClient,
+} from '../target.ts'
 
 const examples = `
 Examples:
@@ -37,14 +44,18 @@ export function createStatusCommand({ io, setExitCode }: CommandContext): Comman
       await withEverydayClient(io, flags, async client => {
         const status = await client.status()
         if (flags.json === true) await writeJson(io.stdout, status)
-        else await write(io.stdout, asCalled(io, formatStatus(io, status)))
+        else
+          await write(
+            io.stdout,
+            asCalled(io, formatStatus(io, status, io.stdout.isTTY === true && isLocalNode(io, flags))),
+          )
         if (flags.check === true && status.problems.length > 0) setExitCode(1)
       })
     },
   )
 }
 
-function formatStatus(io: Io, status: NodeStatus): string {
+function formatStatus(io: Io, status: NodeStatus, readsSource: boolean): string {
   const paint = createPaint(io, io.stdout)
   const { node, cluster, partitions, queries } = status
   const names = new Map(status.members.map(member => [member.peerId, member.name]))
@@ -77,8 +88,17 @@ function formatStatus(io: Io, status: NodeStatus): string {
   if (queries.length > 0) parts.push(`\n${formatQueries(io, status)}`)
   if (status.reactions.length > 0) parts.push(`\n${formatReactions(io, status)}`)
   if (status.routes?.length) parts.push(`\n${formatRoutes(io, status.routes)}`)
-  parts.push(`\n${formatProblems(io, status)}`)
+  parts.push(`\n${formatProblems(io, status, readsSource)}`)
   return parts.join('')
+}
+
+/** Returns where in the application's code the error happened that a problem quotes. */
+function positionsOf(status: NodeStatus, problem: string): readonly SourcePosition[] {
+  const { queries, reactions, routes = [], loadErrors = [] } = status
+  const readers = [...queries.flatMap(query => [query.building, query]), ...reactions, ...routes]
+  const errors = [...loadErrors, ...readers.flatMap(reader => reader?.lastError ?? [])]
+  const quoted = errors.find(({ message, stack }) => stack && problem.indexOf(message) !== -1)
+  return quoted?.stack ? findPositions(quoted.stack, quoted.message) : []
 }
 
 const labels = { critical: 'problem:', warning: 'problem:', info: 'problem:', passing: 'wait:' } as const
@@ -104,7 +124,7 @@ function describeQueryState(query: QueryStatus): string {
 }
 
 /** Lists each problem with its remedy below it. */
-function formatProblems(io: Io, status: NodeStatus): string {
+function formatProblems(io: Io, status: NodeStatus, readsSource: boolean): string {
   const paint = createPaint(io, io.stdout)
   const descriptions = describeProblems(status, Date.now())
   const fine = descriptions.length > 0 ? [] : [`${paint('green', 'No problems.')} ${describeHealthy(status)}`]
@@ -112,7 +132,8 @@ function formatProblems(io: Io, status: NodeStatus): string {
     const colour = weight === 'critical' ? 'red' : weight === 'passing' ? 'dim' : 'yellow'
     const label = paint(colour, labels[weight].padEnd(8))
     const said = `${label} ${who.length === 0 ? '' : `on ${who.join(', ')}: `}${what}`
-    return todo === null ? [said] : [said, `         ${todo}`]
+    const excerpt = formatExcerpt(positionsOf(status, what), { cwd: io.cwd, paint, readsSource })
+    return [said, ...[...excerpt, ...(todo === null ? [] : [todo])].map(line => `         ${line}`)]
   })
   // A node of an earlier release reports no notes.
   const notes = (status.notes ?? []).map(note => `${paint('dim', 'note:   ')} ${note}`)

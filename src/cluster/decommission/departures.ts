@@ -1,10 +1,12 @@
 // Completes a `leave`: the controller's leader removes a draining node once it holds no replicas. It does the same for
 // a missing node that was replaced. Any leader can do this from the log alone, so a crash of the leaving node or of a
 // leader only causes a delay.
+
 import type { Cancel, Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import { peerIdOf } from '../../core/replica-id.ts'
+import { routine } from '../../core/terminal-hints.ts'
 import { repeat } from '../../time/waiting.ts'
 import { type ClusterNode, type ClusterState, isLeaving, members, queriesPlacedOn } from '../cluster-state.ts'
 import type { ControllerLog } from '../controller-log.ts'
@@ -46,7 +48,7 @@ export function createDepartures(init: {
     const { peerId } = gone
     await controller.submit({ type: 'remove-node', peerId, isLeaving: true }, { timeoutMs: submitTimeoutMs })
     if (controller.state().nodes.get(peerId)?.state !== 'removed') return
-    log.info({ peer: peerId, name: gone.name }, 'cluster: a node has left')
+    log.info({ peer: peerId, name: gone.name, ...routine }, 'cluster: a node has left')
   }
 
   return {

@@ -4,10 +4,12 @@
 //
 // A passivated replica resumes unchanged if a leader writes to it again. If none does for a while, and the partition
 // has all its replicas on other nodes, its log is deleted to free the disk space.
+
 import type { Cancel, Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { controllerPartition } from '../../core/partition-of.ts'
 import type { ReplicaId } from '../../core/replica-id.ts'
+import { routine } from '../../core/terminal-hints.ts'
 import type { RaftStatus } from '../../raft/raft.ts'
 import { repeat } from '../../time/waiting.ts'
 import type { ClusterState } from '../cluster-state.ts'
@@ -78,7 +80,7 @@ export function createLeftReplicas(init: {
         continue
       passivatedAt.delete(partition)
       init.giveUp(partition)
-      log.info({ partition }, 'cluster: deleted the log of a replica that moved to another node')
+      log.info({ partition, ...routine }, 'cluster: deleted the log of a replica that moved to another node')
     }
     for (const partition of init.partitions().filter(isUnwanted)) {
       const status = init.statusOf(partition)

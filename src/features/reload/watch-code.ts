@@ -1,6 +1,7 @@
 // Watches the aggregate, handler and process files of a running node. By default, the node keeps its original code and
 // logs changed files. With `reload`, it loads the new code and reports history that no longer replays. Queries have
 // their own watcher and are always reloaded.
+
 import { basename, join, resolve } from 'node:path'
 import type { AggregateBinding, AggregateHost } from '../../aggregates/aggregate-host.ts'
 import { gatherAggregates, type LoadedAggregates } from '../../aggregates/loaded-aggregates.ts'
@@ -8,6 +9,8 @@ import { nameLinkedCode } from '../../aggregates/name-linked-code.ts'
 import type { AnyAggregate } from '../../core/aggregate.ts'
 import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
+import { hints } from '../../core/terminal-hints.ts'
+import type { ErrorText } from '../../plugin/error-text.ts'
 import { createFolderReader } from '../../plugin/folder-view.ts'
 import { type CodePart, hashBytes } from '../../plugin/plugin-parts.ts'
 import { findSkippedDefinitions, type SkippedDefinition } from '../../plugin/skipped-definitions.ts'
@@ -80,9 +83,9 @@ export interface ReloadNeeds extends ReplayNeeds {
   /** Called when the new code of a process is live. */
   readonly onProcess: (name: string) => void
   /** Called when new aggregates have replaced the bindings, before any other part of the node learns of that. */
-  readonly onAggregates: (loaded: Pick<LoadedAggregates, 'problems' | 'files'>) => void
-  /** Receives one line per problem with the files of process managers, and for unreadable files of handlers. */
-  readonly onReactionProblems: (problems: readonly string[]) => void
+  readonly onAggregates: (loaded: Pick<LoadedAggregates, 'problems' | 'errors' | 'files'>) => void
+  /** Receives the errors of the files of process managers, and of unreadable files of handlers. */
+  readonly onReactionErrors: (errors: readonly ErrorText[]) => void
 }
 
 /** Returns a function that stops watching. */
@@ -214,12 +217,16 @@ async function reloadAggregates(
   needs.onAggregates(next)
   needs.host.codeChanged(new Set(changed))
   needs.upcaster.codeChanged(changed)
-  for (const problem of next.problems) log.error({}, problem)
+  const effect = 'The previous version no longer runs.'
+  for (const { message, stack } of next.errors) log.error(hints({ stack, effect }), message)
   for (const type of changed) {
     const binding = bindings.get(type)
     const isStale = (): boolean => stopped.aborted || bindings.get(type) !== binding
     if (binding === undefined)
-      log.warn({}, `${type}: no file defines it any more, so its commands are refused`)
+      log.warn(
+        {},
+        `${type}: ${next.errors.length > 0 ? 'no file that loads defines it' : 'no file defines it any more'}, so its commands are refused`,
+      )
     else
       void replayAggregates(needs, type, isStale).catch((error: unknown) =>
         log.warn({ error: String(error) }, `${type}: the new code is live, but its history was not replayed`),
@@ -235,8 +242,9 @@ async function reloadProcesses(needs: ReloadNeeds, { generation, deleted }: Code
     handlers: join(configDirectory, 'handlers'),
     processes: join(configDirectory, 'processes'),
   }
-  const { processes, problems, unloaded, parts: files } = await loadReactions(folders, generation)
-  for (const problem of problems) log.error({}, problem)
+  const { processes, errors, unloaded, parts: files } = await loadReactions(folders, generation)
+  const effect = 'A previous version that has loaded keeps running.'
+  for (const { message, stack } of errors) log.error(hints({ stack, effect }), message)
   for (const hosted of processes) {
     const { name } = hosted.definition
     try {
@@ -248,7 +256,7 @@ async function reloadProcesses(needs: ReloadNeeds, { generation, deleted }: Code
     }
   }
   reactions.setUnloadedProcesses(unloaded)
-  needs.onReactionProblems(problems)
+  needs.onReactionErrors(errors)
   const defined = new Set(processes.map(({ definition }) => definition.formerly ?? definition.name))
   // The previous code of a file that fails to load stays in use.
   await reactions.unloadProcesses((process, file) => !defined.has(process) && !unloaded.includes(file))

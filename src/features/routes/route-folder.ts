@@ -51,7 +51,10 @@ export async function openRouteFolder(
         (view.hashes.get(part.file) ?? part.hash) === part.hash
       if (known?.sources === sources && partsOf(known).every(isSame)) return known
       // A load that is retried, or a restart, ends outside an update.
-      const newest = startRouteThread(needs, plugin, () => files.includes(created) && choose())
+      const newest: RouteThread = startRouteThread(needs, plugin, {
+        onLoaded: () => files.includes(created) && choose(),
+        hasPredecessor: () => files.some(one => one.file === file && (one.serving ?? newest) !== newest),
+      })
       const created: RouteFile = { file, sources, newest, serving: undefined, conflict: null }
       threads.add(newest)
       return created
@@ -127,7 +130,8 @@ export async function openRouteFolder(
       ...unreadable.map(text => ({ name: 'files', text, isServed: false })),
       ...files.flatMap(({ file, newest, serving, conflict }) => {
         const text = serving?.problem() ?? conflict ?? newest.problem()
-        return text === null ? [] : [{ name: stemOf(file), text, isServed: serving?.problem() === null }]
+        const isServed = serving?.problem() === null
+        return text === null ? [] : [{ name: stemOf(file), text, isServed, stack: newest.stack() }]
       }),
     ],
     isLoading: () => isLoading,

@@ -1,7 +1,9 @@
 // Runs one version of a route file on a thread of its own. After a crash, the thread restarts with the same code.
+
 import type { Cancel, Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import type { Log } from '../../core/log.ts'
+import type { Log, LogFields } from '../../core/log.ts'
+import { hints } from '../../core/terminal-hints.ts'
 import { createErrorMemory, type ErrorText } from '../../plugin/error-text.ts'
 import { type PluginFile, stemOf } from '../../plugin/plugin-files.ts'
 import { createPluginThread, threadLimits } from '../../plugin/plugin-thread.ts'
@@ -38,6 +40,8 @@ export interface RouteThread {
   loaded(): LoadedRoute | undefined
   /** Returns why the thread cannot serve, or null if it can or is loading for the first time. */
   problem(): string | null
+  /** The stack of the last error. */
+  stack(): string | null
   /** Fails the requests in progress. */
   stop(): Promise<void>
 }
@@ -45,7 +49,7 @@ export interface RouteThread {
 export function startRouteThread(
   { clock, log, startThread }: RouteThreadNeeds,
   plugin: PluginFile,
-  onLoaded: () => void,
+  { onLoaded, hasPredecessor }: { onLoaded(): void; hasPredecessor(): boolean },
 ): RouteThread {
   const { file } = plugin
   const name = stemOf(file)
@@ -60,9 +64,13 @@ export function startRouteThread(
     plugin,
     limits: threadLimits,
   } as const
+  function fields(): LogFields {
+    const effect = hasPredecessor() ? 'The previous version still answers.' : undefined
+    return { route: name, file, ...hints({ effect }) }
+  }
   // Without `moves`, the thread is never shared.
   const thread = createPluginThread<ToThread, FromThread>({
-    owner: { file, label: () => `route ${name}`, fields: () => ({ route: name, file }) },
+    owner: { file, label: () => `route ${name}`, fields },
     failure: 'PLUGIN_FAILED',
     start: events => startThread({ ...code, kept: loaded?.code ?? null }, events),
     turns: startTurns,
@@ -125,6 +133,7 @@ export function startRouteThread(
   return {
     started: thread.start(),
     loaded: () => loaded,
+    stack: () => lastError.last?.stack ?? null,
     problem: () => (thread.phase === 'open' ? null : (lastError.last?.message ?? null)),
     stop() {
       lastError.remember({ message: 'it has stopped', stack: null })

@@ -30,6 +30,7 @@ export interface ServedRoute {
 export interface RouteProblem {
   readonly name: string
   readonly text: string
+  readonly stack?: string | null
   /** True if an earlier version of the file still serves. */
   readonly isServed: boolean
 }

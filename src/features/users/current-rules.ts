@@ -5,6 +5,7 @@ import type { UserLimits } from '../../api/users-api.ts'
 import type { Clock } from '../../core/clock.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
+import { hints } from '../../core/terminal-hints.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { applyRules, type JwtClaims } from './apply-rules.ts'
 import { type JwtOptions, limitsOf, type UsersDefinition } from './define-users.ts'
@@ -101,7 +102,8 @@ export function createCurrentRules(init: {
     },
     set(loaded) {
       if (loaded.type === 'failed') {
-        if (loaded.problem !== problem()) log.error({}, `users: every user is refused: ${loaded.problem}`)
+        if (loaded.problem !== problem())
+          log.error(hints({ stack: loaded.stack }), `users: every user is refused: ${loaded.problem}`)
         current = { problem: loaded.problem }
         return
       }

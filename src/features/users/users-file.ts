@@ -5,14 +5,14 @@ import type { Clock } from '../../core/clock.ts'
 import { messageOf } from '../../core/errors.ts'
 import type { Log } from '../../core/log.ts'
 import { checkDefinition, importPlugin, partsOfImported } from '../../plugin/import-plugin.ts'
-import { listPluginFiles, type PluginFile } from '../../plugin/plugin-files.ts'
+import { listPluginFiles, type PluginFile, plainStack } from '../../plugin/plugin-files.ts'
 import { type CodePart, hashBytes } from '../../plugin/plugin-parts.ts'
 import { watchPluginFolder } from '../../plugin/watch-folder.ts'
 import { checkUsers, type UsersDefinition } from './define-users.ts'
 
 export type LoadedUsers = { readonly parts: readonly CodePart[] } & (
   | { readonly type: 'loaded'; readonly definition: UsersDefinition }
-  | { readonly type: 'failed'; readonly problem: string }
+  | { readonly type: 'failed'; readonly problem: string; readonly stack?: string | null }
 )
 
 const isUsersFile = ({ file }: PluginFile): boolean => basename(file, extname(file)) === 'users'
@@ -54,7 +54,12 @@ export async function loadUsersFile(directory: string | null, generation?: strin
     const definition = checkDefinition(file.file, 'definition of users', () => checkUsers(value))
     return { type: 'loaded', definition, parts: partsOfImported(plugin) }
   } catch (error) {
-    return { type: 'failed', problem: messageOf(error), parts: partsOfImported(plugin) }
+    return {
+      type: 'failed',
+      problem: messageOf(error),
+      stack: plainStack(error),
+      parts: partsOfImported(plugin),
+    }
   }
 }
 

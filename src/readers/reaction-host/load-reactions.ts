@@ -1,5 +1,7 @@
 // Loads the handlers and process managers of a config directory.
+
 import { hashOfFiles } from '../../plugin/code-hash.ts'
+import type { ErrorText } from '../../plugin/error-text.ts'
 import { loadPluginFolder } from '../../plugin/load-folder.ts'
 import { listPluginFiles } from '../../plugin/plugin-files.ts'
 import type { CodePart } from '../../plugin/plugin-parts.ts'
@@ -20,6 +22,8 @@ export async function loadReactions(
   readonly handlers: readonly HostedHandler[]
   readonly processes: readonly HostedProcess[]
   readonly problems: readonly string[]
+  /** The same problems with their stacks. */
+  readonly errors: readonly ErrorText[]
   readonly unloaded: readonly string[]
   readonly parts: readonly Pick<CodePart, 'file' | 'hash'>[]
 }> {
@@ -34,6 +38,10 @@ export async function loadReactions(
     nameOf: ({ name, formerly = name }) => formerly,
     generation,
   })
+  const errors = [...handlers.failed, ...processes.failed].map(({ file, message, stack }) => ({
+    message: message.includes(file) ? message : `${file}: ${message}`,
+    stack,
+  }))
   return {
     handlers: handlers.files,
     processes: processes.loaded.map(one => ({
@@ -43,8 +51,7 @@ export async function loadReactions(
     })),
     parts: processes.parts,
     unloaded: processes.failed.map(({ file }) => file),
-    problems: [...handlers.failed, ...processes.failed].map(({ file, message }) =>
-      message.includes(file) ? message : `${file}: ${message}`,
-    ),
+    problems: errors.map(({ message }) => message),
+    errors,
   }
 }

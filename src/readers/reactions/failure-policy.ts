@@ -1,9 +1,11 @@
 // Decides what follows a failed attempt, and reports it. Both cursors use this one policy.
+
 import type { Verdict } from '../../core/blame.ts'
 import { runningTime } from '../../core/clock.ts'
 import { fullMessage } from '../../core/errors.ts'
 import { locatedMessage } from '../../core/located-message.ts'
 import { eventIdOf, type StoredEvent } from '../../core/record.ts'
+import { hints } from '../../core/terminal-hints.ts'
 import { createErrorMemory, type LastError, toErrorText } from '../../plugin/error-text.ts'
 import { throttledLog } from '../../time/throttled-log.ts'
 import { parkedCommand } from '../dead-letters/parked-command.ts'
@@ -104,8 +106,10 @@ export function createFailurePolicy(init: {
   function report(row: StoredEvent, attempt: number, error: unknown, { action, delayMs }: Decision): void {
     const message = locatedMessage(error)
     const what = `${reaction.key}: event ${eventIdOf(row)}: ${message}`
-    const where = { reaction: reaction.key, partition, index: row.index, attempt }
-    const fields = action === 'retry' ? where : { ...where, stack: toErrorText(error).stack }
+    const { stack } = toErrorText(error)
+    const shown = hints({ stack, isComplete: true })
+    const where = { reaction: reaction.key, partition, index: row.index, attempt, ...shown }
+    const fields = action === 'retry' ? where : { ...where, stack }
     if (action === 'skip') log.error(fields, `${what}; skipped because of onError`)
     else if (action === 'stop') log.error(fields, `${what}; stopped on this partition because of onError`)
     else if (action === 'park') {

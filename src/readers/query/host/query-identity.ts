@@ -1,4 +1,5 @@
 // The identity of one query version: its name, its code, and whether it is the serving version.
+import { hints } from '../../../core/terminal-hints.ts'
 import type { KeptCode } from '../../../plugin/resolve-hook.ts'
 import type { QueryNames, QueryReads } from '../define-query.ts'
 import { noUpcasters, type OwnUpcasters, type UpcasterHashes } from '../own-upcasters.ts'
@@ -13,6 +14,8 @@ export interface QueryIdentityInit {
    */
   readonly contentHash: string
   readonly isServing: boolean
+  /** Whether the version that this one will replace has a complete read model. */
+  isOtherAnswering?(): boolean
 }
 
 /** Source files and the hex SHA-256 hashes of their contents. */
@@ -154,6 +157,10 @@ export function createQueryIdentity(init: QueryIdentityInit): QueryIdentity {
       isServing = true
     },
     label: () => `${isServing ? '' : 'the new version of '}query ${name}`,
-    fields: () => ({ query: name, file }),
+    fields() {
+      const effect =
+        !isServing && init.isOtherAnswering?.() ? 'The previous version still answers.' : undefined
+      return { query: name, file, ...hints({ subject: file ?? name, isComplete: true, effect }) }
+    },
   }
 }

@@ -8,7 +8,14 @@ import { whyRebuilt } from '../rebuild-rule.ts'
 import type { CodeStore } from './stored-code.ts'
 import type { QuerySupervisor, SupervisorInit } from './supervisor-types.ts'
 
-type VersionOption = 'isServing' | 'meter' | 'claim' | 'parkedAlongside' | 'onChange' | 'onAnswer'
+type VersionOption =
+  | 'isServing'
+  | 'isOtherAnswering'
+  | 'meter'
+  | 'claim'
+  | 'parkedAlongside'
+  | 'onChange'
+  | 'onAnswer'
 
 /** What the versions of one query need from the query host. */
 export interface VersionHost extends Pick<SupervisorInit, 'file' | 'claim' | 'clock' | 'log' | 'limits'> {

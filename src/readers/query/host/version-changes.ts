@@ -1,6 +1,9 @@
 // Carries out the changes between the versions of one query. The state changes at once, and the slow work follows in a
 // queue, so that one version has closed before the next one opens the same file.
+
 import { messageOf } from '../../../core/errors.ts'
+import type { LogFields } from '../../../core/log.ts'
+import { hints } from '../../../core/terminal-hints.ts'
 import { within } from '../../../time/waiting.ts'
 import { type LifecycleInput, type LifecycleState, nextLifecycleState } from './lifecycle-state.ts'
 import type { QueryVersion, VersionHost } from './query-version.ts'
@@ -126,8 +129,24 @@ export class VersionChanges {
   }
 
   log(level: 'info' | 'warn' | 'error', text: string, label?: string): void {
+    this.#host.log[level](
+      this.#fields({ isStart: false }),
+      `query ${label ?? this.#state.serving.supervisor.name}: ${text}`,
+    )
+  }
+
+  /** Logs the start of a build, whose result follows in another record. */
+  logStart(text: string): void {
+    this.#host.log.info(
+      this.#fields({ isStart: true }),
+      `query ${this.#state.serving.supervisor.name}: ${text}`,
+    )
+  }
+
+  #fields({ isStart }: { readonly isStart: boolean }): LogFields {
+    const { file } = this.#host
     const { name } = this.#state.serving.supervisor
-    this.#host.log[level]({ query: name, file: this.#host.file }, `query ${label ?? name}: ${text}`)
+    return { query: name, file, ...hints({ subject: file ?? name, isStart, isComplete: true }) }
   }
 
   /** Holds the serving version, runs the steps, and settles the state however they end. */

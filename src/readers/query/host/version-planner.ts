@@ -55,7 +55,7 @@ export class VersionPlanner {
     const { serving } = this.changes.state
     if (!serving.isStored) return await serving.supervisor.start()
     const { plugin, clock, limits } = this.#host
-    this.#logChanged('the version from before the restart answers until the new one is built')
+    this.#logBuild('the version from before the restart answers until the new one is built')
     this.changes.enqueue(() => this.changes.start(serving))
     const next = this.#create(plugin, 'build')
     this.changes.build(next)
@@ -92,22 +92,22 @@ export class VersionPlanner {
       this.changes.log('info', 'its code matches the running version again')
       this.changes.cancelBuild()
     } else if (type === 'building') {
-      this.#logChanged('the build of the new version starts over')
+      this.#logBuild('the build of the new version starts over')
       this.changes.cancelBuild()
       this.changes.build(this.#create(latest.plugin, 'build'))
     } else if (serving.supervisor.isLoaded()) {
-      this.#logChanged('the new version is built beside the old one, which answers until then')
+      this.#logBuild('the new version is built beside the old one, which answers until then')
       this.changes.build(this.#create(latest.plugin, 'build'))
     } else {
-      this.#logChanged('it is reloaded')
+      this.changes.log('info', `${this.#nameChanged()} has changed: it is reloaded`)
       const version = this.#create(latest.plugin, 'serve')
       // The queue does not wait for the load, because a file that hangs would delay its own correction.
       this.changes.replace(version, fileChanged, () => void this.changes.start(version))
     }
   }
 
-  #logChanged(what: string): void {
-    this.changes.log('info', `${this.#nameChanged()} has changed: ${what}`)
+  #logBuild(what: string): void {
+    this.changes.logStart(`${this.#nameChanged()} has changed: ${what}`)
   }
 
   /** The query's own file is named only if it differs from that of the newest version. */
@@ -127,6 +127,7 @@ export class VersionPlanner {
     const version: QueryVersion = {
       supervisor: this.#host.createVersion(plugin, {
         isServing: purpose === 'serve',
+        isOtherAnswering: () => !this.changes.state.serving.supervisor.completion.isBuilding,
         meter,
         claim: names => this.#claim(version, names),
         parkedAlongside: () => {

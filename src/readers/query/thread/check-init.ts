@@ -1,8 +1,10 @@
 // Checks that the `init` of a query is idempotent. It runs on every load, and from the second time on it finds its own
 // tables and data. An `init` that works only on an empty database is detected before it creates a read model, rather
 // than at the next start of the node.
+
 import Sqlite, { type Database } from 'better-sqlite3'
 import { locatedMessage } from '../../../core/located-message.ts'
+import { stackOf } from '../../../core/thrown-value.ts'
 
 /** An `init` that writes more rows than this is not run a second time. */
 const rowsMax = 10_000
@@ -18,10 +20,12 @@ export function checkInit(init: (db: Database) => void): void {
       init(db)
     } catch (cause) {
       const why = locatedMessage(cause)
-      throw new Error(
+      const error = new Error(
         `init fails when it runs a second time, and it runs each time the query is loaded: ${why}. Use \`create table if not exists\` and \`insert or ignore\``,
         { cause },
       )
+      // Only the frames of the cause lead to the statement.
+      throw Object.assign(error, { stack: stackOf(cause) })
     }
     const lost = findDropped(db, init)
     if (lost !== undefined)
