@@ -33,6 +33,8 @@ export interface ClaimedPaths {
 }
 
 export interface SupervisorInit {
+  /** Whether the version that this one will replace has a complete read model. */
+  isOtherAnswering?(): boolean
   /** A provisional name for status and logs, used until the file is loaded. */
   readonly name: string
   readonly file: string | null
