@@ -18,11 +18,11 @@ let hasWarned = false
 
 type Accepted = Socket & { readonly server?: Server; readonly _handle?: { readonly fd: number } | null }
 
-/** Call it before the server listens. It covers the second server that Fastify binds to the same port for `localhost`. */
+/** Call it before the server listens. It covers the second server on the same port for `localhost`. */
 export function keepDescriptorReserve(server: Server, listener: keyof typeof shares): void {
   const onSocket = (message: unknown): void => {
     const { socket } = message as { readonly socket: Accepted }
-    const count = readLimit()
+    const count = readDescriptorLimit()
     const reserve = Math.min(count / 4, 256) * shares[listener]
     if (descriptorOf(socket) < count - reserve) return
     const port = (server.address() as AddressInfo | null)?.port
@@ -61,7 +61,8 @@ export function orLastKnown<Address>(list: () => Address[]): () => Address[] {
   }
 }
 
-function readLimit(): number {
+/** Returns the limit of open files, or infinity if it is unknown. */
+export function readDescriptorLimit(): number {
   const readAtMs = performance.now()
   if (readAtMs - limit.readAtMs < limitAgeMsMax) return limit.count
   try {

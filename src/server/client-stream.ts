@@ -1,8 +1,10 @@
-// Writes a response at the pace of its client. What the client has not read yet counts towards the node's unsent bytes.
+// Writes a response at the pace of its client. What the client has not read yet counts towards the share of its
+// listener, or else towards the node's unsent bytes.
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Cancel } from '../core/clock.ts'
 import type { StreamKind, UnsentAccount, UnsentBytes } from '../core/unsent-bytes.ts'
+import { heldOf } from './budget/held-request.ts'
 import { onSocketClose } from './on-socket-close.ts'
 
 /** Long messages are written in slices, so that a slow client can be told from a stalled one. */
@@ -32,11 +34,13 @@ export class ClientStream {
   readonly #onFlushed = new Set<() => void>()
   readonly #stopListening: Cancel = () => {}
 
-  /** The headers must have been written. Without `unsent`, nothing is counted. */
+  /** The headers must have been written. `unsent` is undefined while the node starts. */
   constructor(response: ServerResponse, kind: StreamKind, unsent: UnsentBytes | undefined) {
     this.#response = response
     this.#socket = response.req.socket
-    this.#account = unsent?.open(kind, () => this.destroy())
+    // A large answer has waited for room in a queue of its own.
+    const held = kind === 'large-answer' ? undefined : heldOf(response.req)
+    this.#account = held?.openAccount(kind) ?? unsent?.open(kind, () => this.destroy())
     this.#stopListening = onSocketClose(this.#socket, () => this.#close())
   }
 

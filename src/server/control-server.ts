@@ -2,7 +2,6 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Server } from 'node:https'
-import type { AddressInfo } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { standingOf } from '../api/cluster-standing.ts'
@@ -22,18 +21,16 @@ import { createErrorBodyFor } from './browsers/hidden-errors.ts'
 import { createRestrictedTickets } from './browsers/restricted-tickets.ts'
 import { parseTicketOrigins } from './browsers/ticket-requests.ts'
 import { addTicketRoutes } from './browsers/ticket-routes.ts'
+import { guardListener } from './budget/guard-listener.ts'
+import { createListenerShare, type ListenerShare } from './budget/listener-share.ts'
 import { createCallers } from './callers.ts'
+import { trustProxies } from './client-address.ts'
 import { addClusterRoutes } from './cluster-routes.ts'
-import {
-  addRoutesForUsers,
-  createApp,
-  headerBytesMax,
-  headersMsMax,
-  idleMsMax,
-  keepAliveMsDefault,
-} from './create-app.ts'
+import { addRoutesForUsers, createApp } from './create-app.ts'
 import { addDashboardRoute } from './dashboard/dashboard-route.ts'
+import { headerBytesMax, headersMsMax, idleMsMax, keepAliveMsDefault } from './http-limits.ts'
 import { type OpenSockets, watchIdleSockets } from './idle-sockets.ts'
+import { listenOnHost } from './listen-on-host.ts'
 import { isLoopback } from './loopback.ts'
 import { createMetrics } from './metrics.ts'
 import { addOpenApiRoute } from './openapi-route.ts'
@@ -49,7 +46,7 @@ import type { WebListener } from './web/web-listener.ts'
 /** How long a closing server waits for calls in flight. The node has answered them by then. */
 const closeMsMax = 1000
 
-type Address = Pick<WebListener, 'host' | 'port' | 'tls'>
+type Address = Pick<WebListener, 'host' | 'port' | 'tls' | 'trustedProxies'>
 
 export interface ControlServerOptions {
   /** Omitted while the node is starting. Calls then get UNAVAILABLE with the startup progress. */
@@ -75,6 +72,8 @@ export interface ControlServerOptions {
   readonly accessLog?: boolean
   /** How long an idle connection is kept open. */
   readonly keepAliveMs?: number | undefined
+  /** The memory from which the listeners' shares are computed. Defaults to that of the machine or the container. */
+  readonly memoryBytes?: number
   readonly log: Log
 }
 
@@ -121,7 +120,8 @@ export async function createControlServer(options: ControlServerOptions): Promis
   let node = options.node ?? null
   let progress = 'the node is starting'
   const stop = new AbortController()
-  const metrics = createMetrics(() => node)
+  const shares: ListenerShare[] = []
+  const metrics = createMetrics(() => node, shares)
   const stallWatch = startStallDetector(systemClock, metrics.noteLoopDelay)
   const callers = createCallers(() => context.node())
   const tickets = createTickets({ token, callers })
@@ -165,6 +165,8 @@ export async function createControlServer(options: ControlServerOptions): Promis
     listeners.push({ app, isTcp, sockets: watchIdleSockets(app.server) })
   }
   const certificates: TlsWatch[] = []
+  /** They close what a TCP listener has besides its application. */
+  const closers: (() => unknown)[] = []
   /** Listens on TCP, and returns the URL. */
   async function listen(
     app: FastifyInstance,
@@ -172,13 +174,16 @@ export async function createControlServer(options: ControlServerOptions): Promis
     name: 'http' | 'web',
     first?: SecureContextOptions,
   ) {
-    const { host, port, tls: files } = at
+    const { host, tls: files, trustedProxies = [] } = at
     track(app, true)
+    const share = createListenerShare(name, log, options.memoryBytes)
+    shares.push(share)
+    closers.push(guardListener(app.server, share, trustProxies(trustedProxies)))
     if (files !== undefined && first !== undefined)
       certificates.push(watchTlsFiles(app.server as Server, { files, first, log, name }))
-    await app.listen({ host, port })
-    const bound = app.server.address() as AddressInfo
-    return `${files === undefined ? 'http' : 'https'}://${host.includes(':') ? `[${host}]` : host}:${bound.port}`
+    const { port, others } = await listenOnHost(app, at, log)
+    for (const other of others) closers.push(() => new Promise(resolve => other.close(resolve)))
+    return `${files === undefined ? 'http' : 'https'}://${host.includes(':') ? `[${host}]` : host}:${port}`
   }
   let releaseSocket: (() => Promise<void>) | undefined
   const refuseCalls = (): void => {
@@ -192,7 +197,7 @@ export async function createControlServer(options: ControlServerOptions): Promis
       for (const { sockets } of listeners) sockets.destroy()
     }, closeMsMax)
     try {
-      const closing = listeners.map(({ app }) => app.close())
+      const closing = [...listeners.map(({ app }) => app.close()), ...closers.map(close => close())]
       for (const { sockets } of listeners) sockets.close()
       for (const certificate of certificates) certificate.stop()
       await releaseSocket?.().catch((error: unknown) =>

@@ -13,6 +13,7 @@ import { addAggregateRoutes } from './aggregate-routes.ts'
 import { addBatchRoute } from './batch-route.ts'
 import { applyCors, exposeRefusal } from './browsers/cors.ts'
 import { checkTicketScope } from './browsers/ticket-routes.ts'
+import { heldOf } from './budget/held-request.ts'
 import { fieldsOf, logCalls, requestIdOf } from './call-log.ts'
 import {
   addCallRoutes,
@@ -28,7 +29,7 @@ import { addEventRoutes } from './event-routes.ts'
 import { refuseOtherCluster } from './expected-cluster.ts'
 import { countLongResponses } from './long-responses.ts'
 import { endHook, type Pending, whenReady } from './pending.ts'
-import { callOf, setLabel } from './request-route.ts'
+import { callOf, operationOf, setLabel } from './request-route.ts'
 import { createRequestTurns } from './request-turns.ts'
 import type { ServerContext } from './server-context.ts'
 import { isSplitPath, splitPathAdvice } from './split-path.ts'
@@ -38,16 +39,6 @@ import { addWatchRoute } from './watch-route.ts'
 
 /** Leaves room for a command's names and metadata beside its data. */
 const bodyBytesMax = 2 * limits.dataBytesMax
-/**
- * The timeout of a socket with no traffic and no call awaiting its response. Streams send heartbeats more often
- * (`streamHeartbeatMs`).
- */
-export const idleMsMax = 60_000
-export const headersMsMax = 10_000
-/** Longer than the 60 s of most load balancers, because the server must not be the side that closes first. */
-export const keepAliveMsDefault = 72_000
-/** Headers include the URL, which may hold two percent-encoded position tokens for the maximum number of partitions. */
-export const headerBytesMax = 128 * 1024
 /** Two names of 256 bytes, percent-encoded. */
 const parameterCharactersMax = 1024
 
@@ -113,10 +104,16 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
     // This comes before the access check, which would only tell a ticket's holder that the route is forbidden.
     if (request.is404 && isSplitPath(callOf(request))) return answerNoRoute(request, reply)
     refuseIfClosing(reply)
+    const held = heldOf(request.raw)
+    if (held?.isRefused === true)
+      throw new GlynError('OVERLOADED', 'the node has too many requests. Retry later')
     const diverted = options.divert?.(reply)
     if (diverted !== undefined) return void diverted.catch(done)
     if (options.isTcp && refuseOtherCluster(request, reply, context)) return
     const check = whenReady(options.authenticate(request), () => {
+      // Anyone may be able to sign up, so the public listener also counts its users.
+      if (held?.connection.share.name === 'http' && (operationOf(request)?.right ?? 'open') !== 'open')
+        held.connection.exempt()
       refuseUnknownParameters(request)
       refuseOtherType(request)
     })

@@ -8,9 +8,10 @@ import { routesOf } from '../api/routes-api.ts'
 import { isGlynError } from '../core/errors.ts'
 import type { Outcome } from '../core/outcome.ts'
 import { durationsMs, type Timing } from '../core/timings.ts'
+import type { ListenerShare } from './budget/listener-share.ts'
+import { metricsOfClients } from './client-metrics.ts'
 import { createLoopDelays, neverMs } from './loop-delays.ts'
 import { labelOf, routeOf } from './request-route.ts'
-import { metricsOfUnsent } from './unsent-metrics.ts'
 
 export interface Metrics {
   /** Counts and times the calls of a server. */
@@ -26,7 +27,10 @@ export interface Metrics {
 }
 
 /** Uses its own registry, so that two servers in one process do not conflict. */
-export function createMetrics(findNode: () => NodeApi | null): Metrics {
+export function createMetrics(
+  findNode: () => NodeApi | null,
+  shares: readonly ListenerShare[] = [],
+): Metrics {
   const registry = new Registry()
   const registers = [registry]
   collectDefaultMetrics({
@@ -77,7 +81,7 @@ export function createMetrics(findNode: () => NodeApi | null): Metrics {
       const isReady = node?.readiness().isReady === true
       const texts = [
         withoutWrongTypes(await registry.metrics()),
-        await metricsOfUnsent(node?.unsentBytes?.()),
+        await metricsOfClients(node?.unsentBytes?.(), shares),
         await metricsOfNode({ isReady, status, refused }),
         durationsOf(
           'glyn_command_seconds',

@@ -16,9 +16,12 @@ import type { CalledNode } from './route-calls.ts'
 import { disconnected, errorResponse, failureResponse, isRefusal } from './route-errors.ts'
 import { type Admitted, type RouteHost, tooLarge } from './route-host.ts'
 import { createMatcher, type Params, parsePath } from './route-paths.ts'
+import { findYielding, type Slot } from './route-slots.ts'
 
 /** Each line has its own request id, so lines cannot be merged. Further failures of a route are logged at debug level. */
 const linesPerMinuteMax = 60
+/** How long a request waits for the code of one that was cut for it. */
+const handOverMsMax = 1000
 
 export interface ServedRoute {
   readonly host: RouteHost
@@ -49,7 +52,7 @@ export interface RouteSource {
 
 interface RouteRecord {
   /** The requests in progress, by user. All anonymous callers share the empty key. */
-  readonly running: Map<string, number>
+  readonly running: Map<string, Set<Slot>>
   readonly counts: { requests: number; refused: number; failed: number }
   readonly lastError: ErrorMemory
   minute: { readonly startedMs: number; lines: number }
@@ -95,7 +98,11 @@ export function serveRoutes(needs: {
   }
 
   /** The listener verifies a JWT between `match` and `serve`, so the route may have been replaced meanwhile. */
-  function serve(request: RouteRequest, path: string): Promise<RouteResponse> | RouteResponse {
+  function serve(
+    request: RouteRequest,
+    path: string,
+    mayWait = true,
+  ): Promise<RouteResponse> | RouteResponse {
     const found = find(request.method, path)
     const [route] = found
     if (route === undefined) return failureResponse('UNAVAILABLE', request)
@@ -104,18 +111,29 @@ export function serveRoutes(needs: {
     if (request.signal.aborted) return disconnected
     const record = recordOf(host)
     const caller = request.session?.commandIdScope ?? ''
-    const running = record.running.get(caller) ?? 0
-    record.counts.requests += 1
+    const slots = record.running.get(caller) ?? new Set()
     let user: Admitted['user']
     try {
-      user = admit(route, request, running)
+      user = admit(route, request)
+      const { maxConcurrent } = host.settings
+      if (slots.size >= maxConcurrent) {
+        const yielding = mayWait && request.transfer && findYielding(slots, request.transfer.group)
+        if (yielding) return takeOver(yielding, () => serve(request, path, false))
+        throw new GlynError(
+          'OVERLOADED',
+          `this route has ${maxConcurrent} such requests in progress. Retry later`,
+        )
+      }
     } catch (error) {
+      record.counts.requests += 1
       record.counts.refused += 1
       return isGlynError(error) && error.code !== 'INTERNAL' && error.code !== 'UNAVAILABLE'
         ? errorResponse(error, request)
         : failureResponse('UNAVAILABLE', request)
     }
-    record.running.set(caller, running + 1)
+    record.counts.requests += 1
+    const slot: Slot = { transfer: request.transfer, isStreaming: false }
+    record.running.set(caller, slots.add(slot))
     const startedMs = clock.now()
     const { promise, resolve } = Promise.withResolvers<RouteResponse>()
     const attributes = { 'http.request.method': request.method, 'http.route': host.settings.path }
@@ -124,9 +142,9 @@ export function serveRoutes(needs: {
     const work = (traceparent: string | undefined): Promise<void> =>
       new Promise((end, fail) => {
         const onEnd: Admitted['onEnd'] = failure => {
-          const left = (record.running.get(caller) ?? 0) - 1
-          if (left > 0) record.running.set(caller, left)
-          else record.running.delete(caller)
+          slots.delete(slot)
+          if (slots.size === 0) record.running.delete(caller)
+          slot.handOver?.()
           const result = failure === null ? 'done' : isRefusal(failure.code) ? 'rejected' : 'failed'
           timings.add(host.settings.path, clock.now() - startedMs, result)
           if (failure === null) end()
@@ -141,7 +159,24 @@ export function serveRoutes(needs: {
       })
     // `report` has logged the failure.
     traced(`route ${host.name}`, span, work).catch(() => {})
-    return promise
+    return promise.then(response => {
+      slot.isStreaming = response.expired !== undefined
+      return response
+    })
+  }
+
+  /** Cuts the slot's request. `retry` runs as soon as the slot is free, before another request can take it. */
+  function takeOver(slot: Slot, retry: () => Promise<RouteResponse> | RouteResponse): Promise<RouteResponse> {
+    return new Promise(resolve => {
+      const handOver = (): void => {
+        stopTimer()
+        slot.handOver = () => {}
+        resolve(retry())
+      }
+      const stopTimer = clock.after(handOverMsMax, handOver)
+      slot.handOver = handOver
+      slot.transfer?.cut()
+    })
   }
 
   function report(
@@ -181,7 +216,7 @@ export function serveRoutes(needs: {
           path,
           access,
           state: isOpen ? 'running' : 'restarting',
-          inProgress: [...running.values()].reduce((sum, count) => sum + count, 0),
+          inProgress: [...running.values()].reduce((sum, { size }) => sum + size, 0),
           ...counts,
           lastError: lastError.last,
         }
@@ -189,9 +224,9 @@ export function serveRoutes(needs: {
   }
 }
 
-/** Returns the request's user. Throws the refusal. `running` counts the caller's requests in progress. */
-function admit({ host, isOpen }: ServedRoute, request: RouteRequest, running: number): Admitted['user'] {
-  const { access, maxBodyBytes, maxConcurrent } = host.settings
+/** Returns the request's user. Throws the refusal. */
+function admit({ host, isOpen }: ServedRoute, request: RouteRequest): Admitted['user'] {
+  const { access, maxBodyBytes } = host.settings
   const user = request.session?.current().user
   if (access === 'users' && user === undefined)
     throw new GlynError(
@@ -202,11 +237,6 @@ function admit({ host, isOpen }: ServedRoute, request: RouteRequest, running: nu
   const lengthAt = headers.findIndex((name, index) => index % 2 === 0 && /^content-length$/i.test(name))
   if (lengthAt >= 0 && Number(headers[lengthAt + 1]) > maxBodyBytes) throw tooLarge(maxBodyBytes)
   if (!isOpen) throw new GlynError('UNAVAILABLE', 'the thread of the route is down')
-  if (running >= maxConcurrent)
-    throw new GlynError(
-      'OVERLOADED',
-      `this route has ${maxConcurrent} such requests in progress. Retry later`,
-    )
   return user
 }
 

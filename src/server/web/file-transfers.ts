@@ -1,38 +1,50 @@
 // Bounds the static files that are being sent at once.
 import type { FastifyReply } from 'fastify'
+import type { Cancel } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
-import { cutResponse } from '../client-stream.ts'
-
-/** Each transfer holds an open file and about 128 KiB. */
-const transfersMax = 512
-/** At the bound, a transfer whose client has read nothing for this long gives way to a new one. */
-const stalledMs = 2000
+import { heldOf } from '../budget/held-request.ts'
+import { createCallSignal } from '../call-signal.ts'
 
 export interface FileTransfers {
-  /** Throws OVERLOADED. */
-  admit(reply: FastifyReply): void
-  /** The client has taken a chunk. */
-  progress(reply: FastifyReply): void
+  /** Waits for the request's turn. Throws OVERLOADED, or UNAVAILABLE if the client has left. */
+  admit(reply: FastifyReply): Promise<void>
   release(reply: FastifyReply): void
 }
 
 export function createFileTransfers(): FileTransfers {
-  /** When each transfer last made progress, the longest-stalled first. */
-  const transfers = new Map<FastifyReply, number>()
+  const releases = new WeakMap<FastifyReply, Cancel>()
   return {
-    admit(reply) {
-      const [[oldest, progressMs] = [reply, 0]] = transfers
-      if (transfers.size >= transfersMax) {
-        if (performance.now() - progressMs < stalledMs)
-          throw new GlynError('OVERLOADED', `the node is sending ${transfersMax} files. Retry in a second`)
-        transfers.delete(oldest)
-        cutResponse(oldest.raw)
+    async admit(reply) {
+      const held = heldOf(reply.request.raw)
+      if (held === undefined) throw new GlynError('INTERNAL', 'a request for a file is outside the budget')
+      const { files } = held.connection.share
+      const { promise, resolve, reject } = Promise.withResolvers<void>()
+      const holder = {
+        start: resolve,
+        refuse: () => reject(new GlynError('OVERLOADED', 'the node is sending too many files. Retry later')),
+        drop: () => held.drop(),
+        stalledSinceMs: () => held.stalledSinceMs(),
       }
-      transfers.set(reply, performance.now())
+      const place = files.enter(held.group, holder, 1, {})
+      files.resize(place, 1)
+      try {
+        if (place.state === 'waiting') {
+          const signal = createCallSignal(reply)
+          signal.throwIfAborted()
+          signal.addEventListener('abort', () => reject(signal.reason))
+          await promise
+        }
+      } catch (error) {
+        files.release(place)
+        throw error
+      }
+      held.isFile = true
+      releases.set(reply, () => {
+        // A route may still answer, if there was no such file.
+        held.isFile = false
+        files.release(place)
+      })
     },
-    progress(reply) {
-      if (transfers.delete(reply)) transfers.set(reply, performance.now())
-    },
-    release: reply => void transfers.delete(reply),
+    release: reply => releases.get(reply)?.(),
   }
 }

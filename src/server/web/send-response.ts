@@ -3,8 +3,15 @@ import type { OutgoingHttpHeaders } from 'node:http'
 import type { FastifyReply } from 'fastify'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { RouteResponse } from '../../api/routes-api.ts'
+import type { Cancel } from '../../core/clock.ts'
+import { heldOf } from '../budget/held-request.ts'
 import { ClientStream } from '../client-stream.ts'
 import { longResponseLength } from '../long-responses.ts'
+
+/** What the thread of a route sends ahead of a client that does not read. */
+const readAheadBytes = 320 * 1024
+/** A write that takes longer is blocked, and the source of the body runs ahead meanwhile. */
+const blockedMs = 50
 
 /** A body that fails, or differs from its `content-length`, is cut so that it does not look complete. */
 export async function sendResponse(
@@ -19,11 +26,20 @@ export async function sendResponse(
   raw.writeHead(status, headers)
   reply.hijack()
   if (body === null || (isWhole && reply.request.method === 'HEAD')) return void raw.end()
-  if (isWhole && body.length < longResponseLength) return void raw.end(body)
+  const held = heldOf(reply.request.raw)
+  if (isWhole && body.length < longResponseLength) {
+    held?.hold(body.length)
+    return void raw.end(body)
+  }
   const stream = new ClientStream(raw, 'response', node.unsentBytes?.())
   const cut = (): void => stream.destroy()
   expired?.addEventListener('abort', cut)
   let missing = Number(headers['content-length'])
+  let releaseAhead: Cancel | undefined
+  const blocked = setTimeout(() => {
+    if (stream.isFlushed || missing === 0 || held?.isFile !== false) return
+    releaseAhead = held.hold(Math.min(missing || readAheadBytes, readAheadBytes))
+  }, blockedMs)
   try {
     expired?.throwIfAborted()
     // The first chunk may take long, as in server-sent events.
@@ -32,7 +48,9 @@ export async function sendResponse(
       missing -= chunk.length
       if (missing < 0) return cut()
       stream.write(chunk)
+      blocked.refresh()
       await stream.flushed(signal)
+      releaseAhead?.()
     }
     if (missing > 0) cut()
     else stream.end()
@@ -40,6 +58,7 @@ export async function sendResponse(
     // Either the client has left, or the source of the body has logged its failure.
     cut()
   } finally {
+    clearTimeout(blocked)
     expired?.removeEventListener('abort', cut)
   }
 }

@@ -8,7 +8,8 @@ import { routesOf } from '../../api/routes-api.ts'
 import { GlynError, hasCode, toErrorBody } from '../../core/errors.ts'
 import { checkUserOrigin, isProbe } from '../access.ts'
 import { bearerOf } from '../browsers/ticket-requests.ts'
-import { addRoutesForUsers, createApp, keepAliveMsDefault } from '../create-app.ts'
+import { addRoutesForUsers, createApp } from '../create-app.ts'
+import { keepAliveMsDefault } from '../http-limits.ts'
 import { type Pending, whenReady } from '../pending.ts'
 import { routeOf } from '../request-route.ts'
 import type { ServerContext } from '../server-context.ts'
@@ -25,6 +26,7 @@ export interface WebListener {
   readonly static?: string
   /** What the static folder must not hold, by description. */
   readonly privatePaths?: Readonly<Record<string, string | null | undefined>>
+  readonly trustedProxies?: readonly string[]
   readonly accessLog?: boolean
   readonly keepAliveMs?: number
 }

@@ -5,7 +5,7 @@ import http2, { type Http2ServerRequest, type ServerHttp2Session, type ServerHtt
 import type { Writable } from 'node:stream'
 import type { SecureContextOptions } from 'node:tls'
 import { hasBody } from '../call-routes.ts'
-import { headerBytesMax, headersMsMax, idleMsMax } from '../create-app.ts'
+import { headerBytesMax, headersMsMax, idleMsMax } from '../http-limits.ts'
 
 /** A tab needs one stream for its watches. Clients queue the requests beyond this number. */
 const streamsMax = 256
