@@ -7,10 +7,10 @@ import { kib, type ListenerShare } from './listener-share.ts'
 import { UploadWindow } from './upload-window.ts'
 
 /** Estimates of the resident memory. A handshake includes the longest greeting that OpenSSL accepts. */
-const bytesByPhase = { plain: 6 * kib, handshake: 160 * kib, tls: 48 * kib, http2: 96 * kib }
+const bytesByPhase = { plain: 5 * kib, handshake: 160 * kib, tls: 56 * kib, http2: 88 * kib }
 const waitingBytes = 3 * kib
 /** A request in progress, without its headers and bodies. */
-export const requestBytes = 16 * kib
+export const requestBytes = 20 * kib
 
 /** What a connection needs to know about its requests. */
 export interface RequestOnConnection {
