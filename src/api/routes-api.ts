@@ -4,20 +4,34 @@ import type { Timing } from '../core/timings.ts'
 import type { LastError } from '../plugin/error-text.ts'
 import type { UserSession } from './users-api.ts'
 
+/** What the bound of a route needs to know about the client of a request. */
+export interface RouteTransfer {
+  /** The same for all requests of one address, or of one IPv6 network. */
+  readonly group: string
+  /** How long the client has kept the node waiting for its body or for its reading. Undefined if the node is not waiting. */
+  stalledMs(): number | undefined
+  /** Cuts the request, which aborts its signal. */
+  cut(): void
+}
+
 export interface RouteRequest {
   /** The request id. A visitor sees it in place of an error's details. */
   readonly id: string
   readonly method: string
-  /** The absolute URL, with the scheme and host that the listener saw. */
+  /** The absolute URL, with the host that the listener saw, and its scheme or that of a trusted proxy. */
   readonly url: string
-  /** Names and values in turn, like `rawHeaders`. HTTP/2's pseudo-headers are ignored. */
+  /** Names and values in turn, like `rawHeaders`. HTTP/2's pseudo-headers are ignored, and `host` in lower case replaces earlier ones. */
   readonly headers: readonly string[]
+  /** The IP address of the client, which may be behind a trusted proxy. Undefined if the connection has closed. */
+  readonly clientAddress: string | undefined
   /** The raw body, or null if there is none. It may be left unread, or read only in part. It is never destroyed. */
   readonly body: AsyncIterable<Uint8Array> | null
   /** The listener has verified the JWT, checked the origin and counted the request. */
   readonly session: UserSession | undefined
   /** Aborted when the client disconnects before the response is complete. */
   readonly signal: AbortSignal
+  /** Missing in the test cluster, which has no connections. */
+  readonly transfer?: RouteTransfer | undefined
 }
 
 export interface RouteResponse {
@@ -37,6 +51,8 @@ export interface MatchedRoute {
   /** The declared path, such as `/webhooks/:provider`. Logs and metrics name it, and never the URL. */
   readonly pattern: string
   readonly access: 'anyone' | 'users'
+  /** False if the routes of this path serve only other methods. */
+  readonly hasMethod?: boolean
   /** Never rejects: a refusal or a failure is a response, and has been logged and counted. */
   serve(request: RouteRequest): Promise<RouteResponse>
 }

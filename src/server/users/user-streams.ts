@@ -10,14 +10,15 @@ const checkIntervalMs = 500
 
 /**
  * Counts a stream against the user's limit until `signal` aborts, and calls `onLost` once `check` throws. Throws
- * OVERLOADED.
+ * OVERLOADED. A stream that has a limit of its own passes `isCounted: false`.
  */
 export function guardStream(
   session: UserSession,
   stream: { readonly signal: AbortSignal; check(): Pending<void>; onLost(error: unknown): void },
+  { isCounted = true }: { readonly isCounted?: boolean } = {},
 ): void {
   if (stream.signal.aborted) return
-  const release = session.countStream()
+  const release = isCounted ? session.countStream() : undefined
   const timer = setTimeout(async () => {
     try {
       await stream.check()
@@ -28,7 +29,7 @@ export function guardStream(
   }, checkIntervalMs).unref()
   const end = (): void => {
     clearTimeout(timer)
-    release()
+    release?.()
   }
   stream.signal.addEventListener('abort', end, { once: true })
 }

@@ -3,48 +3,80 @@ import type { OutgoingHttpHeaders } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { NodeApi } from '../../api/node-api.ts'
 import { type MatchedRoute, routesOf } from '../../api/routes-api.ts'
+import type { UserSession } from '../../api/users-api.ts'
 import { GlynError, hasCode } from '../../core/errors.ts'
 import { checkUserOrigin } from '../access.ts'
 import { unlistedUserOrigin } from '../browsers/cors.ts'
 import { bearerOf } from '../browsers/ticket-requests.ts'
 import { hasBody } from '../call-routes.ts'
 import { createCallSignal } from '../call-signal.ts'
+import { clientOf } from '../client-address.ts'
+import { cutResponse } from '../client-stream.ts'
 import { setLabel } from '../request-route.ts'
 import type { ServerUsers } from '../users/server-users.ts'
 import { identifyUser, isLikeJwt } from '../users/user-requests.ts'
+import { guardStream } from '../users/user-streams.ts'
 import { sendResponse } from './send-response.ts'
 
 const hostPattern = /^([\w.-]+|\[[\da-f:.]+\])(:\d+)?$/i
+
+interface Served {
+  readonly node: NodeApi
+  readonly users: ServerUsers | undefined
+  /** Resolves with false if the static folder has nothing for the request. */
+  readonly serveFile?: ((reply: FastifyReply, path: string, node: NodeApi) => Promise<boolean>) | undefined
+}
 
 /** Resolves with false if no route has this path. */
 export async function serveRoute(
   reply: FastifyReply,
   path: string,
-  { node, users }: { readonly node: NodeApi; readonly users: ServerUsers | undefined },
+  { node, users, serveFile }: Served,
 ): Promise<boolean> {
   const { request } = reply
   const { id, method, raw } = request
-  const route = routesOf(node)?.match(method, path)
+  const routes = routesOf(node)
+  const route = routes?.match(method, path)
   if (route === undefined) return false
+  // A form is often posted to the path of its page.
+  if (route.hasMethod === false && (await serveFile?.(reply, path, node))) return true
   setLabel(request, route.pattern)
   if (applyRouteCors(reply, route, users)) return true
+  // The route for this method may be in a file that has not loaded, and a 405 would be final.
+  if (route.hasMethod === false && routes?.hasMissing()) return false
   const { host = 'localhost' } = request.headers
-  const url = `${request.protocol}://${host}${request.url}`
+  const { address: clientAddress, scheme } = clientOf(raw)
+  const url = `${scheme}://${host}${request.url}`
   if (!hostPattern.test(host) || !URL.canParse(url))
     throw new GlynError('INVALID_ARGUMENT', 'the host header is not valid; allowed: host or host:port')
   const session = users && (await findUser(request, route, users))
   const signal = createCallSignal(reply)
   const isRead = hasBody(raw) && method !== 'GET' && method !== 'HEAD'
   const body = isRead ? raw.iterator({ destroyOnReturn: false }) : null
-  const response = await route.serve({ id, method, url, headers: raw.rawHeaders, body, session, signal })
+  // HTTP/2 and a target in absolute form name the host elsewhere.
+  const sent = [...raw.rawHeaders, 'host', host]
+  const response = await route.serve({ id, method, url, headers: sent, clientAddress, body, session, signal })
+  // A browser must not show one user's response to the next one who signs in.
+  if (session !== undefined) reply.header('vary', 'origin, authorization')
   const headers = reply.getHeaders() as OutgoingHttpHeaders
   for (let index = 0; index < response.headers.length; index += 2) {
     const [name = '', value = ''] = response.headers.slice(index, index + 2)
     const before = name === 'set-cookie' || name === 'vary' ? headers[name] : undefined
     headers[name] = before === undefined ? value : [...[before].flat().map(String), value]
   }
-  await sendResponse(reply, { ...response, headers }, { node, signal })
+  const isWhole = response.body === null || response.body instanceof Uint8Array
+  const guard = session === undefined || isWhole ? undefined : guardResponse(reply, session)
+  await sendResponse(reply, { ...response, headers }, { node, signal }).finally(() => guard?.abort())
   return true
+}
+
+/** Cuts the response when its user loses access, which also aborts the route's request. Abort the result to stop. */
+function guardResponse({ raw }: FastifyReply, session: UserSession): AbortController {
+  const done = new AbortController()
+  const stream = { signal: done.signal, check: () => void session.current(), onLost: () => cutResponse(raw) }
+  // `maxConcurrent` is its limit. The route has run by now, so it is too late to refuse the request.
+  guardStream(session, stream, { isCounted: false })
+  return done
 }
 
 async function findUser(request: FastifyRequest, { access }: MatchedRoute, users: ServerUsers) {

@@ -344,7 +344,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       if (!names.includes(name)) throw invalid('the node', name, names.join(', '))
       return testUsers.as(claims, async work => await call(whileUp(name, work(runningNode(name).node))))
     },
-    async fetch(path, { user, node: name = 'a', ...init } = {}) {
+    async fetch(path, { user, node: name = 'a', clientAddress = '127.0.0.1', ...init } = {}) {
       if (!names.includes(name)) throw invalid('the node', name, names.join(', '))
       const request = new Request(new URL(path, 'http://localhost'), {
         duplex: 'half',
@@ -354,7 +354,11 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       requests += 1
       const id = `test-request-${requests}`
       const send = async (): Promise<Response> =>
-        await fetchRoute(node, request, { id, session: user && (await testUsers.signInAs(user)(node)) })
+        await fetchRoute(node, request, {
+          id,
+          clientAddress,
+          session: user && (await testUsers.signInAs(user)(node)),
+        })
       return await call(whileUp(name, send()))
     },
     now: () => new Date(clock.wallTime()),

@@ -50,6 +50,8 @@ export interface TestRequestInit extends RequestInit {
   readonly user?: GivenClaims | undefined
   /** Default `a`. */
   readonly node?: TestNodeName
+  /** What the route gets as `clientAddress`. Default `127.0.0.1`. */
+  readonly clientAddress?: string
 }
 
 /**
@@ -66,7 +68,7 @@ export interface TestCluster<Size extends 1 | 3 = 1 | 3> extends AsyncDisposable
    * contacted. Unlike over HTTP, the rate is not limited, and errors keep their messages.
    */
   as(claims: GivenClaims, node?: TestNodeName): TestUser
-  /** Calls a route, with its limits and its hidden errors. `logs` has the cause of a failure. The origin is `http://localhost`. */
+  /** Calls a route, with its limits and its hidden errors. `logs` has the cause of a failure. The origin is `http://localhost`, unless `path` is a whole URL. */
   fetch(path: string, init?: TestRequestInit): Promise<Response>
   /** The cluster's time, which events carry and timers wait for. `Date.now()` is not affected. */
   now(): Date

@@ -1,8 +1,7 @@
 // Calls the routes of a test cluster's node as the public listener does, but without a socket.
 import { ReadableStream } from 'node:stream/web'
 import type { GlynNode } from '../../api/glyn-node.ts'
-import { routesOf } from '../../api/routes-api.ts'
-import type { UserSession } from '../../api/users-api.ts'
+import { type RouteRequest, routesOf } from '../../api/routes-api.ts'
 import type { NamedRoute, RouteCalls } from '../../features/routes/index.ts'
 
 type Call = (...input: unknown[]) => Promise<unknown>
@@ -36,17 +35,19 @@ export function toHostedRoute(
 export async function fetchRoute(
   node: GlynNode,
   request: Request,
-  { id, session }: { readonly id: string; readonly session: UserSession | undefined },
+  { id, session, clientAddress }: Pick<RouteRequest, 'id' | 'session' | 'clientAddress'>,
 ): Promise<Response> {
   const { method, url, signal } = request
   const body = request.body as AsyncIterable<Uint8Array> | null
-  const route = routesOf(node)?.match(method, new URL(url).pathname)
+  const { host, pathname } = new URL(url)
+  const route = routesOf(node)?.match(method, pathname)
   if (route === undefined) return new Response(`no route matches ${method} ${url}`, { status: 404 })
   const served = await route.serve({
     id,
     method,
     url,
-    headers: [...request.headers].flat(),
+    headers: ['host', host, ...[...request.headers].flat()],
+    clientAddress,
     body,
     session,
     signal,
