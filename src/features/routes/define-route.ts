@@ -23,10 +23,15 @@ type Access = 'anyone' | 'users'
 
 /** `execute`, `query` and `loadAggregate` act as `user`, under the rules in `config/users.ts`. Without a user, they throw UNAUTHORIZED. */
 export interface RouteContext<Path extends string = string, Who extends Access = Access> extends RouteCalls {
-  /** The decoded values of the path's `:parameters`. `*` has the rest of the path. */
+  /** The decoded values of the path's `:parameters`. `*` has the rest of the path. A value may contain `/` and `../`. */
   readonly params: Readonly<Record<string extends Path ? string : NamesIn<Path>, string>>
   /** The user whose JWT came as the bearer token. */
   readonly user: Who extends 'users' ? User : User | undefined
+  /**
+   * The visitor's IP address: that of the connection, or the one that a trusted proxy reports. It grants nothing. It is
+   * undefined only if the connection has closed already.
+   */
+  readonly clientAddress?: string | undefined
   /** The same calls without any rules. Events name the route in `glyn.by`, and the aggregate's `handle` gets no user. */
   readonly asApplication: RouteCalls
 }

@@ -82,9 +82,10 @@ export class RouteHost {
       stopTimer: deadlines.after(this.settings.timeoutMs, () => this.#expire(exchange)),
     }
     this.#exchanges.set(id, exchange)
-    const { method, url, headers } = request
+    const { method, url, headers, clientAddress } = request
     const body = method === 'GET' || method === 'HEAD' ? null : request.body
-    post({ type: 'request', id, method, url, headers, hasBody: body !== null, params, user, traceparent })
+    const hasBody = body !== null
+    post({ type: 'request', id, method, url, headers, hasBody, params, user, clientAddress, traceparent })
     request.signal.addEventListener('abort', exchange.onDisconnect)
     // Reading fails only if the connection does.
     if (body !== null) this.#upload(exchange, body).catch(exchange.onDisconnect)

@@ -21,6 +21,7 @@ export interface RequestHead {
   readonly hasBody: boolean
   readonly params: Params
   readonly user: User | undefined
+  readonly clientAddress: string | undefined
   readonly traceparent: string | undefined
 }
 
@@ -67,7 +68,19 @@ export type FromThread =
       readonly code: KeptCode
       readonly hash: string
     }
-  | { readonly type: 'load-failed' | 'unhandled'; readonly error: ErrorText }
+  | { readonly type: 'load-failed' | 'unhandled' | 'advice'; readonly error: ErrorText }
+
+/** Logs a mistake of the route that the node has worked around, with its remedy. `message` is a constant. */
+export type Advise = (message: string, stack?: string | null) => void
+
+/** Passes each message on once, however many requests repeat the mistake. */
+export function adviseOnce(log: (advice: ErrorText) => void): Advise {
+  const logged = new Set<string>()
+  return (message, stack = null) => {
+    if (!logged.has(message)) log({ message, stack })
+    logged.add(message)
+  }
+}
 
 /** Posts the messages of one turn of the event loop together, because waking another thread costs more than a message. */
 export function inBatches<Message>(

@@ -1,5 +1,4 @@
 // Runs the code of a route: it turns messages into a `Request` and a context, and the `Response` into messages.
-import { ReadableStream } from 'node:stream/web'
 import { type NamedCalls, withDefinitions } from '../../api/glyn-node.ts'
 import { describeValue } from '../../core/check-definition.ts'
 import { toJsonCommand } from '../../core/command.ts'
@@ -8,13 +7,12 @@ import { underSpan } from '../../platform/tracing.ts'
 import { toErrorText } from '../../plugin/error-text.ts'
 import { reportToPreload } from '../../plugin/thread-preload.ts'
 import { BodyReceiver, BodySender } from './body-channel.ts'
+import { findBodyForm } from './content-coding.ts'
 import type { NormalRoute, RouteCalls } from './define-route.ts'
+import { decodedAdvice, headersOf, toRequest } from './http-messages.ts'
+import { asEndOfRequest, lateAdvice, noteUncaught } from './late-writes.ts'
 import { isRefusal } from './route-errors.ts'
-import type { CallName, FromRoute, RequestHead, ToRoute } from './route-messages.ts'
-
-/** The listener frames the response itself, and HTTP/2 forbids these headers. */
-const hopByHop =
-  /^(connection|keep-alive|proxy-connection|transfer-encoding|upgrade|te|trailer|http2-settings)$/
+import type { Advise, CallName, FromRoute, RequestHead, ToRoute } from './route-messages.ts'
 
 interface Running {
   readonly aborter: AbortController
@@ -31,6 +29,7 @@ type CallOptions = { readonly signal?: AbortSignal } | undefined
 export function createRouteRunner(
   route: NormalRoute,
   post: (message: FromRoute) => void,
+  advise: Advise,
 ): (message: ToRoute) => void {
   const requests = new Map<number, Running>()
   const calls = new Map<number, PromiseWithResolvers<string>>()
@@ -68,15 +67,16 @@ export function createRouteRunner(
   }
 
   async function run(head: RequestHead, running: Running): Promise<void> {
-    const { id, params, user } = head
+    const { id, params, user, clientAddress } = head
     try {
-      const context = { params, user, ...callsOf(id, false), asApplication: callsOf(id, true) }
-      running.request = toRequest(head, running)
+      const context = { params, user, clientAddress, ...callsOf(id, false), asApplication: callsOf(id, true) }
+      running.request = toRequest(head, running.upload, running.aborter.signal)
       await sendResponse(head, running, await route.handle(running.request, context))
       post({ type: 'end', id })
     } catch (error) {
       const code = isGlynError(error) ? error.code : 'INTERNAL'
       if (requests.has(id) && !isRefusal(code)) reportToPreload(error)
+      if (requests.has(id) && noteUncaught(error)) advise(lateAdvice, toErrorText(error).stack)
       post({ type: 'failed', id, error: toErrorText(error), code })
     } finally {
       stop(id)
@@ -94,23 +94,25 @@ export function createRouteRunner(
       )
     const reader: Running['reader'] = response.body?.getReader()
     if (reader !== undefined) running.reader = reader
-    const { headers, length } = headersOf(response)
+    if (!requests.has(id)) return cancel(reader)
+    const peeked: (Uint8Array | undefined)[] = []
+    const peek = async () => peeked[peeked.push(await readChunk(reader)) - 1]
+    const form = response.headers.has('content-encoding') ? await findBodyForm(response, peek) : 'encoded'
+    const { headers, length } = headersOf(response, form, advise)
     post({ type: 'head', id, status: response.status, headers })
-    if (method === 'HEAD' || !requests.has(id)) return cancel(reader)
-    if (reader === undefined) return
+    if (method === 'HEAD' || reader === undefined) return
     let bytes = 0
-    for (let next = await reader.read(); !next.done; next = await reader.read()) {
-      const chunk = typeof next.value === 'string' ? Buffer.from(next.value) : next.value
-      if (!(chunk instanceof Uint8Array))
-        throw new TypeError(
-          `a chunk of the response is ${describeValue(chunk)}; allowed: a Uint8Array or a string`,
-        )
+    while (true) {
+      const chunk = peeked.length > 0 ? peeked.shift() : await readChunk(reader)
+      if (chunk === undefined) break
       bytes += chunk.length
       if (bytes > (length ?? bytes)) break
       if (!(await running.download.write(chunk))) return
     }
     if (bytes !== (length ?? bytes))
-      throw new RangeError(`the body of the response does not have the ${length} bytes of its content-length`)
+      throw new RangeError(
+        `the body of the response does not have the ${length} bytes of its content-length. ${decodedAdvice}`,
+      )
     delete running.reader
   }
 
@@ -119,10 +121,9 @@ export function createRouteRunner(
     if (running === undefined) return
     requests.delete(id)
     running.download.stop()
-    if (running.upload.whole() === undefined)
-      running.upload.end(reason ?? new GlynError('UNAVAILABLE', 'the response is complete'))
+    if (running.upload.whole() === undefined) running.upload.end(reason ?? ended('the response is complete'))
     if (reason !== undefined) running.aborter.abort(reason)
-    cancel(running.reader)
+    cancel(running.reader, reason)
   }
 
   return message => {
@@ -146,7 +147,7 @@ export function createRouteRunner(
       case 'credit':
         return requests.get(message.id)?.download.credit(message.amount)
       case 'abort':
-        return stop(message.id, fromErrorBody(message.reason))
+        return stop(message.id, asEndOfRequest(fromErrorBody(message.reason)))
       case 'ping':
         return post({ type: 'pong' })
       default:
@@ -157,33 +158,17 @@ export function createRouteRunner(
   }
 }
 
+const ended = (message: string): GlynError => asEndOfRequest(new GlynError('UNAVAILABLE', message))
+
 /** Cancelling rejects if the stream has failed, which has been reported or no longer matters. */
-const cancel = (reader: Running['reader']): void => void reader?.cancel().catch(() => {})
+const cancel = (reader: Running['reader'], reason?: GlynError): void =>
+  void reader?.cancel(reason ?? ended('the response has ended')).catch(() => {})
 
-function toRequest({ url, method, headers, hasBody }: RequestHead, { upload, aborter }: Running): Request {
-  const body = hasBody ? (upload.whole() ?? ReadableStream.from(upload.stream())) : null
-  const request = new Request(url, { method, body, duplex: 'half', signal: aborter.signal } as RequestInit)
-  for (let index = 0; index < headers.length; index += 2) {
-    const name = headers[index] ?? ''
-    if (!name.startsWith(':')) request.headers.append(name, headers[index + 1] ?? '')
-  }
-  return request
-}
-
-function headersOf(response: Response): {
-  readonly headers: readonly string[]
-  readonly length: number | undefined
-} {
-  // `fetch` decodes a body, but keeps the headers that describe its encoded form.
-  const isDecoded = response.type !== 'default' && response.headers.has('content-encoding')
-  const headers: string[] = []
-  let length: number | undefined
-  for (const [name, value] of response.headers) {
-    if (hopByHop.test(name) || (isDecoded && /^content-(encoding|length)$/.test(name))) continue
-    if (/[^\t\x20-\x7e\x80-\xff]/.test(value))
-      throw new TypeError(`the header ${name} of the response has a control character`)
-    if (name === 'content-length') length = Number(value)
-    headers.push(name, value)
-  }
-  return { headers, length }
+/** Returns undefined at the end of the body. */
+async function readChunk(reader: Running['reader']): Promise<Uint8Array | undefined> {
+  const next = await reader?.read()
+  if (next === undefined || next.done) return undefined
+  const chunk = typeof next.value === 'string' ? Buffer.from(next.value) : next.value
+  if (chunk instanceof Uint8Array) return chunk
+  throw new TypeError(`a chunk of the response is ${describeValue(chunk)}; allowed: a Uint8Array or a string`)
 }

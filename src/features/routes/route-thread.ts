@@ -96,6 +96,8 @@ export function startRouteThread(
       }
     else if (message.type === 'loaded') open(message)
     else if (message.type === 'load-failed') thread.failToLoad(message.error)
+    else if (message.type === 'advice')
+      log.warn({ route: name, file, stack: message.error.stack }, `route ${name}: ${message.error.message}`)
     else
       throttledLog(log, clock, `${file} unhandled`).error(
         { route: name, file, stack: message.error.stack },

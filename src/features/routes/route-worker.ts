@@ -4,16 +4,24 @@ import { runPlugins } from '../../plugin/inside-thread.ts'
 import { releaseMemory } from '../../plugin/release-memory.ts'
 import { watchRejections } from '../../readers/handler/unhandled-rejections.ts'
 import { normalizeRoute } from './define-route.ts'
-import { type FromRoute, type FromThread, inBatches, type ToThread } from './route-messages.ts'
+import { lateAdvice, noteUncaught, surviveLateWrites } from './late-writes.ts'
+import { adviseOnce, type FromRoute, type FromThread, inBatches, type ToThread } from './route-messages.ts'
 import { createRouteRunner } from './route-runner.ts'
 
 runPlugins<ToThread, FromThread>(thread => {
   const code = thread.recordCode()
   thread.load('route', normalizeRoute).then(
     route => {
-      watchRejections(reason => thread.post({ type: 'unhandled', error: toErrorText(reason) }))
+      const advise = adviseOnce(error => thread.post({ type: 'advice', error }))
+      const onLate = (error: unknown): void => advise(lateAdvice, toErrorText(error).stack)
+      surviveLateWrites(onLate)
+      watchRejections(reason =>
+        noteUncaught(reason)
+          ? onLate(reason)
+          : thread.post({ type: 'unhandled', error: toErrorText(reason) }),
+      )
       const post = inBatches<FromRoute>(setImmediate, messages => thread.post({ type: 'batch', messages }))
-      const receive = createRouteRunner(route, post)
+      const receive = createRouteRunner(route, post, advise)
       thread.onMessage(batch => {
         for (const message of batch) receive(message)
       })

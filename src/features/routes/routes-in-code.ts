@@ -1,17 +1,21 @@
 // Runs routes on the main thread, for the test cluster. They exchange the same messages as those on threads.
 import type { Clock } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
+import type { Log } from '../../core/log.ts'
 import { hashOfDefinition } from '../../plugin/code-hash.ts'
 import type { NamedRoute } from './load-routes.ts'
 import { RouteHost } from './route-host.ts'
+import { adviseOnce } from './route-messages.ts'
 import { createRouteRunner } from './route-runner.ts'
 import type { RouteSource, ServedRoute } from './serve-routes.ts'
 
-export function hostRoutesInCode(routes: readonly NamedRoute[], clock: Clock): RouteSource {
+export function hostRoutesInCode(routes: readonly NamedRoute[], clock: Clock, log: Log): RouteSource {
   let served = routes.map((route): ServedRoute => {
     const { name, settings } = route
-    const receive = createRouteRunner(route, message =>
-      queueMicrotask(() => message.type !== 'pong' && host.receive(message)),
+    const receive = createRouteRunner(
+      route,
+      message => queueMicrotask(() => message.type !== 'pong' && host.receive(message)),
+      adviseOnce(({ message }) => log.warn({ route: name }, `route ${name}: ${message}`)),
     )
     const host: RouteHost = new RouteHost({
       name,

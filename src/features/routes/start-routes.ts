@@ -40,7 +40,7 @@ export async function startRoutes({ from, ...needs }: RoutesNeeds): Promise<Runn
   const source =
     typeof from === 'string'
       ? await openRouteFolder({ ...needs, directory: routesFolderOf(from) })
-      : hostRoutesInCode(from, clock)
+      : hostRoutesInCode(from, clock, log)
   let attached: CalledNode | undefined
   const calls = createPairCounts()
   const node = (route: string): CalledNode => {
