@@ -42,3 +42,6 @@ export const prefers = (prefer: string | readonly string[] | undefined, preferen
 export const clusterHeader = 'glyn-cluster'
 /** Precedes the id of a second cluster that was formed by mistake. */
 export const mistakenMark = 'mistaken'
+
+/** A node names the method that it has received in this response header. Releases up to 0.8.0 do not. */
+export const methodHeader = 'glyn-method'

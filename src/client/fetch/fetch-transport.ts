@@ -15,6 +15,13 @@ import {
   toCallError,
   toCallResult,
 } from '../http-protocol.ts'
+import {
+  checkHead,
+  createResultCheck,
+  type JsonResponse,
+  type ResponseHead,
+  refusedPath,
+} from '../own-answers.ts'
 import type { Credential } from './credentials.ts'
 import type { UserCredential } from './user-session.ts'
 import { clock, countConnection, warn } from './web-platform.ts'
@@ -37,6 +44,11 @@ export interface FetchNodes {
 type Request = Pick<HttpCall, 'method' | 'path' | 'headers' | 'body'>
 
 const pageUrl = (): string | undefined => (globalThis as { location?: { href: string } }).location?.href
+
+const headOf = ({ status, headers }: Response): ResponseHead => ({
+  status,
+  header: name => headers.get(name),
+})
 
 /** Server rendering creates the page's client too, so a path without a page fails only at the first request. */
 function toEndpoint(url: string): Endpoint {
@@ -118,6 +130,7 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
     const init = { method, headers, body: body === undefined ? null : JSON.stringify(body), signal }
     const response = await overNetwork(endpoint, fetchFrom(endpoint, path, init))
     try {
+      checkHead(endpoint.name, method, headOf(response))
       cluster?.admit(endpoint.name, response.headers.get(clusterHeader))
     } catch (error) {
       await response.body?.cancel()
@@ -162,6 +175,12 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
   const readAnswer = async (endpoint: Endpoint, response: Response): Promise<unknown> =>
     parseAnswer(await overNetwork(endpoint, response.text()), response.status, endpoint.name)
 
+  const readJson = async (endpoint: Endpoint, response: Response): Promise<JsonResponse> => ({
+    ...headOf(response),
+    answer: await readAnswer(endpoint, response),
+  })
+  const checkResult = createResultCheck(clock)
+
   const transportWith = (credential: Credential): HttpTransport => ({
     get name() {
       return current().name
@@ -172,7 +191,17 @@ export function createFetchNodes(urls: readonly string[], fetch: Fetch): FetchNo
       const endpoint = current()
       return step(endpoint, call, async signal => {
         const response = await send(endpoint, credential, call, signal)
-        return toCallResult(call, await readAnswer(endpoint, response), response.status, endpoint.name)
+        const json = await readJson(endpoint, response)
+        const result = toCallResult(call, json.answer, json.status, endpoint.name)
+        // An outcome identifies itself. A response without a URL was made by the caller's own `fetch`, as in a test.
+        if (!call.isCommand && response.url)
+          await checkResult(endpoint.name, json, async deadline =>
+            readJson(
+              endpoint,
+              await send(endpoint, credential, { method: 'GET', path: refusedPath }, deadline),
+            ),
+          )
+        return result
       })
     },
     stream(call) {

@@ -3,7 +3,7 @@
  *
  * @module client
  */
-// Everything that this file imports, except types, must run in a browser and fit into 13.7 KB gzipped.
+// Everything that this file imports, except types, must run in a browser and fit into 14.2 KB gzipped.
 export type { Ticket, TicketScope } from '../../api/ticket-api.ts'
 export type { WatchHistory, WatchOptions, WatchUpdate } from '../../api/watch-api.ts'
 export { type ErrorCode, GlynError, isGlynError } from '../../core/errors.ts'

@@ -96,7 +96,7 @@ function allowOrigin(
   reply.header('access-control-allow-origin', origin)
   reply.header(
     'access-control-expose-headers',
-    'etag, glyn-cluster, preference-applied, retry-after, x-request-id',
+    'etag, glyn-cluster, glyn-method, preference-applied, retry-after, x-request-id',
   )
   reply.header('vary', 'origin')
   if (isPreflight)
