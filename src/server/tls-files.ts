@@ -25,7 +25,7 @@ type ListenerName = 'http' | 'web'
 const pollIntervalMs = 2000
 const dayMs = 86_400_000
 /** A daily warning starts this many days before the certificate expires. */
-const renewDays = 14
+export const renewDays = 14
 
 /**
  * Throws INVALID_CONFIGURATION that names the bad file, or both if they do not match. Node.js treats an empty file as

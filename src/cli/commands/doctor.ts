@@ -10,6 +10,7 @@ import type { DoctorCheck, DoctorOptions, DoctorProgress } from '../../diagnosis
 import { notOk } from '../../diagnosis/doctor/doctor-check.ts'
 import { asCalled } from '../as-called.ts'
 import { checkSettings, configuredDatabase } from '../check-settings.ts'
+import { configuredWeb } from '../configured-web.ts'
 import { type CommandContext, createPaint, type Io, write, writeJson } from '../io.ts'
 import { formatTable } from '../table.ts'
 
@@ -43,6 +44,9 @@ export function createDoctorCommand({ io, setExitCode }: CommandContext): Comman
     .description('Checks an installation: its files, history, disk, keys and members.')
     .option('--data-dir <dir>', 'the data directory of the node (default: ./data)')
     .option('--config <dir>', 'the directory with glyn.yaml and your code (default: ./config)')
+    .option('--web-static <folder>', 'the static folder to check, unless the settings name it')
+    .option('--web-cert <file>', 'the certificate to check, unless the settings name it')
+    .option('--web-key <file>', 'the private key of --web-cert')
     .option('--deep', 'replay local aggregates, compare snapshots, verify hash chains and the database file')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
@@ -57,6 +61,7 @@ export function createDoctorCommand({ io, setExitCode }: CommandContext): Comman
           configDirectory,
           sharesThreads,
           database,
+          web: configuredWeb(io, flags, { dataDirectory, configDirectory }),
           deep: flags.deep === true,
           onProgress: bar.show,
         }

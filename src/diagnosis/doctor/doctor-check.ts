@@ -1,6 +1,7 @@
 // The result of one `doctor` check, and helpers that build results.
 import { messageOf } from '../../core/errors.ts'
 import type { LogStoreChoice } from '../../log-engine/log-choice.ts'
+import type { StaticFolder } from '../../server/web/static-folder.ts'
 
 export interface DoctorCheck {
   /** The subject of the check, such as `history` or `disk`. */
@@ -37,6 +38,11 @@ export interface DoctorOptions {
   readonly sharesThreads?: boolean
   /** The database that commits the log, if the environment or glyn.yaml names one. */
   readonly database?: LogStoreChoice | undefined
+  /** The files of the public listener that the settings name. */
+  readonly web?: {
+    readonly files?: StaticFolder
+    readonly tls?: Readonly<Record<'cert' | 'key', string | undefined>>
+  }
   readonly onProgress?: (progress: DoctorProgress) => void
 }
 

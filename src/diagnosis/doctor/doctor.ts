@@ -33,6 +33,7 @@ import { checkChains, checkClock, checkCoverage, checkReplay, type EndIndexes } 
 import { checkRoutes } from './doctor-routes.ts'
 import { checkThreads } from './doctor-threads.ts'
 import { checkProvider } from './doctor-users.ts'
+import { checkWeb } from './doctor-web.ts'
 
 export type { DoctorCheck, DoctorOptions, DoctorProgress } from './doctor-check.ts'
 
@@ -50,6 +51,7 @@ export async function examine(
     ...checkPermissions(options),
     ...(await checkConfig(options, loaded)),
     ...(await checkRoutes(options)),
+    ...(await checkWeb(options, running !== undefined)),
     ...(await checkThreads(options, running instanceof Error ? undefined : running)),
     ...(await checkProvider(options)),
     checkDisk(options),
