@@ -277,9 +277,13 @@ function ReactionItem(props: {
         })
         if (!isSure) return ''
       }
-      await call(`v1/handlers/${encodeURIComponent(name)}/${label.toLowerCase()}`, { method: 'POST' })
+      const group = kind === 'process' ? 'processes' : 'handlers'
+      await call(`v1/${group}/${encodeURIComponent(name)}/${label.toLowerCase()}`, { method: 'POST' })
       refresh()
-      return label === 'Resume' ? 'Resumed on all nodes.' : 'Paused on all nodes. Running calls will finish.'
+      if (label === 'Resume') return 'Resumed on all nodes.'
+      return kind === 'process'
+        ? 'Paused on all nodes. This counts as downtime: no event is lost, but timers may be dropped or skipped.'
+        : 'Paused on all nodes. Running calls will finish.'
     })
   return (
     <li>
@@ -301,7 +305,7 @@ function ReactionItem(props: {
             <p key={line}>{line}</p>
           ))}
         </ReaderSummary>
-        {kind === 'handler' && may('operate') && (
+        {may('operate') && (
           <span class="buttons">
             {labels.map(label => (
               <button
