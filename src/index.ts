@@ -2,7 +2,16 @@
 
 export type { QuarantinedAggregate, QuarantineStatus } from './aggregates/quarantine.ts'
 export type { Refusal } from './aggregates/refusals.ts'
-export type { ClusterActivity, Flow, FlowBox, FlowLine, Speed, SpeedItem } from './api/activity.ts'
+export type {
+  ClusterActivity,
+  Flow,
+  FlowBox,
+  FlowCall,
+  FlowLine,
+  FlowRoute,
+  Speed,
+  SpeedItem,
+} from './api/activity.ts'
 export type {
   ArchiveApi,
   ArchiveRepair,

@@ -49,6 +49,11 @@ export interface SpeedItem {
 export interface Speed {
   /** Sorted by total time, highest first. */
   readonly items: readonly SpeedItem[]
+  /**
+   * The requests that reached the code of a route, named by its path and sorted like `items`. `rejected` counts those that
+   * lacked a permission. Members before 0.9.0 report none.
+   */
+  readonly routes?: readonly Omit<SpeedItem, 'kind'>[]
   /** The names of the members that did not respond. */
   readonly silent: readonly string[]
 }
@@ -75,11 +80,34 @@ export interface FlowLine {
   readonly count: number
 }
 
+/** The calls of a route to one aggregate type or query in the last hour. */
+export interface FlowCall {
+  /** An index into `boxes`. @count */
+  readonly box: number
+  /** `execute` sends commands. The others read. */
+  readonly method: 'execute' | 'load' | 'query'
+  /** Calls that threw are not counted. @count */
+  readonly count: number
+}
+
+/** An HTTP route of the application that some member serves. */
+export interface FlowRoute {
+  /** The name of its file, without the extension. */
+  readonly name: string
+  readonly methods: readonly string[]
+  readonly path: string
+  /** The requests to its path that failed in the last hour. @count */
+  readonly failed: number
+  readonly calls: readonly FlowCall[]
+}
+
 /** The graph of events and commands between aggregate types and their readers. */
 export interface Flow {
   readonly boxes: readonly FlowBox[]
   /** Idle readers have edges too. Command edges exist only if commands were sent in the last hour. */
   readonly lines: readonly FlowLine[]
+  /** Members before 0.9.0 report none. */
+  readonly routes?: readonly FlowRoute[]
   /** The names of the members that did not respond. */
   readonly silent: readonly string[]
 }

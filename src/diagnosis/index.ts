@@ -12,6 +12,7 @@ import { createFlow } from './flow.ts'
 import { consumersTimeoutMs } from './health-monitor.ts'
 import { createNodeInspection, type NodeInspectionNeeds } from './inspection/node-inspection.ts'
 import { createSharedInspection, type SharedInspectionNeeds } from './inspection/shared-inspection.ts'
+import { type RouteTrafficNeeds, withRoutes } from './route-traffic.ts'
 import { createSpeed } from './speed.ts'
 import { createStatusApi, type StatusApi, type StatusNeeds } from './status-api.ts'
 import { createStoryApi, type StoryNeeds } from './story/story-of-node.ts'
@@ -23,6 +24,7 @@ export { watchReadiness } from './readiness.ts'
 export type DiagnosisNeeds = Omit<StatusNeeds, 'ownCode' | 'ownCopy'> &
   CopyProgressNeeds &
   CodeVersionNeeds &
+  RouteTrafficNeeds &
   NodeInspectionNeeds &
   SharedInspectionNeeds &
   Omit<StoryNeeds, 'explain' | 'types'> & {
@@ -49,6 +51,14 @@ export function startDiagnosis(needs: DiagnosisNeeds): DiagnosisApi {
     ...needs,
     timings: { ...timings, ...host.traffic, sentByHandler: reactions.sentByHandlers },
   })
+  const flow = createFlow({
+    traffic,
+    aggregates,
+    queries,
+    reactions,
+    eventKinds: gate === undefined ? () => store.eventKinds() : () => [],
+    consumers: () => needs.consumers({ timeoutMs: consumersTimeoutMs }),
+  })
   return {
     ...status,
     definitions: () => describeDefinitions(aggregates, queries),
@@ -57,15 +67,7 @@ export function startDiagnosis(needs: DiagnosisNeeds): DiagnosisApi {
       query: timings.query.read(),
       handler: timings.handler.read(),
     }),
-    speed,
-    flow: createFlow({
-      traffic,
-      aggregates,
-      queries,
-      reactions,
-      eventKinds: gate === undefined ? () => store.eventKinds() : () => [],
-      consumers: () => needs.consumers({ timeoutMs: consumersTimeoutMs }),
-    }),
+    ...withRoutes(needs, { speed, flow }),
     activity: createActivity({ ...needs, counts: counts.commands }),
     ...createStoryApi({ ...needs, explain: status.explain, types: () => [...aggregates.keys()] }),
     ...(gate === undefined ? createNodeInspection(needs) : createSharedInspection(needs, gate.store)),

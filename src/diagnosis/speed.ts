@@ -18,23 +18,22 @@ type TrafficKind = (typeof trafficKinds)[number]
 type Kind = SpeedItem['kind'] | TrafficKind
 
 /** The measurements of one node in the last hour. */
-export interface OwnSpeed extends Pick<SpeedItem, 'name' | 'perMinute' | 'rejected' | 'failed'> {
-  readonly kind: Kind
+export interface OwnSpeed<Of extends string = Kind>
+  extends Pick<SpeedItem, 'name' | 'perMinute' | 'rejected' | 'failed'> {
+  readonly kind: Of
   readonly counts: readonly number[]
 }
 
-export function createSpeed(
-  init: SampleNeeds & {
-    readonly clock: Clock
-    readonly timings: Readonly<Record<Kind, Pick<Timings, 'read'>>>
-    /** Stops the sampling when aborted. */
-    readonly closed: AbortSignal
-  },
-): {
-  readonly speed: () => Promise<Speed>
-  readonly traffic: () => Promise<Traffic & Pick<Flow, 'silent'>>
-} {
-  const kinds = Object.entries(init.timings) as [Kind, Pick<Timings, 'read'>][]
+export interface SamplingNeeds<Of extends string> {
+  readonly clock: Clock
+  readonly timings: Readonly<Record<Of, Pick<Timings, 'read'>>>
+  /** Stops the sampling when aborted. */
+  readonly closed: AbortSignal
+}
+
+/** Samples the timings every minute, and returns a function that reports the last hour. */
+export function sampleLastHour<Of extends string>(init: SamplingNeeds<Of>): () => readonly OwnSpeed<Of>[] {
+  const kinds = Object.entries(init.timings) as [Of, Pick<Timings, 'read'>][]
   const sample = (): ReadonlyMap<string, Timing> =>
     new Map(
       kinds.flatMap(([kind, timings]) =>
@@ -49,12 +48,18 @@ export function createSpeed(
     samples = [...samples, sample()].slice(-stepsMax)
   })
   init.closed.addEventListener('abort', stop, { once: true })
+  return () => speedBetween([...samples, sample()])
+}
 
-  const gather = shareSamples(init, 'node.speed', () => speedBetween([...samples, sample()]))
+export function createSpeed(init: SampleNeeds & SamplingNeeds<Kind>): {
+  readonly speed: () => Promise<Speed>
+  readonly traffic: () => Promise<Traffic & Pick<Flow, 'silent'>>
+} {
+  const gather = shareSamples(init, 'node.speed', sampleLastHour(init))
   return {
     async speed() {
       const { samples: found, silent } = await gather()
-      return { items: addSpeeds(found), silent }
+      return { items: addSpeeds(found.filter(isTimed)), silent }
     },
     async traffic() {
       const { samples: found, silent } = await gather()
@@ -75,12 +80,13 @@ export function createSpeed(
   }
 }
 
-type Timed = OwnSpeed & Pick<SpeedItem, 'kind'>
-
-const isTimed = (speed: OwnSpeed): speed is Timed => !trafficKinds.some(kind => kind === speed.kind)
+const isTimed = (speed: OwnSpeed): speed is OwnSpeed<SpeedItem['kind']> =>
+  !trafficKinds.some(kind => kind === speed.kind)
 
 /** Computes the differences between the samples, per name. */
-export function speedBetween(samples: readonly ReadonlyMap<string, Timing>[]): readonly OwnSpeed[] {
+export function speedBetween<Of extends string>(
+  samples: readonly ReadonlyMap<string, Timing>[],
+): readonly OwnSpeed<Of>[] {
   const [first] = samples
   return [...(samples.at(-1) ?? [])].flatMap(([key, last]) => {
     const before = first?.get(key) ?? noTiming
@@ -89,7 +95,7 @@ export function speedBetween(samples: readonly ReadonlyMap<string, Timing>[]): r
     const totals = samples.map(each => each.get(key)?.count ?? 0)
     return [
       {
-        kind: kind as Kind,
+        kind: kind as Of,
         name: name.join(' '),
         perMinute: totals.slice(1).map((count, index) => count - (totals[index] ?? 0)),
         rejected: last.rejected - before.rejected,
@@ -100,35 +106,38 @@ export function speedBetween(samples: readonly ReadonlyMap<string, Timing>[]): r
   })
 }
 
+type Summed<Of extends string> = Omit<SpeedItem, 'kind'> & { readonly kind: Of }
+
 /** Sums the measurements of all nodes, and sorts them by total time, largest first. */
-export function addSpeeds(found: readonly OwnSpeed[]): readonly SpeedItem[] {
-  const items = [
-    ...Map.groupBy(found.filter(isTimed), ({ kind, name }) => `${kind} ${name}`).values(),
-  ].flatMap((same): SpeedItem[] => {
-    const [one] = same
-    if (one === undefined) return []
-    const sum = (read: (speed: OwnSpeed) => number): number => same.reduce((all, each) => all + read(each), 0)
-    const durations = [...durationsMs, null].map((maxMs, index) => ({
-      minMs: durationsMs[index - 1] ?? 0,
-      maxMs,
-      count: sum(({ counts }) => counts[index] ?? 0),
-    }))
-    const length = Math.max(...same.map(({ perMinute }) => perMinute.length))
-    return [
-      {
-        kind: one.kind,
-        name: one.name,
-        // A node that started recently has no samples for the first minutes.
-        perMinute: Array.from({ length }, (_, index) =>
-          sum(({ perMinute }) => perMinute[index - length + perMinute.length] ?? 0),
-        ),
-        count: durations.reduce((all, { count }) => all + count, 0),
-        rejected: sum(({ rejected }) => rejected),
-        failed: sum(({ failed }) => failed),
-        p50Ms: durationQuantile(durations, 0.5) ?? 0,
-        p99Ms: durationQuantile(durations, 0.99) ?? 0,
-      },
-    ]
-  })
+export function addSpeeds<Of extends string>(found: readonly OwnSpeed<Of>[]): readonly Summed<Of>[] {
+  const items = [...Map.groupBy(found, ({ kind, name }) => `${kind} ${name}`).values()].flatMap(
+    (same): Summed<Of>[] => {
+      const [one] = same
+      if (one === undefined) return []
+      const sum = (read: (speed: OwnSpeed<Of>) => number): number =>
+        same.reduce((all, each) => all + read(each), 0)
+      const durations = [...durationsMs, null].map((maxMs, index) => ({
+        minMs: durationsMs[index - 1] ?? 0,
+        maxMs,
+        count: sum(({ counts }) => counts[index] ?? 0),
+      }))
+      const length = Math.max(...same.map(({ perMinute }) => perMinute.length))
+      return [
+        {
+          kind: one.kind,
+          name: one.name,
+          // A node that started recently has no samples for the first minutes.
+          perMinute: Array.from({ length }, (_, index) =>
+            sum(({ perMinute }) => perMinute[index - length + perMinute.length] ?? 0),
+          ),
+          count: durations.reduce((all, { count }) => all + count, 0),
+          rejected: sum(({ rejected }) => rejected),
+          failed: sum(({ failed }) => failed),
+          p50Ms: durationQuantile(durations, 0.5) ?? 0,
+          p99Ms: durationQuantile(durations, 0.99) ?? 0,
+        },
+      ]
+    },
+  )
   return items.toSorted((a, b) => b.count * b.p50Ms - a.count * a.p50Ms)
 }

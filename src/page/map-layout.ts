@@ -1,17 +1,47 @@
 // Lays out the flow map: box positions, line widths and stalled lines. Pure.
-import type { Flow, FlowBox, FlowLine } from '../api/activity.ts'
+import type { Flow, FlowBox, FlowLine, FlowRoute } from '../api/activity.ts'
 import type { FailureList } from '../api/failures-api.ts'
 import type { Rectangle } from './story-layout.ts'
 
-/** Processes send commands to aggregates, whose events go to all others. Handlers send some, too. */
-const columnOf = ({ kind }: FlowBox): 0 | 1 | 2 => (kind === 'process' ? 0 : kind === 'aggregate' ? 1 : 2)
+interface RouteBox extends Omit<FlowRoute, 'calls'> {
+  readonly kind: 'route'
+  readonly isAsking: boolean
+}
+
+export type MapBox = FlowBox | RouteBox
+
+export interface Graph {
+  readonly boxes: readonly MapBox[]
+  readonly lines: readonly FlowLine[]
+}
+
+/** Adds the routes. One that uses both aggregates and queries gets a box beside each, so that no line crosses a column. */
+export function graphOf(flow: Flow): Graph {
+  const boxes: MapBox[] = [...flow.boxes]
+  const lines = [...flow.lines]
+  for (const { calls, ...route } of flow.routes ?? [])
+    for (const isAsking of [false, true]) {
+      const own = calls.filter(({ method }) => (method === 'query') === isAsking)
+      if (own.length === 0 && (isAsking || calls.length > 0)) continue
+      const index = boxes.push({ kind: 'route', ...route, isAsking }) - 1
+      for (const { box, method, count } of own)
+        lines.push(method === 'execute' ? { from: index, to: box, count } : { from: box, to: index, count })
+    }
+  return { boxes, lines }
+}
+
+/** Processes and routes send commands to aggregates, whose events go to all readers. Handlers send some, too. */
+function columnOf(box: MapBox): 0 | 1 | 2 | 3 {
+  if (box.kind === 'route') return box.isAsking ? 3 : 0
+  return box.kind === 'process' ? 0 : box.kind === 'aggregate' ? 1 : 2
+}
 
 /** More rounds change little. */
 const rounds = 4
 
-/** Returns box indexes in three columns, from top to bottom. Connected boxes are placed at similar heights. */
-export function columnsOf({ boxes, lines }: Pick<Flow, 'boxes' | 'lines'>): readonly (readonly number[])[] {
-  const columns = [0, 1, 2].map(column =>
+/** Returns box indexes in four columns, from top to bottom. Connected boxes are placed at similar heights. */
+export function columnsOf({ boxes, lines }: Graph): readonly (readonly number[])[] {
+  const columns = [0, 1, 2, 3].map(column =>
     boxes.flatMap((box, index) => (columnOf(box) === column ? [index] : [])),
   )
   const partners = boxes.map((_, index) =>
@@ -28,7 +58,7 @@ export function columnsOf({ boxes, lines }: Pick<Flow, 'boxes' | 'lines'>): read
     return near.length === 0 ? 1 : near.reduce((sum, height) => sum + height, 0) / near.length
   }
   for (let round = 0; round < rounds; round += 1)
-    for (const column of [0, 2, 1]) {
+    for (const column of [0, 2, 1, 3]) {
       const sorted = (columns[column] ?? []).toSorted((a, b) => wanted(a) - wanted(b))
       columns[column] = sorted
       measure(sorted)
@@ -45,7 +75,7 @@ export const widthOf = (count: number, share = 1): number =>
 
 /** Returns whether the line has a failed event or refused command of its aggregate type. */
 export function isStuck(
-  { boxes }: Pick<Flow, 'boxes'>,
+  { boxes }: Pick<Graph, 'boxes'>,
   { from, to }: FlowLine,
   failures: FailureList,
 ): boolean {

@@ -1,13 +1,13 @@
-// The flow map. Aggregate types and readers are boxes that link to their views. Line width shows the last hour's
+// The flow map. Aggregate types, readers and routes are boxes that link to their views. Line width shows the last hour's
 // traffic, and red marks a failure.
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
-import type { Flow, FlowBox } from '../api/activity.ts'
+import { useMemo, useState } from 'preact/hooks'
+import type { Flow } from '../api/activity.ts'
 import type { FailureList } from '../api/failures-api.ts'
 import { usePolled } from './calls.ts'
 import { Failure, Section, useRectangles } from './elements.tsx'
 import { formatCount, formatNumber } from './format.ts'
-import { columnsOf, isStuck, pathOf, widthOf } from './map-layout.ts'
+import { columnsOf, type Graph, graphOf, isStuck, type MapBox, pathOf, widthOf } from './map-layout.ts'
 import { useKindOf } from './reader-kinds.ts'
 import { hrefOf } from './routes.ts'
 import { withoutRoutineRetries } from './routine-retries.ts'
@@ -19,24 +19,34 @@ const manyBoxes = 15
 const deskPx = 720
 const nothing: FailureList = { owners: [], silent: [] }
 
-const titles = ['Process managers', 'Aggregates', 'Readers'] as const
+function titlesOf({ boxes }: Graph): readonly string[] {
+  const hasRoutes = boxes.some(box => box.kind === 'route' && !box.isAsking)
+  const hasProcesses = boxes.some(({ kind }) => kind === 'process')
+  const senders = !hasRoutes ? 'Process managers' : hasProcesses ? 'Routes and processes' : 'Routes'
+  return [senders, 'Aggregates', 'Readers', 'Routes that ask']
+}
 
-const hrefOfBox = ({ kind, name }: FlowBox): string =>
-  kind === 'aggregate' ? hrefOf(['events'], { aggregateType: name }) : hrefOf(['processing', kind, name])
+function hrefOfBox({ kind, name }: MapBox): string {
+  if (kind === 'route') return hrefOf(['speed'])
+  return kind === 'aggregate'
+    ? hrefOf(['events'], { aggregateType: name })
+    : hrefOf(['processing', kind, name])
+}
 
 export function MapView(): JSX.Element {
   const { answer, error } = usePolled<Flow>('v1/flow', pollMs)
   const failures = withoutRoutineRetries(usePolled<FailureList>('v1/failures', pollMs).answer ?? nothing)
+  const graph = useMemo(() => answer && graphOf(answer), [answer])
   return (
     <main class="single">
       <h1 class="unseen">Map</h1>
       {error !== null && <Failure error={error} />}
-      {answer !== null && answer.boxes.length === 0 && <p class="dim">There is nothing to show yet.</p>}
-      {answer !== null && answer.boxes.length > 0 && (
+      {graph?.boxes.length === 0 && <p class="dim">There is nothing to show yet.</p>}
+      {answer !== null && graph !== null && graph.boxes.length > 0 && (
         <>
           <ul class="legend">
             <li>
-              <i class="events" /> events
+              <i class="events" /> {answer.routes?.length ? 'events and reads' : 'events'}
             </li>
             <li>
               <i class="commands" /> commands
@@ -46,8 +56,8 @@ export function MapView(): JSX.Element {
             </li>
             <li>line width shows the traffic of the last hour</li>
           </ul>
-          <Drawing flow={answer} failures={failures} />
-          <Table flow={answer} />
+          <Drawing flow={graph} failures={failures} />
+          <Table flow={graph} />
           {answer.silent.length > 0 && (
             <p class="dim">Data from {answer.silent.join(', ')} is missing (no response).</p>
           )}
@@ -57,13 +67,13 @@ export function MapView(): JSX.Element {
   )
 }
 
-function Drawing({ flow, failures }: { readonly flow: Flow; readonly failures: FailureList }): JSX.Element {
+function Drawing({ flow, failures }: { readonly flow: Graph; readonly failures: FailureList }): JSX.Element {
   const { boxes, lines } = flow
   /** The box whose lines are highlighted. */
   const [chosen, setChosen] = useState<number | null>(null)
   const { grid, rectangles } = useRectangles(flow)
   const columns = columnsOf(flow)
-    .map((indexes, column) => ({ title: titles[column], indexes }))
+    .map((indexes, column) => ({ title: titlesOf(flow)[column], indexes }))
     .filter(column => column.indexes.length > 0)
   const isMany = boxes.length > manyBoxes
   const isThin = isMany || innerWidth < deskPx
@@ -124,7 +134,7 @@ function Drawing({ flow, failures }: { readonly flow: Flow; readonly failures: F
 }
 
 function Box(props: {
-  readonly flow: Flow
+  readonly flow: Graph
   readonly failures: FailureList
   readonly index: number
   readonly onChoose: (index: number | null) => void
@@ -134,7 +144,10 @@ function Box(props: {
   const box = flow.boxes[index]
   if (box === undefined) return null
   const { kind, name } = box
-  const failed = failures.owners.find(owner => owner.kind === kind && owner.name === name)?.total ?? 0
+  const failed =
+    kind === 'route'
+      ? box.failed
+      : (failures.owners.find(owner => owner.kind === kind && owner.name === name)?.total ?? 0)
   const choose = (): void => onChoose(index)
   const leave = (): void => onChoose(null)
   return (
@@ -155,17 +168,22 @@ function Box(props: {
           </>
         ))}
       </strong>
+      {kind === 'route' && (
+        <span class="dim">
+          {box.methods.filter((method, at) => method !== 'HEAD' || at === 0).join(', ')} {box.path}
+        </span>
+      )}
       {failed > 0 ? (
         <span class="bad">{formatCount(failed, 'failure')}</span>
       ) : (
-        kind !== 'aggregate' && kind !== 'process' && <span class="dim">{kindOf(kind, name)}</span>
+        !['aggregate', 'process', 'route'].includes(kind) && <span class="dim">{kindOf(kind, name)}</span>
       )}
     </a>
   )
 }
 
 /** The same data as a table, for exact numbers and screen readers. */
-function Table({ flow: { boxes, lines } }: { readonly flow: Flow }): JSX.Element {
+function Table({ flow: { boxes, lines } }: { readonly flow: Graph }): JSX.Element {
   const kindOf = useKindOf()
   const nameOf = (index: number): string => {
     const box = boxes[index]
@@ -185,7 +203,7 @@ function Table({ flow: { boxes, lines } }: { readonly flow: Flow }): JSX.Element
               <th scope="col">From</th>
               <th scope="col">To</th>
               <th scope="col" class="number">
-                Events or commands
+                Events, commands or reads
               </th>
             </tr>
           </thead>

@@ -1,4 +1,4 @@
-// Shows the cluster-wide latency of commands, questions and handlers in the last hour.
+// Shows the cluster-wide latency of commands, questions, handlers and routes in the last hour.
 import type { JSX } from 'preact'
 import type { Speed, SpeedItem } from '../api/activity.ts'
 import { usePolled } from './calls.ts'
@@ -26,6 +26,11 @@ export function SpeedView(): JSX.Element {
             <Table id={`${kind}-speed`} items={answer.items.filter(item => item.kind === kind)} />
           </Section>
         ))}
+      {answer?.routes !== undefined && answer.routes.length > 0 && (
+        <Section id="route-speed" title="Routes" about="until the response is complete">
+          <Table id="route-speed" items={answer.routes} />
+        </Section>
+      )}
       {answer !== null && answer.silent.length > 0 && (
         <p class="dim">Data from {answer.silent.join(', ')} is missing (no response).</p>
       )}
@@ -33,7 +38,13 @@ export function SpeedView(): JSX.Element {
   )
 }
 
-function Table({ id, items }: { readonly id: string; readonly items: readonly SpeedItem[] }): JSX.Element {
+function Table({
+  id,
+  items,
+}: {
+  readonly id: string
+  readonly items: readonly Omit<SpeedItem, 'kind'>[]
+}): JSX.Element {
   if (items.length === 0) return <p class="dim">None in the last hour.</p>
   return (
     <table aria-labelledby={id} class="speed">

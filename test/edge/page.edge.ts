@@ -1,6 +1,6 @@
 // The page of a node in a real Chromium, as people use it: by what they see and by the roles that a screen reader names, never by the
 // insides of the page. With SCREENSHOTS=docs/images it makes the pictures of the manual anew.
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
@@ -71,10 +71,23 @@ writeFileSync(
   `import { defineActivity } from 'glyn-node'
 export default defineActivity({ name: 'refund', filter: { eventTypes: ['OrderCancelled'] }, handle: () => [] })`,
 )
+mkdirSync(join(config, 'routes'))
+for (const [name, call] of Object.entries({
+  restock: `execute('stock', params.id, { type: 'Restock', data: { quantity: 1 } })`,
+  paid: `query('payments', 'to', { order: params.id })`,
+}))
+  writeFileSync(
+    join(config, `routes/${name}.js`),
+    `import { defineRoute } from 'glyn-node'
+export default defineRoute({
+  method: 'POST', path: '/api/${name}/:id', access: 'anyone',
+  handle: async (_, { params, asApplication }) => Response.json(await asApplication.${call}),
+})`,
+  )
 const args = ['--config', config, '--partitions', '1']
 const first = await workplace.start('node-1', [...args, '--http', `127.0.0.1:${port}`])
 const join1 = ['--config', config, '--bootstrap', first.ready.addresses[0] ?? '']
-const second = await workplace.start('node-2', join1)
+const second = await workplace.start('node-2', [...join1, '--web', '127.0.0.1:0'])
 const third = await workplace.start('node-3', join1)
 await settled(first, 3)
 const client = createControlClient({ url })
@@ -224,20 +237,23 @@ t.test('from a red line to the event that causes it, put aside, and the orders b
   await invoice.waitFor({ state: 'detached' })
 })
 
-t.test('an operator pauses and resumes a handler', async t => {
-  const page = await openPage(t)
-  await view(page, 'Processing')
-  await page.getByRole('button', { name: 'Pause receipt' }).click()
-  await page.getByText('Paused on all nodes.').waitFor()
-  const statuses = () =>
-    Promise.all([first, second, third].map(({ dataDir }) => ask(['status', '--data-dir', dataDir])))
-  const isPaused = async (): Promise<boolean> =>
-    (await statuses()).some(({ reactions }) => reactions.some(({ pausedBy }) => pausedBy === 'operator'))
-  t.ok(await isPaused())
-  await page.getByRole('button', { name: 'Resume receipt' }).click()
-  await page.getByText('Resumed on all nodes.').waitFor()
-  t.notOk(await isPaused())
-})
+for (const name of ['receipt', 'fulfilment'])
+  t.test(`an operator pauses and resumes ${name}`, async t => {
+    const page = await openPage(t)
+    await view(page, 'Processing')
+    await page.getByRole('button', { name: `Pause ${name}` }).click()
+    await page.getByText('Paused on all nodes.').waitFor()
+    const statuses = () =>
+      Promise.all([first, second, third].map(({ dataDir }) => ask(['status', '--data-dir', dataDir])))
+    const isPaused = async (): Promise<boolean> =>
+      (await statuses()).some(({ reactions }) =>
+        reactions.some(one => one.name === name && one.pausedBy === 'operator'),
+      )
+    t.ok(await isPaused())
+    await page.getByRole('button', { name: `Resume ${name}` }).click()
+    await page.getByText('Resumed on all nodes.').waitFor()
+    t.notOk(await isPaused())
+  })
 
 t.test('somebody retries what the query of each node could not do', async t => {
   writeFileSync(bug, '')
@@ -279,6 +295,23 @@ t.test('the command line retries it on every node, too', async t => {
     url,
   ])
   t.same([code, out], [0, '3 handled on node-1, node-2, node-3; 0 left\n'])
+})
+
+t.test('the routes of another node are on the map, and have a speed', async t => {
+  for (const path of ['restock/spare', 'paid/o-300'])
+    t.equal((await fetch(`${second.ready.web}/api/${path}`, { method: 'POST' })).status, 200)
+  const page = await openPage(t)
+  await view(page, 'Map')
+  await page.getByRole('link', { name: 'paid POST /api/paid/:id' }).waitFor()
+  await look(t, page, 'routes')
+  await page.getByText('Show as a table').click()
+  for (const name of ['route restock stock 1', 'query payments route paid 1'])
+    await page.getByRole('row', { name }).waitFor()
+  await page.getByRole('link', { name: /^restock/ }).click()
+  await page
+    .getByRole('table', { name: 'Routes' })
+    .getByRole('row', { name: /^\/api\/restock\/:id .* ms/ })
+    .waitFor()
 })
 
 t.test('from "it is slow" to the command that is', async t => {

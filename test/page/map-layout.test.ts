@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { Flow } from '../../src/api/activity.ts'
 import type { Failure, FailureList } from '../../src/api/failures-api.ts'
-import { columnsOf, isStuck, widthOf } from '../../src/page/map-layout.ts'
+import { columnsOf, graphOf, isStuck, widthOf } from '../../src/page/map-layout.ts'
 
 const flow: Flow = {
   boxes: [
@@ -45,6 +45,29 @@ t.test('a line is red where an event or a command of it waits, and no other one 
   t.same(red(failing(null, 'stock')), [3], 'a command that was refused')
   t.same(red({ owners: [], silent: [] }), [])
   t.end()
+})
+
+t.test('a route stands beside what it calls', async t => {
+  const route = { methods: ['GET'], path: '/', failed: 0 }
+  const calls = [
+    { box: 0, method: 'execute', count: 1 },
+    { box: 1, method: 'load', count: 2 },
+    { box: 3, method: 'query', count: 3 },
+  ] as const
+  const graph = graphOf({
+    ...flow,
+    routes: [
+      { ...route, name: 'both', calls },
+      { ...route, name: 'idle', calls: [] },
+    ],
+  })
+  const nameOf = (index: number) => graph.boxes[index].name
+  const [senders, , , askers] = columnsOf(graph).map(column => column.map(nameOf).sort())
+  t.same([senders, askers], [['both', 'fulfilment', 'idle'], ['both']])
+  t.same(
+    graph.lines.slice(flow.lines.length).map(({ from, to }) => `${nameOf(from)} to ${nameOf(to)}`),
+    ['both to order', 'stock to both', 'balance to both'],
+  )
 })
 
 t.test('more traffic is a thicker line, and none is still a line', t => {
