@@ -5,6 +5,7 @@ import type { LeaveProgress } from '../cluster/decommission/leaving.ts'
 import type { AggregateKey, Command, CommandOptions, Metadata } from '../core/command.ts'
 import type { DomainEvent, EventBatch, EventEnvelope } from '../core/event.ts'
 import type { SubscriptionFilter } from '../core/event-filter.ts'
+import type { HandshakeCounts } from '../core/handshake-counts.ts'
 import type { Outcome } from '../core/outcome.ts'
 import type { Position } from '../core/position.ts'
 import type { NewQueryMessage } from '../core/query-message.ts'
@@ -385,6 +386,11 @@ export interface NodeApi extends InspectionApi, MemberApi, WatchApi, WatchJsonAp
    * @internal
    */
   unsentBytes?(): UnsentBytes
+  /**
+   * Counts the handshakes of the mesh's listeners, for the metrics.
+   * @internal
+   */
+  meshHandshakes?(): HandshakeCounts
   /** Returns statistics of this node's store, and counters since it started. */
   systemStats(): Promise<SystemStats>
   /**

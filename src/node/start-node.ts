@@ -534,6 +534,7 @@ function serve(
       ...guarded,
       ...(routes && { [routesField]: routes.attach(guarded) }),
       unsentBytes: () => start.unsent,
+      meshHandshakes: () => context.mesh.handshakes(),
       close: () => shutdown.close(),
     },
     async finish() {

@@ -13,10 +13,12 @@ import { isWebSocketAddress, parseListenAddress } from '../listen-address.ts'
 import type { Channel, Mesh, PeerAddress } from '../mesh.ts'
 import { createRecordRulesTable } from '../record-rules-table.ts'
 import { checkFrameSize } from '../size-checks.ts'
+import { stoppableMesh } from '../stoppable-mesh.ts'
 import { createDhtRecords } from './dht-records.ts'
 import { explainDialFailure } from './dial-failure.ts'
 import { createGate } from './gate.ts'
 import { createGossip, createGossipWatchdog } from './gossip.ts'
+import { createHandshakes } from './handshakes.ts'
 import { createLibp2pNode, type Libp2pNode, reachableAddresses } from './libp2p-node.ts'
 import { createLibp2pWiring } from './libp2p-wiring.ts'
 import { createLinks } from './links.ts'
@@ -70,7 +72,7 @@ export interface Libp2pMesh extends Mesh {
  */
 export async function createLibp2pMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
   await preparePatches(assembleMesh, init.clock, init.log ?? silentLog)
-  return await assembleMesh(init)
+  return stoppableMesh(await assembleMesh(init))
 }
 
 async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
@@ -80,6 +82,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
   const gate = createGate()
   const rules = createRecordRulesTable()
   const records = createDhtRecords(rules, log)
+  const handshakes = createHandshakes(clock, log)
   const libp2p = await createLibp2pNode({
     privateKey,
     scope,
@@ -90,6 +93,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       ...(init.secret === undefined ? [] : [parseSwarmKey(init.secret, 'the secret')]),
       ...(init.nextSecret === undefined ? [] : [parseSwarmKey(init.nextSecret, 'the next secret')]),
     ],
+    handshakes,
     webSockets: { log, hasSecret: init.secret !== undefined, provideCertificate: init.provideCertificate },
     mdnsServiceTag: init.mdns === true ? (init.mdnsServiceTag ?? '_glyn._udp.local') : undefined,
     gater: gate.gater,
@@ -228,6 +232,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
       dialling.stop()
       links.stop()
       wiring.stop()
+      handshakes.closeAll()
       await libp2p.stop()
     },
 
@@ -247,6 +252,7 @@ async function assembleMesh(init: Libp2pMeshInit): Promise<Libp2pMesh> {
     isDialable: dialling.isDialable,
     unannouncedAddressOf: dialling.unannouncedAddressOf,
     secretRefusedBy: dialling.secretRefusedBy,
+    handshakes: handshakes.counts,
     wasDialled: dialling.wasDialled,
     connectedPeers: links.upPeers,
     onPeerChange: listener => {

@@ -17,6 +17,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { InvariantError } from '../../core/assert.ts'
 import { meshNames } from '../mesh.ts'
+import type { Handshakes } from './handshakes.ts'
 import { internalsOf } from './patches/internals.ts'
 import { patchedNoise } from './patches/noise.ts'
 import { directStreams } from './patches/streams.ts'
@@ -42,6 +43,7 @@ export interface Libp2pNodeInit {
   readonly announce: readonly string[]
   /** The pre-shared keys, or none. Outbound connections try all of them, and inbound connections use the first. */
   readonly secrets: readonly Uint8Array[]
+  readonly handshakes: Handshakes
   readonly webSockets: WebSocketsInit
   readonly mdnsServiceTag: string | undefined
   readonly gater: ConnectionGater
@@ -64,7 +66,7 @@ export async function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode
     start: false,
     privateKey,
     addresses: { listen: mode === 'client' ? [] : [...listen], announce: [...announce] },
-    transports: [tcpInWholeWrites(), webSockets(init.webSockets)],
+    transports: [tcpInWholeWrites(init.handshakes), webSockets(init.webSockets, init.handshakes)],
     connectionEncrypters: [patchedNoise()],
     streamMuxers: [
       // A paused stream must be able to buffer everything that the peer may still send.
@@ -75,12 +77,12 @@ export async function createLibp2pNode(init: Libp2pNodeInit): Promise<Libp2pNode
     ...(secrets.length === 0 ? {} : { connectionProtector: privateNetwork(secrets) }),
     peerDiscovery,
     connectionGater: gater,
-    // The defaults allow five new connections per second from one host, and ten pending ones. That would refuse a whole
-    // cluster that starts on one machine or behind one router.
     connectionManager: {
       maxConnections: 1000,
-      maxIncomingPendingConnections: 100,
-      inboundConnectionThreshold: 100,
+      // At these two bounds, libp2p refuses the newest connection, so strangers could keep members out. `handshakes.ts`
+      // replaces them.
+      maxIncomingPendingConnections: Number.POSITIVE_INFINITY,
+      inboundConnectionThreshold: Number.POSITIVE_INFINITY,
       // A node's dialer has its own deadlines, which are short while other addresses remain. In a client, a DHT dial to
       // a member's old address would block all later dials to that member, because they join it.
       addressDialTimeout: mode === 'client' ? 3000 : 10_000,

@@ -1,7 +1,9 @@
 // One mesh in a memory network: its connections, its dials, and the delivery to its handlers.
+
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { Cancel } from '../../core/clock.ts'
 import { GlynError } from '../../core/errors.ts'
+import { noHandshakes } from '../../core/handshake-counts.ts'
 import { silentLog } from '../../core/log.ts'
 import { assembleDialling } from '../dialling/assemble-dialling.ts'
 import type { Channel, Mesh, PeerAddress, TopicHandler } from '../mesh.ts'
@@ -199,6 +201,7 @@ export function createMemoryNode(init: MemoryNodeInit): MemoryNode {
     relayOf: peer => connections.get(peer)?.route.relay,
     isDialable: peer => dialling?.isDialable(peer) ?? true,
     unannouncedAddressOf: peer => dialling?.unannouncedAddressOf(peer),
+    handshakes: () => noHandshakes,
     secretRefusedBy: () => dialling?.secretRefusedBy() ?? [],
     wasDialled: () => dialling?.wasDialled() ?? true,
     connectedPeers: () => [...connections.keys()],

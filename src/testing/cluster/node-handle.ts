@@ -24,6 +24,7 @@ const synchronousMethods: ReadonlySet<PropertyKey> = new Set([
   'accessTokens',
   'timings',
   'unsentBytes',
+  'meshHandshakes',
 ])
 
 export function createNodeHandle({ current, call, next }: NodeHandleInit): GlynNode {

@@ -1,5 +1,5 @@
 // Patches noise to use the cipher of noise-cipher.ts, and to avoid creating an error on every read. The wire format is
-// unchanged.
+// unchanged. It also reports when an inbound peer has got as far as noise.
 import { noise } from '@libp2p/noise'
 import { noiseCipher } from '../noise-cipher.ts'
 import { internalsOf } from './internals.ts'
@@ -11,6 +11,12 @@ interface MessageDecoder {
   lengthDecoder: (bytes: { readonly byteLength: number }) => number
   /** A longer message closes the connection. */
   readonly maxDataLength: number
+}
+
+/** The upgrader passes its options on to the encrypter. */
+export interface InboundOptions {
+  /** Called when the peer has asked for noise. It could not have done so without the cluster secret, if there is one. */
+  readonly onSecretShown?: () => void
 }
 
 const lengthBytes = 2
@@ -27,6 +33,8 @@ export function patchedNoise(): CreateNoise {
     for (const side of ['secureInbound', 'secureOutbound'] as const) {
       const secure = encrypter[side].bind(encrypter)
       encrypter[side] = async (stream, options) => {
+        const inbound = options as InboundOptions | undefined
+        inbound?.onSecretShown?.()
         const secured = await secure(stream, options)
         const decoder = internalsOf<MessageDecoder>(
           'the decoder of @libp2p/noise',

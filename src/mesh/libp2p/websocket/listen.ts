@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import * as http from 'node:http'
 import * as https from 'node:https'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, isIP, type Socket } from 'node:net'
 import type { ComponentLogger, Upgrader } from '@libp2p/interface'
 import { getThinWaistAddresses, ipPortToMultiaddr } from '@libp2p/utils'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
@@ -11,10 +11,8 @@ import type { Cancel } from '../../../core/clock.ts'
 import type { Log } from '../../../core/log.ts'
 import { keepDescriptorReserve, orLastKnown } from '../../../machine/descriptor-reserve.ts'
 import { parseListenAddress, parseWebSocketAddress } from '../../listen-address.ts'
+import { type Handshakes, handshakeLimits } from '../handshakes.ts'
 import { socketOptions, WebSocketConnection } from './connection.ts'
-
-/** A socket that stays silent for this long before its handshake is closed. */
-const handshakeMsMax = 10_000
 
 /** Gives the server of a wss:// listener its certificate, and renews it until cancelled. */
 export type ProvideCertificate = (server: https.Server) => Cancel
@@ -29,6 +27,7 @@ export async function listen(
   init: {
     readonly log: Log
     readonly provideCertificate: ProvideCertificate | undefined
+    readonly handshakes: Handshakes
     readonly upgrader: Upgrader
     readonly logger: ComponentLogger
   },
@@ -37,16 +36,28 @@ export async function listen(
   const { url } = parseWebSocketAddress(address.toString())
   const closing = new AbortController()
   const log = init.logger.forComponent('glyn:websocket')
-  const server =
-    url.protocol === 'wss:' ? https.createServer({ handshakeTimeout: handshakeMsMax }) : http.createServer()
+  const { handshakes } = init
+  const isSecure = url.protocol === 'wss:'
+  // Node.js would answer a request without a host itself, and then parse the next one.
+  const options = { requireHostHeader: false }
+  const server = isSecure ? https.createServer(options) : http.createServer(options)
   keepDescriptorReserve(server, 'mesh')
-  server.timeout = handshakeMsMax
+  server.on('connection', handshakes.begin)
+  server.on(isSecure ? 'secureConnection' : 'connection', (socket: Socket) => {
+    handshakes.of(socket)?.allow(http.maxHeaderSize)
+    handshakes.of(socket)?.meter(socket)
+    // Without a listener, the HTTP parser takes the bytes before they reach the socket.
+    socket.once('data', () => {})
+  })
   // Without a path of its own, the listener accepts whichever path a proxy passes on.
   const isOwnPath = (request: http.IncomingMessage): boolean =>
     url.pathname === '/' || request.url === url.pathname
-  server.on('request', (request, response) => {
+  const refuse: http.RequestListener = (request, response) => {
+    // Pipelined requests would all be parsed and queued.
+    handshakes.of(request.socket)?.allow(0)
     response.writeHead(isOwnPath(request) ? 426 : 404, { connection: 'close' }).end()
-  })
+  }
+  server.on('request', refuse).on('checkExpectation', refuse)
   const sockets = new ws.WebSocketServer({
     ...socketOptions,
     noServer: true,
@@ -56,12 +67,17 @@ export async function listen(
   })
   server.on('upgrade', (request, stream, head) => {
     const { remoteAddress, remotePort } = request.socket
-    if (remoteAddress === undefined || remotePort === undefined) return void stream.destroy()
+    const handshake = handshakes.of(request.socket)
+    if (handshake === undefined || remoteAddress === undefined || remotePort === undefined)
+      return void stream.destroy()
+    handshake.allow(handshakeLimits.strangerBytesMax)
+    const client = String(request.headers['x-forwarded-for']).split(',').at(-1)?.trim() ?? ''
+    if (isIP(client) !== 0) handshake.forwardedFor(client)
     sockets.handleUpgrade(request, stream, head, socket => {
       const remoteAddr = ipPortToMultiaddr(remoteAddress, remotePort)
       const connection = new WebSocketConnection(socket, { remoteAddr, direction: 'inbound', log })
-      init.upgrader
-        .upgradeInbound(connection, { signal: closing.signal })
+      handshake
+        .upgrade(init.upgrader, connection, { signal: closing.signal })
         .catch((error: Error) => connection.abort(error))
     })
   })

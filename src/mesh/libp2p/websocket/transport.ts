@@ -13,6 +13,7 @@ import {
 import type { Multiaddr } from '@multiformats/multiaddr'
 import type { Log } from '../../../core/log.ts'
 import { isWebSocketAddress } from '../../listen-address.ts'
+import type { Handshakes } from '../handshakes.ts'
 import type { ProvideCertificate, WebSocketServer } from './listen.ts'
 
 export interface WebSocketsInit {
@@ -23,6 +24,7 @@ export interface WebSocketsInit {
 
 export function webSockets(
   init: WebSocketsInit,
+  handshakes: Handshakes,
 ): (components: { readonly logger: ComponentLogger }) => Transport {
   const filter = (addresses: Multiaddr[]): Multiaddr[] =>
     addresses.filter(address => isWebSocketAddress(address.toString()))
@@ -42,7 +44,7 @@ export function webSockets(
       const listener: Listener = Object.assign(new TypedEventEmitter<ListenerEvents>(), {
         async listen(address: Multiaddr) {
           const { listen } = await import('./listen.ts')
-          server = await listen(address, { ...init, upgrader, logger })
+          server = await listen(address, { ...init, handshakes, upgrader, logger })
           listener.safeDispatchEvent('listening')
         },
         getAddrs: () => server?.addresses() ?? [],

@@ -1,0 +1,153 @@
+// Clients without the cluster secret flood each kind of listener of a real node, on loopback. Needs Linux, for 127.0.0.2
+// and for the peak memory of a process. With a writable cgroup of version 1, the node also has a memory limit.
+import { once } from 'node:events'
+import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
+import net from 'node:net'
+import { basename, join } from 'node:path'
+import tls from 'node:tls'
+import t from 'tap'
+import { createControlClient } from '../../src/client/control-client.ts'
+import { handshakeLimits } from '../../src/mesh/libp2p/handshakes.ts'
+import { createWorkplace, eventually, runHere, settled } from '../e2e/real-node.ts'
+import { whyNoMachine } from '../e2e/test-machine.ts'
+import { startMesh } from './libp2p-cluster.ts'
+
+const { connectionsMax, bytesMax } = handshakeLimits
+const certificate = (name: string): string => join(import.meta.dirname, '../server/certificates', name)
+tls.setDefaultCACertificates([readFileSync(certificate('ca.crt'), 'utf8')])
+
+t.setTimeout(600_000)
+const place = createWorkplace()
+const memoryMax = 512 * 2 ** 20
+const [, ownGroup = ''] = /:memory:(.*)/.exec(readFileSync('/proc/self/cgroup', 'utf8')) ?? []
+const group = whyNoMachine({ controller: 'memory' })
+  ? undefined
+  : join('/sys/fs/cgroup/memory', ownGroup, basename(place.folder))
+t.teardown(async () => {
+  await place.close()
+  if (group === undefined) return
+  await eventually(async () => readFileSync(join(group, 'tasks'), 'utf8') === '', 'the group is empty')
+  rmdirSync(group)
+})
+if (group !== undefined) {
+  mkdirSync(group)
+  writeFileSync(join(group, 'memory.limit_in_bytes'), String(memoryMax))
+}
+const through = group === undefined ? [] : ['sh', '-c', `echo $$ > '${group}/cgroup.procs'; exec "$@"`, 'sh']
+const secretFile = join(place.folder, 'swarm.key')
+await runHere(['keygen', secretFile])
+const flags = ['--secret-file', secretFile, '--partitions', '3']
+const node = await place.start(
+  'a',
+  [
+    ...flags,
+    ...['127.0.0.1:0', 'ws://127.0.0.1:0', 'wss://127.0.0.1:0'].flatMap(address => ['--listen', address]),
+    ...[
+      '--http',
+      '127.0.0.1:0',
+      '--http-cert',
+      certificate('server.crt'),
+      '--http-key',
+      certificate('server.key'),
+    ],
+  ],
+  { through },
+)
+const addressOf = (ending: string): string =>
+  node.ready.addresses.find(address => new RegExp(`/tcp/\\d+${ending}/p2p/`).test(address))
+const addresses = { tcp: addressOf(''), ws: addressOf('/ws'), wss: addressOf('/tls/ws') }
+await Promise.all(['b', 'c'].map(name => place.start(name, [...flags, '--bootstrap', addresses.tcp])))
+await settled(node, 3)
+const client = createControlClient({ socketPath: node.ready.control })
+t.teardown(() => client.close())
+
+async function metric(name: string): Promise<number> {
+  const lines = (await (await fetch(`${node.ready.http}/metrics`)).text()).split('\n')
+  return Number(lines.find(line => line.startsWith(`glyn_mesh_${name} `)).split(' ')[1])
+}
+const leaderships = async () =>
+  (await client.status()).partitions
+    .filter(({ leader }) => leader === node.ready.peerId)
+    .map(({ id, term }) => ({ id, term }))
+
+const upgrade = Buffer.from(
+  `GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n\r\n`,
+)
+const large = Buffer.alloc(10 * bytesMax)
+/** The header of a masked frame with 4 MB, which is not the last of its message. */
+const largeFrame = Buffer.from('02ff00000000003d090000000000', 'hex')
+const pings = Buffer.alloc(large.length, '898000000000', 'hex')
+const requests = Buffer.alloc(large.length, 'GET / HTTP/1.1\r\n\r\n')
+
+/** No stranger reads. `bound` is the one that must close most of them. */
+const strangers = [
+  {
+    name: 'stay idle',
+    on: ['tcp', 'ws', 'wss'],
+    bound: 'connections',
+    count: 10 * connectionsMax,
+    sends: [],
+  },
+  {
+    name: 'send slowly',
+    on: ['tcp', 'ws'],
+    bound: 'connections',
+    count: 10 * connectionsMax,
+    sends: ['G'],
+    drips: 'E',
+  },
+  { name: 'stall after the upgrade', on: ['ws', 'wss'], bound: 'connections', sends: [upgrade] },
+  { name: 'send a large block', on: ['tcp'], bound: 'bytes', sends: [large] },
+  { name: 'send a large frame', on: ['ws', 'wss'], bound: 'bytes', sends: [upgrade, largeFrame, large] },
+  { name: 'ping', on: ['ws'], bound: 'bytes', sends: [upgrade, pings] },
+  { name: 'pipeline', on: ['ws'], bound: 'bytes', sends: [requests] },
+]
+
+for (const { name, on, bound, count = 2 * connectionsMax, sends, drips } of strangers)
+  for (const listener of on)
+    t.test(`strangers ${name} on ${listener}`, async t => {
+      const dropped = () => metric(`handshakes_dropped_total{bound="${bound}"}`)
+      const [droppedBefore, led] = [await dropped(), await leaderships()]
+      const member = await startMesh(t, { secret: readFileSync(secretFile), mode: 'client' })
+      const port = Number(/\/tcp\/(\d+)/.exec(addresses[listener])[1])
+      const sockets = new Set<net.Socket>()
+      const dripping = setInterval(() => {
+        if (drips !== undefined) for (const socket of sockets) socket.write(drips)
+      }, 500)
+      t.teardown(() => clearInterval(dripping))
+      async function arrive(): Promise<void> {
+        const options = { host: '127.0.0.1', port, localAddress: '127.0.0.2' }
+        const isSecure = listener === 'wss' && sends.length > 0
+        const socket = isSecure ? tls.connect(options) : net.connect(options)
+        await once(socket, isSecure ? 'secureConnect' : 'connect')
+        sockets.add(socket)
+        // The node resets most of them.
+        socket.on('error', () => sockets.delete(socket))
+        for (const part of sends) socket.write(part)
+      }
+      let connecting: Promise<string>
+      for (let arrived = 0; arrived < count; arrived += 64) {
+        await Promise.all(Array.from({ length: 64 }, arrive))
+        if (arrived === connectionsMax)
+          connecting = member.connect(addresses[listener], { signal: AbortSignal.timeout(60_000) })
+        // Otherwise the kernel's backlog overflows, and its retries take seconds.
+        await (await fetch(`${node.ready.http}/healthz`)).text()
+      }
+      t.equal(await connecting, node.ready.peerId, 'a peer with the secret connects meanwhile')
+      await eventually(
+        async () => (await dropped()) - droppedBefore >= count / 4,
+        `the bound on ${bound} applies`,
+      )
+      t.ok((await metric('handshakes')) <= connectionsMax)
+      t.ok(member.isConnected(node.ready.peerId))
+      t.same(await leaderships(), led)
+      for (const socket of sockets) socket.destroy()
+      await eventually(async () => (await metric('handshakes')) === 0, 'the node holds nothing for them')
+    })
+
+t.test('the node has led partitions, stayed below 512 MiB, and warned', async t => {
+  t.not((await leaderships()).length, 0)
+  const [, peakKb] = /VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${node.process.pid}/status`, 'utf8'))
+  t.ok(Number(peakKb) < memoryMax / 1024, `the peak is ${Math.round(Number(peakKb) / 1024)} MiB`)
+  t.match(node.log(), /"address":"127\.0\.0\.2".*over 256 connections are in their handshake/)
+})
