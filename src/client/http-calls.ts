@@ -17,6 +17,13 @@ import {
   toCallError,
   toCallResult,
 } from './http-protocol.ts'
+import {
+  checkHead,
+  createResultCheck,
+  type JsonResponse,
+  type ResponseHead,
+  refusedPath,
+} from './own-answers.ts'
 
 export const connectMsMax = 3000
 
@@ -53,6 +60,13 @@ interface Pool extends Partial<Pick<Dispatcher, 'close' | 'destroy'>> {
     request: PoolRequest,
   ): Promise<{ statusCode: number; headers: NodeJS.Dict<unknown>; body: PoolBody }>
 }
+
+type PoolResponse = Awaited<ReturnType<Pool['request']>>
+
+const headOf = ({ statusCode, headers }: PoolResponse): ResponseHead => ({
+  status: statusCode,
+  header: name => headers[name],
+})
 
 export type OpenPool = (origin: string, target: Pick<HttpTarget, 'socketPath' | 'tls'>) => Pool
 
@@ -221,12 +235,13 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
     return cluster?.explain(found) ?? found
   }
 
-  /** Throws NODE_NOT_RUNNING if another cluster has answered. */
+  /** Throws NODE_NOT_RUNNING if another cluster has answered, and the errors of `checkHead`. */
   async function request({ name, prefix }: Endpoint, options: PoolRequest): ReturnType<Pool['request']> {
     const headers = { ...authorization, ...(cluster?.headers(options.headers) ?? options.headers) }
     const response = await pool().request({ ...options, path: `${prefix}${options.path}`, headers })
     hasAnswered = true
     try {
+      checkHead(name, options.method, headOf(response))
       cluster?.admit(name, response.headers[clusterHeader])
     } catch (error) {
       // This frees the connection, and never rejects.
@@ -234,6 +249,13 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
       throw error
     }
     return response
+  }
+
+  const checkResult = createResultCheck(systemClock)
+  async function probe(endpoint: Endpoint, signal: AbortSignal): Promise<JsonResponse> {
+    const response = await request(endpoint, { method: 'GET', path: refusedPath, headers: {}, signal })
+    const answer = parseAnswer(await response.body.text(), response.statusCode, endpoint.name)
+    return { ...headOf(response), answer }
   }
 
   const beginAttempt = (): HttpAttempt => {
@@ -271,12 +293,15 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
           signal,
         })
         const isJson = String(response.headers['content-type']).startsWith('application/json')
-        if (call.isRaw === true && isJson && response.statusCode < 300) {
-          const bytes = await response.body.bytes()
-          return toCallResult(call, bytes.length > 0 ? bytes : undefined, response.statusCode, name)
-        }
-        const answer = parseAnswer(await response.body.text(), response.statusCode, name)
-        return toCallResult(call, answer, response.statusCode, name)
+        const answer =
+          call.isRaw === true && isJson && response.statusCode < 300
+            ? await response.body.bytes().then(bytes => (bytes.length > 0 ? bytes : undefined))
+            : parseAnswer(await response.body.text(), response.statusCode, name)
+        const result = toCallResult(call, answer, response.statusCode, name)
+        // An outcome identifies itself, and a socket has no proxy.
+        if (call.isCommand !== true && target.socketPath === undefined)
+          await checkResult(name, { ...headOf(response), answer }, deadline => probe(endpoint, deadline))
+        return result
       }
       const late = (): GlynError => attempt.late(call.timeoutMs)
       return withHardDeadline(systemClock, call.timeoutMs, send, { late, outer: call.signal }).catch(

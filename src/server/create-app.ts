@@ -28,6 +28,7 @@ import { addCommandsRoute } from './commands-route.ts'
 import { addEventRoutes } from './event-routes.ts'
 import { refuseOtherCluster } from './expected-cluster.ts'
 import { countLongResponses } from './long-responses.ts'
+import { markMethod } from './mark-method.ts'
 import { endHook, type Pending, whenReady } from './pending.ts'
 import { callOf, operationOf, setLabel } from './request-route.ts'
 import { createRequestTurns } from './request-turns.ts'
@@ -99,6 +100,7 @@ export function createApp(context: ServerContext, options: AppOptions): FastifyI
   app.setNotFoundHandler(answerNoRoute)
   const refuseIfClosing = watchClosing(app, context.closing, options.isTcp)
   app.addHook('onRequest', (request, reply, done) => {
+    markMethod(request, reply)
     if (options.divert !== undefined && request.is404) setLabel(request, 'none')
     if (applyCors(request, reply, options)) return
     // This comes before the access check, which would only tell a ticket's holder that the route is forbidden.
