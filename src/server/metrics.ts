@@ -10,6 +10,7 @@ import type { Outcome } from '../core/outcome.ts'
 import { durationsMs, type Timing } from '../core/timings.ts'
 import type { ListenerShare } from './budget/listener-share.ts'
 import { metricsOfClients } from './client-metrics.ts'
+import { metricsOfHandshakes } from './handshake-metrics.ts'
 import { createLoopDelays, neverMs } from './loop-delays.ts'
 import { labelOf, routeOf } from './request-route.ts'
 
@@ -82,6 +83,7 @@ export function createMetrics(
       const texts = [
         withoutWrongTypes(await registry.metrics()),
         await metricsOfClients(node?.unsentBytes?.(), shares),
+        await metricsOfHandshakes(node?.meshHandshakes?.()),
         await metricsOfNode({ isReady, status, refused }),
         durationsOf(
           'glyn_command_seconds',
