@@ -27,7 +27,7 @@ export const prose = [
 ]
 
 const commandLine = new RegExp(
-  `(?<!npx |[\\w./-])glyn-node (?=(?!(?:${prose.join('|')})\\b)[a-z]|--help|<command>)`,
+  `(?<!npx |[\\w./-])glyn-node (?=(?!(?:${prose.join('|')})\\b)[a-z]|--help|--version|<command>)`,
   'g',
 )
 

@@ -2,6 +2,7 @@
 import { Command, type CommanderError, Help, Option } from 'commander'
 import { GlynError } from '../core/errors.ts'
 import { packageVersion } from '../platform/version.ts'
+import { acceptAggregateName } from './aggregate-arguments.ts'
 import { asCalled } from './as-called.ts'
 import { commandGroups, helpHeading } from './command-groups.ts'
 import { type CommandContext, type Io, write } from './io.ts'
@@ -79,12 +80,21 @@ function configureCommand(command: Command, io: Io): void {
       getOutHelpWidth: () => io.stdout.columns ?? 100,
       getOutHasColors: () => io.stdout.isTTY === true && (io.env['NO_COLOR'] ?? '') === '',
     })
+  acceptAggregateName(command)
+  if (command.parent?.parent === null && creatingCommands.includes(command.name()))
+    command.hook('preAction', async (_, { args: [word] }) => {
+      if (word === undefined || command.args.length > 1 || command.opts()['json'] === true) return
+      await (await import('./guidance/guessed-commands.ts')).warnOfFileName(io, command.name(), word)
+    })
   for (const child of command.commands) configureCommand(child, io)
 }
 
+/** The only argument of these commands names a new file or folder, so they accept any mistaken word. */
+const creatingCommands = ['backup', 'export', 'keygen', 'init']
+
 /** Commander calls an option unknown if it comes before its command, or if that command is mistyped. */
-function misplacedOption(command: Command, { code, message }: CommanderError): GlynError | undefined {
-  const [, flag] = /'(--[\w-]+)/.exec(message) ?? []
+function misplacedOption(command: Command, { code }: CommanderError): GlynError | undefined {
+  const flag = command.args.find(word => word.startsWith('-'))?.split('=')[0]
   if (code !== 'commander.unknownOption' || flag === undefined) return undefined
   const ownersBelow = ({ commands }: Command): readonly string[] =>
     commands.flatMap(child =>

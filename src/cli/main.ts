@@ -1,7 +1,7 @@
 // The CLI's entry point finds the command, loads only that command's module, runs it and returns an exit code.
 import type { Worker } from 'node:worker_threads'
-import type { Command } from 'commander'
-import { GlynError, isGlynError } from '../core/errors.ts'
+import { type Command, CommanderError } from 'commander'
+import { GlynError, hasCode, isGlynError } from '../core/errors.ts'
 import { isFileCall } from '../platform/file-calls.ts'
 import { realCodeDeadlines } from '../time/code-deadlines.ts'
 import { realTimers, within } from '../time/waiting.ts'
@@ -9,7 +9,7 @@ import { asCalled } from './as-called.ts'
 import { findPath } from './clean-value.ts'
 import { createProgram } from './create-program.ts'
 import { awaitFileCalls, exitProcess } from './exit-process.ts'
-import { type CommandContext, type Io, isGone, processIo, spellOn } from './io.ts'
+import { type CommandContext, type Io, isGone, processIo, spellOn, writeData } from './io.ts'
 import { reportFailure } from './report-failure.ts'
 
 /** Runs one command line (without the executable's own name). Never throws; returns the exit code. */
@@ -24,22 +24,46 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
       exitCode = code
     },
   }
+  // A later word may equal the name of another command, which the build of everyday commands does not contain.
+  const names = /^(help$|-)/.test(argv[0] ?? '') ? argv : argv.slice(0, 1)
+  const load = (also?: string) => createProgram(context, name => names.includes(name) || name === also)
   try {
-    // A later word may equal the name of another command, which the build of everyday commands does not contain.
-    const names = /^(help$|-)/.test(argv[0] ?? '') ? argv : argv.slice(0, 1)
-    const program = await createProgram(context, name => names.includes(name))
+    const program = await load()
     refuseLongDashes(argv, program)
+    if (argv.length === 0 || (argv.includes('-h') && !argv.includes('--help')))
+      (await import('./guidance/short-help.ts')).useShortHelp(program, io)
     await program.parseAsync(argv, { from: 'user' })
     // A command that writes to stdout without waiting does not notice that the output is incomplete.
     if (isGlynError(io.stdout.errored)) throw io.stdout.errored
     return exitCode
-  } catch (error) {
-    return await reportFailure(io, error, {
-      isJson: wantsJson(argv),
-      command: argv[0],
-    })
+  } catch (thrown) {
+    const isJson = wantsJson(argv)
+    // Without a terminal, the stderr of a node is a log of JSON lines.
+    const isRead = !isJson && (!runsNode(argv) || io.stderr.isTTY === true)
+    const { error, text } =
+      isRead && isMisuse(thrown)
+        ? await (await import('./guidance/guide.ts')).guide(io, thrown, argv, load)
+        : { error: thrown, text: '' }
+    const code = await reportFailure(io, error, { isJson, command: argv[0] })
+    if (text !== '') await writeData(io.stderr, text)
+    return code
   }
 }
+
+const isMisuse = (error: unknown): boolean =>
+  error instanceof CommanderError
+    ? error.exitCode !== 0 && error.code !== 'commander.help'
+    : hasCode(
+        error,
+        'INVALID_ARGUMENT',
+        'UNKNOWN_AGGREGATE_TYPE',
+        'UNKNOWN_COMMAND',
+        'INVALID_COMMAND',
+        'UNKNOWN_QUERY',
+        'UNKNOWN_QUESTION',
+      )
+
+const runsNode = ([command]: readonly string[]): boolean => command === 'start' || command === 'dev'
 
 /** The stdout of these commands holds the user's data or a script, in which a command line is not advice. */
 const dataCommands = ['send-command', 'state', 'events', 'story', 'snapshot', 'query', 'sql', 'completion']
@@ -87,7 +111,7 @@ export async function main(): Promise<void> {
   const end = watchThreads()
   const argv = process.argv.slice(2)
   const isActing = actingCommands.includes(argv[0] ?? '') || argv.includes('--check')
-  if (argv[0] === 'start' || argv[0] === 'dev') boundStop(io)
+  if (runsNode(argv)) boundStop(io)
   // A read-only command exits silently when its reader is gone, as in `events | head`.
   process.stdout.on('error', error => {
     if (!isGone(error)) throw error

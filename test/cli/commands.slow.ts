@@ -440,7 +440,7 @@ t.test('mistakes exit 2 and name the value, what is allowed, and the nearest', a
     ],
     ['sql sum --\tall\nselect', /unknown option .*; put a value that begins with a dash last/s],
     ['consumers drop', /'consumer'/],
-    ['send-command counter a', /<command> is missing/],
+    ['send-command counter a', /missing required argument 'command'/],
     ['send-command counter a Add by', /"by" is not a pair/],
     ['send-command counter a Add by:=x', /by:= is "x", which is not JSON/],
     ['send-command counter a Add --data {', /--data \{ is "\{", which is not JSON/],

@@ -4,6 +4,9 @@ import { type CommandContext, writeJson, writeLine } from '../io.ts'
 import { addTargetOptions, type TargetFlags, withControlClient } from '../target.ts'
 
 const details = `
+Examples:
+  $ glyn-node keep-cluster
+
 A node that has lost its disk and starts without --bootstrap forms a second
 cluster. When the members of the older cluster find it at the address of a
 missing member, it stops accepting commands, and \`glyn-node status\` reports why.

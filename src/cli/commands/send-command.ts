@@ -90,6 +90,11 @@ export function createSendCommandCommand(context: CommandContext): Command {
       }
       const missing = Object.entries({ type, id, command: name }).find(([, value]) => value === undefined)
       if (type === undefined || id === undefined || name === undefined) {
+        // Commander's code makes the CLI list the choices, which it does not do in JSON.
+        if (flags.json !== true)
+          command.error(`error: missing required argument '${missing?.[0]}'`, {
+            code: 'commander.missingArgument',
+          })
         throw new GlynError(
           'INVALID_ARGUMENT',
           `<${missing?.[0]}> is missing; allowed: send-command <type> <id> <command> [key=value …], or --batch <file>`,
