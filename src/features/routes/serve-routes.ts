@@ -203,7 +203,12 @@ export function serveRoutes(needs: {
     match(method, path): MatchedRoute | undefined {
       const settings = find(method, path)[0]?.host.settings
       if (settings === undefined) return undefined
-      return { pattern: settings.path, access: settings.access, serve: async request => serve(request, path) }
+      return {
+        pattern: settings.path,
+        access: settings.access,
+        hasMethod: settings.methods.includes(method),
+        serve: async request => serve(request, path),
+      }
     },
     timings: timings.read,
     status: () =>

@@ -43,7 +43,7 @@ export async function createWebApp(
 
   async function serveApplication(reply: FastifyReply, path: string): Promise<void> {
     const node = context.node()
-    if (await serveRoute(reply, path, { node, users })) return
+    if (await serveRoute(reply, path, { node, users, serveFile })) return
     if (await serveFile?.(reply, path, node)) return
     // The sender of a webhook retries after 503, but gives up after 404.
     if (routesOf(node)?.hasMissing() === true)

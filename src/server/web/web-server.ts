@@ -6,6 +6,7 @@ import type { Writable } from 'node:stream'
 import type { SecureContextOptions } from 'node:tls'
 import { hasBody } from '../call-routes.ts'
 import { headerBytesMax, headersMsMax, idleMsMax } from '../http-limits.ts'
+import { toOriginForm } from './request-target.ts'
 
 /** A tab needs one stream for its watches. Clients queue the requests beyond this number. */
 const streamsMax = 256
@@ -29,6 +30,7 @@ export function createWebServer(
   })
   server.on('session', (session: ServerHttp2Session) => closeWhenIdle(session, keepAliveMs))
   return server.on('request', (request, response) => {
+    toOriginForm(request)
     const stream =
       request.httpVersionMajor === 2 ? adapt(request as unknown as Http2ServerRequest) : undefined
     if (hasBody(request)) (stream ?? (response as Writable)).once('finish', () => discardRest(request))
