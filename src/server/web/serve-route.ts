@@ -8,6 +8,7 @@ import { GlynError, hasCode } from '../../core/errors.ts'
 import { checkUserOrigin } from '../access.ts'
 import { unlistedUserOrigin } from '../browsers/cors.ts'
 import { bearerOf } from '../browsers/ticket-requests.ts'
+import { heldOf } from '../budget/held-request.ts'
 import { hasBody } from '../call-routes.ts'
 import { createCallSignal } from '../call-signal.ts'
 import { clientOf } from '../client-address.ts'
@@ -53,9 +54,18 @@ export async function serveRoute(
   const signal = createCallSignal(reply)
   const isRead = hasBody(raw) && method !== 'GET' && method !== 'HEAD'
   const body = isRead ? raw.iterator({ destroyOnReturn: false }) : null
-  // HTTP/2 and a target in absolute form name the host elsewhere.
-  const sent = [...raw.rawHeaders, 'host', host]
-  const response = await route.serve({ id, method, url, headers: sent, clientAddress, body, session, signal })
+  const response = await route.serve({
+    id,
+    method,
+    url,
+    // HTTP/2 and a target in absolute form name the host elsewhere.
+    headers: [...raw.rawHeaders, 'host', host],
+    clientAddress,
+    body,
+    session,
+    signal,
+    transfer: heldOf(raw),
+  })
   // A browser must not show one user's response to the next one who signs in.
   if (session !== undefined) reply.header('vary', 'origin, authorization')
   const headers = reply.getHeaders() as OutgoingHttpHeaders
